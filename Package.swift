@@ -89,6 +89,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-asn1", from: "1.7.4"),
     ],
     targets: [
+        .target(name: "CAllocator", publicHeadersPath: "include"),
         .target(name: "CArguments", publicHeadersPath: "include"),
         .target(name: "CXXHash", publicHeadersPath: "include"),
         .systemLibrary(name: "CLevelDB", providers: [.apt(["libleveldb-dev", "libsnappy-dev"])]),
@@ -177,7 +178,7 @@ let package = Package(
             dependencies: [
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreServer", "GyreClient",
                 "GyreReports", "GyreMetrics", "GyreTracing", "GyreHTTP", "GyreSimulator", "GyreBackup", "GyreSecurity",
-                "GyreTLS",
+                "GyreTLS", "CAllocator",
                 "CArguments", "CYAML", arguments, configuration, histogram, lifecycle, logging, coreMetrics, nioCore,
                 nioPosix,
             ],

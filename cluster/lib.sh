@@ -29,7 +29,7 @@ as_root() {
 }
 
 # Installs the C libraries of Gyre that are missing.
-install_libraries() { install_packages libleveldb-dev libsnappy-dev libxxhash-dev libyaml-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev; }
+install_libraries() { install_packages libleveldb-dev libsnappy-dev libxxhash-dev libyaml-dev libjemalloc-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev; }
 
 # The same for packages of servers, which Debian would start at once.
 install_servers() {
@@ -60,7 +60,15 @@ apt_install() {
 }
 
 # Builds the release binary of product $1: one file that runs without Swift's libraries.
-build_release() { swift build -c release --static-swift-stdlib --product "$1"; }
+# Swift's checks of overlapping access at run time are an eighth of a request's instructions; the debug build and its tests keep them.
+build_release() {
+    # As an object: Swift hides what comes from archives, and the C library would go on with a malloc of its own.
+    local allocator=$project_root/.build/jemalloc.o
+    install_libraries
+    mkdir -p "$project_root/.build"
+    ld --relocatable --undefined=mallctl --output="$allocator" "$(gcc --print-file-name=libjemalloc_pic.a)"
+    swift build -c release --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked -Xlinker "$allocator" --product "$1"
+}
 
 # Prints the folder with the programs of Python package $1, which is installed under the build folder if it is missing.
 python_tools() {

@@ -48,7 +48,7 @@ enum Arrows {
         ),
         "gyre": words(
             "GyreBase GyreCausality GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics GyreHTTP"
-                + " GyreTracing GyreSimulator GyreBackup GyreSecurity GyreTLS CArguments CYAML ArgumentParser Configuration Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
+                + " GyreTracing GyreSimulator GyreBackup GyreSecurity GyreTLS CAllocator CArguments CYAML ArgumentParser Configuration Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
         ).union(platform),
     ]
 

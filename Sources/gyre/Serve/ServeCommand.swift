@@ -1,4 +1,5 @@
 import ArgumentParser
+import CAllocator
 import CoreMetrics
 import Dispatch
 import Glibc
@@ -121,6 +122,8 @@ struct ServeCommand: AsyncParsableCommand {
     private static func serve(_ options: ServerOptions, _ listeners: Listeners, _ level: Logger.Level) async throws {
         var log = Logger(label: "gyre", factory: StandardStreams.makeLogHandler)
         log.logLevel = level
+        // Without threads for it, the allocator still does so while it is in use.
+        gyre_return_unused_memory()
         // Before the node, which makes its metrics in what is there.
         let exporter = listeners.http.map { _ in PrometheusExporter() }
         if let exporter { MetricsSystem.bootstrap(exporter) }
