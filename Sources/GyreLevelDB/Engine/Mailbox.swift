@@ -33,6 +33,13 @@ final class Mailbox: @unchecked Sendable {
     private var smallMoved: Int64 = 0
     /// Large writes give way while small ones came within so many nanoseconds; alone they take what the disk gives.
     private static let sharedFor: Int64 = 100_000_000
+    /// After a piece of large writes each small one keeps the next piece away for `restEach`, but for at most so many times as long as the last took.
+    private let restFactor: Int64
+    private static let restEach: Int64 = 1_000_000
+    private static let restMax: Int64 = 200_000_000
+    /// When the taker came back from the last piece, and how many small writes it has taken since while large ones waited.
+    private var largeEnded: Int64 = 0
+    private var smallSince: Int64 = 0
     /// Large writes are held back for no longer than this, in nanoseconds: whatever is wrong with the tables, a write finds out.
     private static let holdMax: Int64 = 4_000_000_000
     /// How long to wait when there is nothing but what is held back.
@@ -41,7 +48,8 @@ final class Mailbox: @unchecked Sendable {
     /// How many requests must be there before the taker is woken; nil while it is awake.
     private var wakesAt: Int?
 
-    init() {
+    init(restFactor: Int64 = 0) {
+        self.restFactor = restFactor
         var attributes = pthread_condattr_t()
         pthread_condattr_init(&attributes)
         pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC)
@@ -90,6 +98,8 @@ final class Mailbox: @unchecked Sendable {
         precondition(requests.isEmpty, "\(requests.count) requests not served yet")
         pthread_mutex_lock(self.mutex)
         defer { pthread_mutex_unlock(self.mutex) }
+        if self.largeEnded < self.largeMoved { (self.largeEnded, self.smallSince) = (Self.clock, 0) }
+        let rest = min(Self.restMax, (self.largeEnded - self.largeMoved) * self.restFactor)
         while self.count == 0 {
             if self.isClosed { return .closed }
             guard let deadline else {
@@ -102,9 +112,12 @@ final class Mailbox: @unchecked Sendable {
         swap(&self.waiting, &requests)
         if !self.large.isEmpty {
             let now = Self.clock
-            if requests.contains(where: { $0.written != nil }) { self.smallMoved = now }
+            let small = requests.count { $0.written != nil }
+            if small > 0 { (self.smallMoved, self.smallSince) = (now, self.smallSince + Int64(small)) }
             let isShared = now - self.smallMoved < Self.sharedFor
-            if !isShared || !holdsLarge || now - self.largeMoved > Self.holdMax {
+            // Those that went with the last piece have just been answered, and their next ones are on the way.
+            let isResting = now - self.largeEnded < min(rest, (self.smallSince + 4) * Self.restEach)
+            if !isShared || !holdsLarge && !isResting || now - self.largeMoved > Self.holdMax {
                 self.moveLarge(into: &requests, bytesMax: isShared ? StorageRequest.largePieceBytes : .max)
                 self.largeMoved = now
             }

@@ -30,7 +30,7 @@ package final class StorageThreads: Sendable {
 
     /// The store; its reads and scans may be called from any thread.
     package let engine: LevelDBEngine
-    private let writes = Mailbox()
+    private let writes = Mailbox(restFactor: 8)
     private let reads = Mailbox()
     /// Nothing is put in; closing it ends the thread that keeps space.
     private let space = Mailbox()
