@@ -244,6 +244,8 @@ extension GyreServer {
             case .interval: .interval
             case .none: .none
             }
+        settings.recordCacheBytes = max(
+            settings.recordCacheBytes, min(64 << 20, (options.memoryMax ?? SystemMemory.share) / 8))
         settings.hintBytesMax = options.hintBytesMax
         let directory: DataDirectory
         do throws(DataDirectoryError) {

@@ -64,9 +64,13 @@ struct RecordSlab: ~Copyable {
         let capacity = bytesMax < 4 << 10 ? 0 : (bytesMax - places * 8) & ~7
         self.capacity = capacity
         self.mask = places - 1
-        self.memory = .allocate(byteCount: max(capacity, 8), alignment: 16)
+        self.memory = .allocate(byteCount: max(capacity, 8), alignment: 4_096)
         self.spread = UInt64.random(in: 0...UInt64.max) | 1
-        self.table = .allocate(capacity: places)
+        self.table = UnsafeMutableRawPointer.allocate(byteCount: places * 8, alignment: 4_096).bindMemory(
+            to: UInt64.self, capacity: places)
+        // Looks land anywhere, and with small pages each would wait for the page table too. Where the system declines, nothing else changes.
+        madvise(self.memory, capacity, MADV_HUGEPAGE)
+        madvise(self.table, places * 8, MADV_HUGEPAGE)
         self.table.initialize(repeating: 0, count: places)
     }
 
