@@ -121,7 +121,9 @@ package struct Restore: Sendable {
                     running -= 1
                 }
                 running += 1
-                group.addTask { try await self.restore(name, try Siblings(encoded: record), receipt, clockAhead) }
+                group.addTask {
+                    try await self.restore(name, try Siblings(encoded: record).withoutJournals(), receipt, clockAhead)
+                }
             }
             for try await outcome in group { counts.add(outcome) }
         }

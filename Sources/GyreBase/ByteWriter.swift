@@ -12,10 +12,11 @@ package struct ByteWriter: ~Copyable {
     /// Where the next byte goes, as an index of the buffer.
     package private(set) var writerIndex: Int
 
-    /// Begins with nothing.
-    package init() {
-        var buffer = ByteBuffer()
-        self.init(taking: &buffer)
+    /// Begins with nothing, and room for so many bytes.
+    package init(capacity: Int = 64) {
+        self.buffer = ByteBufferAllocator().buffer(capacity: capacity)
+        self.writerIndex = 0
+        self.memory = self.buffer.withVeryUnsafeMutableBytes { $0 }
     }
 
     /// Takes `buffer` away from its owner and goes on at its end.
@@ -33,8 +34,13 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Makes room for `count` bytes, so that writing them moves no memory.
+    @inline(__always)
     package mutating func reserveCapacity(minimumWritableBytes count: Int) {
-        guard self.memory.count - self.writerIndex < count else { return }
+        if self.memory.count - self.writerIndex < count { self.grow(by: count) }
+    }
+
+    @inline(never)
+    private mutating func grow(by count: Int) {
         self.buffer.moveWriterIndex(to: self.writerIndex)
         self.buffer.reserveCapacity(minimumWritableBytes: count)
         self.memory = self.buffer.withVeryUnsafeMutableBytes { $0 }

@@ -21,6 +21,8 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
     package static let messages = Self(rawValue: 6)
     /// Large records lie in files of their own. A program that does not know them would take them for damaged.
     package static let valueFiles = Self(rawValue: 7)
+    /// Large collections are journals, which came with the same version.
+    package static let journals = Self.valueFiles
     /// What this program reads, and writes where all members read it.
     package static let newest = Self.valueFiles
 

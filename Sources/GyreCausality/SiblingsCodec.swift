@@ -7,6 +7,8 @@ package struct SiblingsSummary: Hashable, Sendable {
     package let versionCount: Int
     /// True when one of them has an expiry, so that a reader must look at the clock.
     package let hasExpiry: Bool
+    /// True when one of them is a journal.
+    package let hasJournal: Bool
 }
 
 /// The frozen numbers of the encoding; docs/internals/causality.md shows the bytes. Never renumber.
@@ -15,6 +17,8 @@ private enum Format {
     static let version: UInt8 = 0x01
     /// First byte: at least one version has an expiry.
     static let someExpiry: UInt8 = 0x10
+    /// First byte: at least one version is a journal.
+    static let someJournal: UInt8 = 0x20
     /// Flags of one version: it has an expiry.
     static let expiry: UInt8 = 0x01
     /// Flags of one version: it has metadata.
@@ -35,13 +39,24 @@ extension Siblings {
 
     /// Appends the one canonical form; equal values append equal bytes.
     package func encode(into buffer: inout ByteWriter) {
+        let (flags, bytes) = self.head
+        buffer.reserveCapacity(minimumWritableBytes: bytes)
+        self.encode(flags, into: &buffer)
+    }
+
+    /// The first byte, and the most bytes of all.
+    private var head: (flags: UInt8, bytes: Int) {
         var bytes = 11 + self.context.encodedBytesMax
         var flags = Format.version
         for version in self.versions {
             bytes += version.encodedBytesMax
             if version.expiry != nil { flags |= Format.someExpiry }
+            if version.journal != nil { flags |= Format.someJournal }
         }
-        buffer.reserveCapacity(minimumWritableBytes: bytes)
+        return (flags, bytes)
+    }
+
+    private func encode(_ flags: UInt8, into buffer: inout ByteWriter) {
         buffer.writeInteger(flags)
         buffer.writeVarint(UInt64(self.versions.count))
         self.context.encode(into: &buffer)
@@ -54,8 +69,9 @@ extension Siblings {
 
     /// What `encode` appends, alone.
     package var encoded: ByteBuffer {
-        var writer = ByteWriter()
-        self.encode(into: &writer)
+        let (flags, bytes) = self.head
+        var writer = ByteWriter(capacity: bytes)
+        self.encode(flags, into: &writer)
         return writer.finish()
     }
 
@@ -77,15 +93,18 @@ extension Siblings {
         guard summary.versionCount * Format.versionBytesMin <= buffer.readableBytes else { throw .truncated }
         var versions: [Version] = []
         versions.reserveCapacity(summary.versionCount)
-        var hasExpiry = false
+        var (hasExpiry, hasJournal) = (false, false)
         for _ in 0..<summary.versionCount {
             let dot = try Self.readDot(from: &buffer, within: context)
             if let last = versions.last, last.dot >= dot { throw .invalid(field: "siblings order") }
             let version = try Version(dot: dot, decodingContent: &buffer)
             if version.expiry != nil { hasExpiry = true }
+            if version.journal != nil { hasJournal = true }
             versions.append(version)
         }
-        guard hasExpiry == summary.hasExpiry else { throw .invalid(field: "siblings flags") }
+        guard hasExpiry == summary.hasExpiry, hasJournal == summary.hasJournal else {
+            throw .invalid(field: "siblings flags")
+        }
         self.init(context: context, sorted: versions)
     }
 
@@ -102,27 +121,36 @@ extension Siblings {
         return try self.readSummary(from: &reader)
     }
 
-    /// Whether a reader of a bucket with `conflicts=lww` sees a collection. Allocates nothing for one version without metadata.
-    package static func isCollection(_ buffer: ByteBuffer) -> Bool {
-        var rest = ByteReader(buffer)
-        guard let summary = try? self.readSummary(from: &rest) else { return false }
-        guard summary.versionCount == 1 else {
-            rest = ByteReader(buffer)
-            return (try? Siblings(decoding: &rest))?.showingLatest().versions.first?.collectionKind != nil
+    /// Whether the first bytes say that there is one version, a journal.
+    package static func isJournal(_ record: ByteBuffer) -> Bool { record.withUnsafeReadableBytes(self.isJournal) }
+
+    private static func isJournal(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        bytes.count > 1 && bytes[0] & Format.someJournal != 0 && bytes[1] == 1
+    }
+
+    /// The hash of encoded siblings. That of one journal leaves out the entries, for which its mark stands: each tail has the hash of the whole.
+    package static func hash(_ record: ByteBuffer, seed: UInt64) -> UInt64 {
+        record.withUnsafeReadableBytes { bytes in
+            guard self.isJournal(bytes), let journal = try? Siblings(encoded: record) else {
+                return StableHash.xxh3(bytes, seed: seed)
+            }
+            return StableHash.xxh3(journal.withoutValues().encoded, seed: seed)
         }
-        guard VersionVector.skip(in: &rest), (try? rest.readVarint()) != nil, (try? rest.readVarint()) != nil
-        else { return false }
-        return Version.metadata(inContent: &rest).flatMap { Collection.Kind($0) } != nil
     }
 
     /// The value that a reader of a bucket with `conflicts=lww` sees, a slice of `buffer`; nil for a tombstone and for what cannot be
     /// read. Expiry is not looked at. Allocates nothing for one version, which is the rule.
-    package static func latestValue(of buffer: ByteBuffer) -> ByteBuffer? {
+    package static func latestValue(of buffer: ByteBuffer) -> ByteBuffer? { self.latest(of: buffer)?.value }
+
+    /// The same, and whether it is a collection.
+    package static func latest(of buffer: ByteBuffer) -> (value: ByteBuffer, isCollection: Bool)? {
         var rest = ByteReader(buffer)
         guard let summary = try? self.readSummary(from: &rest) else { return nil }
         guard summary.versionCount == 1 else {
             rest = ByteReader(buffer)
-            return (try? Siblings(decoding: &rest))?.showingLatest().versions.first?.value
+            return (try? Siblings(decoding: &rest))?.showingLatest().versions.first.map {
+                ($0.value, $0.collectionKind != nil)
+            }
         }
         // Behind the context lie the dot, in two integers, and the content.
         guard VersionVector.skip(in: &rest), (try? rest.readVarint()) != nil, (try? rest.readVarint()) != nil
@@ -167,14 +195,17 @@ extension Siblings {
 
     private static func readSummary(from buffer: inout ByteReader) throws(DecodeError) -> SiblingsSummary {
         let flags = try buffer.readFixed(as: UInt8.self)
-        guard flags & ~Format.someExpiry == Format.version else { throw .invalid(field: "siblings format") }
+        guard flags & ~(Format.someExpiry | Format.someJournal) == Format.version else {
+            throw .invalid(field: "siblings format")
+        }
         let count = try buffer.readVarint()
         guard count <= UInt64(self.siblingsDecodedMax) else {
             throw .tooMany(count: count, countMax: UInt64(self.siblingsDecodedMax))
         }
         let hasExpiry = flags & Format.someExpiry != 0
-        if hasExpiry, count == 0 { throw .invalid(field: "siblings flags") }
-        return SiblingsSummary(versionCount: Int(count), hasExpiry: hasExpiry)
+        if flags != Format.version, count == 0 { throw .invalid(field: "siblings flags") }
+        return SiblingsSummary(
+            versionCount: Int(count), hasExpiry: hasExpiry, hasJournal: flags & Format.someJournal != 0)
     }
 
     private static func readDot(
@@ -223,22 +254,17 @@ extension Version {
     }
 
     /// The value in what `encodeContent` wrote, without a look at most of the rest; nil for what cannot be read.
-    static func value(inContent buffer: inout ByteReader) -> ByteBuffer? {
+    static func value(inContent buffer: inout ByteReader) -> (value: ByteBuffer, isCollection: Bool)? {
         guard (try? buffer.readFixed(as: UInt64.self)) != nil, let flags = try? buffer.readFixed(as: UInt8.self) else {
             return nil
         }
         if flags & Format.expiry != 0, (try? buffer.readVarint()) == nil { return nil }
-        if flags & Format.metadata != 0, (try? VersionMetadata(decoding: &buffer)) == nil { return nil }
-        return try? buffer.readCounted(bytesMax: Self.valueBytesMax)
-    }
-
-    /// The metadata in what `encodeContent` wrote; nil for none.
-    static func metadata(inContent buffer: inout ByteReader) -> VersionMetadata? {
-        guard (try? buffer.readFixed(as: UInt64.self)) != nil, let flags = try? buffer.readFixed(as: UInt8.self),
-            flags & Format.metadata != 0
-        else { return nil }
-        if flags & Format.expiry != 0, (try? buffer.readVarint()) == nil { return nil }
-        return try? VersionMetadata(decoding: &buffer)
+        var isCollection = false
+        if flags & Format.metadata != 0 {
+            guard let metadata = try? VersionMetadata(decoding: &buffer) else { return nil }
+            isCollection = Collection.Kind(metadata) != nil
+        }
+        return (try? buffer.readCounted(bytesMax: Self.valueBytesMax)).map { ($0, isCollection) }
     }
 
     /// True when the content of `self` has smaller canonical bytes than that of `other`: the order in which replicas agree

@@ -65,6 +65,10 @@ package struct Tally: Hashable, Sendable {
 
     /// Takes in what another version knows.
     package mutating func join(_ other: Tally) {
+        if self.base == nil, self.parts.isEmpty {
+            self = other
+            return
+        }
         if let base = other.base, base.isLater(than: self.base) { self.base = base }
         for (author, theirs) in other.parts {
             self.change(author) { part in
@@ -103,9 +107,9 @@ package struct Tally: Hashable, Sendable {
 
     /// What a version adds to a counter: what it carries, or itself as the value put last.
     package init(_ version: Version) {
-        if let field = version.metadata.control(Self.field), let tally = Tally(encoded: field) { self = tally }
+        if let field = version.metadata.control(.tally), let tally = Tally(encoded: field) { self = tally }
         // A put is a base itself.
-        if self.base == nil, version.metadata.control(Self.summed) == nil, !version.isGone {
+        if self.base == nil, version.metadata.control(.summed) == nil, !version.isGone {
             self.base = Base(time: version.time, dot: version.dot, value: Self.number(version.value))
         }
     }
@@ -118,18 +122,19 @@ package struct Tally: Hashable, Sendable {
     /// The number that a text is, in the one spelling that it has.
     package static func number(_ text: ByteBuffer) -> Int64? {
         guard (1...20).contains(text.readableBytes) else { return nil }
-        let string = String(buffer: text)
-        return Int64(string).flatMap { String($0) == string ? $0 : nil }
+        return text.withUnsafeReadableBytes { bytes in
+            let isNegative = bytes[0] == UInt8(ascii: "-")
+            let digits = bytes.dropFirst(isNegative ? 1 : 0)
+            guard let first = digits.first, first != UInt8(ascii: "0") || bytes.count == 1 else { return nil }
+            var number: Int128 = 0
+            for digit in digits {
+                guard digit &- UInt8(ascii: "0") < 10 else { return nil }
+                number = number &* 10 &+ Int128(digit &- UInt8(ascii: "0"))
+            }
+            return Int64(exactly: isNegative ? -number : number)
+        }
     }
 
-    /// The name of the field that carries a tally.
-    private static let field: StaticString = "\0tally"
-    /// There where the value is a sum, and no put of its own.
-    private static let summed: StaticString = "\0sum"
-    /// The put adds the number behind this name instead of storing its value.
-    private static let addition: StaticString = "\0add"
-    /// The put is the end of a counter.
-    fileprivate static let end: StaticString = "\0end"
     /// So long before its own date the end of a counter is over, so that no node whose clock is behind shows it.
     private static let endMargin: UInt64 = 5_000
 
@@ -140,34 +145,38 @@ package struct Tally: Hashable, Sendable {
 
     /// Metadata of a put that adds `change` to whatever is there. Its value is what the writer takes for the sum.
     package static func adding(_ change: Int64) -> VersionMetadata {
-        VersionMetadata.none.with([(self.addition, ByteBuffer(integer: change))])
+        change == 1 ? self.addingOne : VersionMetadata.none.with([(.addition, ByteBuffer(integer: change))])
     }
+
+    private static let addingOne = VersionMetadata.none.with([(.addition, ByteBuffer(integer: 1 as Int64))])
 
     /// Metadata of a put that deletes a counter: what was seen is remembered for as long as expired values are kept, so that increments which
     /// nobody had seen can be told from those that were deleted.
-    package static let ending = VersionMetadata.none.with([(Self.end, ByteBuffer())])
+    package static let ending = VersionMetadata.none.with([(.end, ByteBuffer())])
     /// The same for a collection of that kind, whose value has seen all that is deleted.
     package static func ending(_ kind: Collection.Kind) -> VersionMetadata {
-        kind.metadata.with([(Self.end, ByteBuffer())])
+        kind.metadata.with([(.end, ByteBuffer())])
     }
 
     /// The version as it is stored beside `siblings`, of which its writer had seen the `covered` ones. Others than counters stay as they are.
     package static func version(
         _ version: Version, beside siblings: Siblings, covered: (Version) -> Bool, at now: WallTime
     ) -> Version {
-        let change = version.metadata.control(self.addition).flatMap {
+        let change = version.metadata.control(.addition).flatMap {
             $0.getInteger(at: $0.readerIndex, as: Int64.self)
         }
         let isEnd = version.isGone
         if version.collectionKind != nil {
             // Its members carry all that a join needs, but for what this coordinator has added to numbers beside it.
-            guard isEnd else { return Collection.stored(version, beside: siblings.versions.filter { !covered($0) }) }
+            guard isEnd else {
+                return Collection.stored(version.withoutControls, beside: siblings.versions.filter { !covered($0) })
+            }
             return Version(
                 dot: version.dot, time: version.time, expiry: Self.endDate(version.time),
                 metadata: version.metadata.with([]), value: version.value)
         }
         guard change != nil || isEnd || siblings.versions.contains(where: { $0.isCounter }) else {
-            return version.metadata.hasControls ? version.with(metadata: version.metadata.with([])) : version
+            return version.withoutControls
         }
         var tally = Tally()
         guard let change else {
@@ -179,7 +188,7 @@ package struct Tally: Hashable, Sendable {
                 dot: version.dot, time: version.time,
                 expiry: isEnd ? Self.endDate(version.time) : version.expiry,
                 metadata: version.metadata.with(
-                    [(self.field, tally.encoded)] + (isEnd ? [(self.end, ByteBuffer())] : [])),
+                    [(.tally, tally.encoded)] + (isEnd ? [(.end, ByteBuffer())] : [])),
                 value: version.value)
         }
         for held in siblings.versions { tally.join(Tally(held)) }
@@ -187,8 +196,8 @@ package struct Tally: Hashable, Sendable {
         tally.add(change, by: version.dot)
         return Version(
             dot: version.dot, time: version.time, expiry: version.expiry,
-            metadata: version.metadata.with([(self.field, tally.encoded), (self.summed, ByteBuffer())]),
-            value: tally.value.map { ByteBuffer(string: String($0)) }
+            metadata: version.metadata.with([(.tally, tally.encoded), (.summed, ByteBuffer())]),
+            value: tally.value.map { $0 == Self.number(version.value) ? version.value : ByteBuffer(string: String($0)) }
                 ?? siblings.showingLatest().versions.first?.value ?? version.value)
     }
 
@@ -203,7 +212,7 @@ package struct Tally: Hashable, Sendable {
         }
         return Version(
             dot: latest.dot, time: latest.time, expiry: latest.expiry,
-            metadata: latest.metadata.with([(self.field, tally.encoded), (self.summed, ByteBuffer())]),
+            metadata: latest.metadata.with([(.tally, tally.encoded), (.summed, ByteBuffer())]),
             value: ByteBuffer(string: String(value)))
     }
 
@@ -211,7 +220,7 @@ package struct Tally: Hashable, Sendable {
 
     /// One byte for the form and one for the base: 0 none, 1 a text, 2 a number that follows, 3 deleted. Then the base, and the parts.
     var encoded: ByteBuffer {
-        var writer = ByteWriter()
+        var writer = ByteWriter(capacity: 48 + self.parts.count * 48)
         writer.writeInteger(1 as UInt8)
         let kind: UInt8 = self.base.map { $0.isOver ? 3 : $0.value == nil ? 1 : 2 } ?? 0
         writer.writeInteger(kind)
@@ -267,40 +276,7 @@ package struct Tally: Hashable, Sendable {
 
 extension Version {
     /// Whether it says more about a counter than its value does.
-    package var isCounter: Bool { self.metadata.hasControls }
+    package var isCounter: Bool { self.metadata.hasControls && self.journal == nil }
     /// Whether it stands for the end of a counter.
     fileprivate var isGone: Bool { self.metadata.isEnding }
-
-    fileprivate func with(metadata: VersionMetadata) -> Version {
-        Version(dot: self.dot, time: self.time, expiry: self.expiry, metadata: metadata, value: self.value)
-    }
-}
-
-extension VersionMetadata {
-    /// Fields whose names begin with a zero are the store's own, and shown to nobody.
-    private static func isControl(_ field: MetadataField) -> Bool { field.name.readableBytesView.first == 0 }
-
-    /// What the client has said.
-    package var shownFields: [MetadataField] {
-        self.hasControls ? self.fields.filter { !Self.isControl($0) } : self.fields
-    }
-
-    /// Whether it is that of a put that deletes.
-    package var isEnding: Bool { self.control(Tally.end) != nil }
-
-    /// Whether there are fields of the store's own.
-    fileprivate var hasControls: Bool { self.fields.last.map(Self.isControl) ?? false }
-
-    fileprivate func control(_ name: StaticString) -> ByteBuffer? {
-        guard self.hasControls else { return nil }
-        return self.fields.last { $0.name == ByteBuffer(staticString: name) }?.value
-    }
-
-    /// The same with these fields of the store's own, behind those of the client, and no others.
-    fileprivate func with(_ controls: [(StaticString, ByteBuffer)]) -> VersionMetadata {
-        let added = controls.map { MetadataField(name: ByteBuffer(staticString: $0.0), value: $0.1) }
-        let shown = self.shownFields.prefix(Self.fieldsMax - added.count)
-        // A field of a tally is far below its limit: 64 coordinators at most have 45 bytes each.
-        return (try? VersionMetadata(contentType: self.contentType, fields: shown + added)) ?? self
-    }
 }

@@ -115,7 +115,7 @@ package struct Version: Hashable, Sendable {
     package let value: ByteBuffer
 
     /// The longest value that is decoded. What clients may store is configured lower (8 MiB unless told).
-    package static let valueBytesMax = 64 << 20
+    package static let valueBytesMax = 256 << 20
 
     /// Names what one put stored.
     package init(dot: Dot, time: HybridTime, expiry: WallTime?, metadata: VersionMetadata, value: ByteBuffer) {

@@ -194,3 +194,13 @@ package enum ClientResponse: Hashable, Sendable {
     /// It did not succeed.
     case failed(Failure)
 }
+
+extension ClientResponse {
+    /// Whether a put that appends to a journal has done nothing, where one of the whole value could succeed.
+    package var refusesAppending: Bool {
+        switch self {
+        case .failed(.exists), .failed(.unavailable): true
+        default: false
+        }
+    }
+}

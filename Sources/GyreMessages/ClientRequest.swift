@@ -114,6 +114,8 @@ package struct GetRequest: Hashable, Sendable {
     /// Hold the object at its owners until whoever asked has written and releases it under this name, so that nobody else changes it in
     /// between in the same way. Only within a process; never on the wire.
     package var hold: RequestID?
+    /// How much of a journal the reader knows: it is shown what follows, or all of it. Nil for one that knows no journals.
+    package var journal: JournalMark?
 
     /// A get with the cluster's default quorum.
     package init(
@@ -161,21 +163,9 @@ package indirect enum WriteRequest: Hashable, Sendable {
 
     /// W and PW.
     package var sizes: (all: QuorumSize, primaries: QuorumSize) {
-        get {
-            switch self {
-            case .put(let put): (put.writes, put.primaryWrites)
-            case .delete(let delete): (delete.writes, delete.primaryWrites)
-            }
-        }
-        set {
-            switch self {
-            case .put(var put):
-                (put.writes, put.primaryWrites) = newValue
-                self = .put(put)
-            case .delete(var delete):
-                (delete.writes, delete.primaryWrites) = newValue
-                self = .delete(delete)
-            }
+        switch self {
+        case .put(let put): (put.writes, put.primaryWrites)
+        case .delete(let delete): (delete.writes, delete.primaryWrites)
         }
     }
 }
@@ -243,6 +233,8 @@ package enum ClientRequest: Hashable, Sendable {
 
     /// Whether it brings a value.
     package var isPut: Bool { if case .write(.put) = self { true } else { false } }
+    /// Whether it appends to a journal.
+    package var isAppending: Bool { if case .write(.put(let put)) = self { put.metadata.isAppending } else { false } }
     /// Bytes of the value that it brings.
     package var valueBytes: Int { if case .write(.put(let put)) = self { put.value.readableBytes } else { 0 } }
 }

@@ -42,6 +42,10 @@ package enum PeerMessage: Hashable, Sendable {
     case replicated(tag: UInt64, ReplicateOutcome)
     /// Read an object; `whole` asks for the record, otherwise for the digest.
     case fetch(tag: UInt64, name: ObjectName, whole: Bool)
+    /// Read the record of an object, but of a journal only what lies behind the mark; answered by `fetched`.
+    case fetchTail(tag: UInt64, name: ObjectName, after: JournalMark)
+    /// The answer to `replicate` with a tail that does not go on from what the replica holds, which is this much.
+    case behind(tag: UInt64, JournalMark)
     /// The answer to `fetch`.
     case fetched(tag: UInt64, FetchOutcome)
     /// Coordinate this client operation; it is not forwarded again.
@@ -89,7 +93,7 @@ package enum PeerMessage: Hashable, Sendable {
     package var tracedTag: UInt64? {
         switch self {
         case .replicate(let tag, _, _), .fetch(let tag, _, _), .forward(let tag, _, _), .hint(let tag, _, _, _),
-            .fetchHint(let tag, _, _, _):
+            .fetchHint(let tag, _, _, _), .fetchTail(let tag, _, _):
             tag
         default: nil
         }

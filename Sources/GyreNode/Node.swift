@@ -59,6 +59,7 @@ package struct Node: ~Copyable {
     var tombstones: TombstoneKeeper
     var notices = ExpiryNotices()
     var handoff: Handoff
+    var catchUps: CatchUps
     var trees: TreeKeeper
     var healing: Healing
     var status = StatusQueue()
@@ -127,6 +128,7 @@ package struct Node: ~Copyable {
         self.holds = HoldTable(
             life: life, from: mayHaveHeld ? now.instant.advanced(by: options.claimFarewell) : .start)
         self.handoff = Handoff(targets: recovered.hints.map(\.target), life: life)
+        self.catchUps = CatchUps(last: RequestID(client: StableHash.xxh3(life, seed: me.node.rawValue), sequence: 0))
         self.healing = Healing(
             life: life, budget: options.exchange.bytesPerSecond / 10,
             mustRebuild: me.replaces != nil && !recovered.isRefilled && options.trees.isOn)
@@ -155,11 +157,13 @@ package struct Node: ~Copyable {
         self.puts.index(of: tag) != nil || self.gets.index(of: tag) != nil || self.forwards.index(of: tag) != nil
     }
 
-    /// The first step of a life: leases dots and learns the ring from the members known.
-    package mutating func start(at now: Now, into effects: inout [NodeEffect]) {
+    /// The first step of a life: leases dots and learns the ring from the members known. `ownClient` names requests of this very process, which
+    /// never come twice.
+    package mutating func start(at now: Now, ownClient: UInt64? = nil, into effects: inout [NodeEffect]) {
         swap(&self.effects, &effects)
         defer { swap(&self.effects, &effects) }
         self.now = now
+        self.requestLog.exempt = ownClient
         self.leaseDots()
         if self.membership.me.replaces != nil, !self.healing.mustRebuild { self.retireReplaced() }
         self.confirmAlone()
@@ -265,7 +269,9 @@ package struct Node: ~Copyable {
         case .replicated(let tag, let outcome):
             self.onReplicated(from: node, tag, outcome)
         case .fetch(let tag, let name, let whole):
-            self.onFetch(from: node, tag, name, whole: whole)
+            self.onFetch(from: node, tag, name, whole ? .record : .digest)
+        case .fetchTail(let tag, let name, let mark): self.onFetch(from: node, tag, name, .tail(after: mark))
+        case .behind(let tag, let mark): self.onBehind(node, tag, mark)
         case .fetched(let tag, let outcome):
             if case .record(let record) = outcome { self.observe(record) }
             self.onFetched(from: node, tag, outcome)
@@ -326,6 +332,7 @@ package struct Node: ~Copyable {
         self.requestLog.expire(at: self.now.instant)
         self.leaseDots()
         self.deliverHints()
+        self.continueCatchUps()
         self.raiseExchangeBudget(self.now.instant.since(self.clocks.lastTick))
         self.clocks.lastTick = self.now.instant
         self.clocks.watch.look(at: self.now)
@@ -374,6 +381,7 @@ package struct Node: ~Copyable {
     /// Answers whoever asked.
     mutating func answer(_ target: ReplyTarget, _ response: ClientResponse) {
         switch target {
+        case .nobody: break
         case .hold(let tag): self.holds.writes.append((tag, response))
         case .clear(let tag, let place):
             self.clearAnswers.append(ClearAnswer(tag: tag, place: place, response: response))

@@ -26,6 +26,8 @@ package struct NodeOptions: Sendable {
     package var partitionCount = 1_024
     /// Largest value a client may put.
     package var valueBytesMax = 8 << 20
+    /// A collection of more bytes becomes a journal.
+    package var wholeBytesMax = 2 << 10
     /// Most actors in a context that comes from a client.
     package var contextActorsMax = 64
     /// Operations in flight, of clients and of peers; more are refused as overloaded.

@@ -205,7 +205,7 @@ final class NodeShell {
         self.refreshAccess()
         self.isStepping = true
         var effects: [NodeEffect] = []
-        self.node.start(at: self.now, into: &effects)
+        self.node.start(at: self.now, ownClient: self.clientNumber, into: &effects)
         self.endTurn(&effects)
         let bound = NIOLoopBound(self, eventLoop: self.loop)
         let interval = TimeAmount.nanoseconds(self.node.options.tickInterval.nanoseconds)
@@ -285,7 +285,7 @@ final class NodeShell {
 
     private func onSecond() {
         self.readClock()
-        self.redis.note(self.node.membership.members)
+        self.redis.onSecond(self.node.membership.members)
         self.dialClaims()
         self.checkCertificates()
         self.releaseMarkers()

@@ -199,7 +199,7 @@ extension SimWorld {
 
     /// INV 7: all owners are byte-equal. INV 9: nobody else holds anything.
     private func firstDifference() -> Violation? {
-        for name in self.workload.names {
+        for name in self.workload.names + self.collections.names {
             let owners = self.owners(of: name)
             guard let first = owners.first else { continue }
             for machine in self.members where !owners.contains(machine.index) && machine.disk.held(name) != nil {

@@ -176,6 +176,8 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case counted
     /// Members of sets were added and removed, and it was right at the end.
     case gathered
+    /// A change of a collection was appended to its journal.
+    case appended
     /// A write missed its quorum after it had begun.
     case writeUnknown
     /// An operation was refused because too few replicas could be reached.

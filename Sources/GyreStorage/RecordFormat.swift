@@ -57,9 +57,14 @@ package enum RecordFormat {
 
     /// Appends the value bytes of `record`.
     package static func write(_ record: ObjectRecord, into buffer: inout ByteWriter) {
+        self.writeHead(of: record, into: &buffer)
+        buffer.writeImmutableBuffer(record.body)
+    }
+
+    /// Appends those before its body.
+    package static func writeHead(of record: ObjectRecord, into buffer: inout ByteWriter) {
         buffer.writeInteger(self.version)
         buffer.writeInteger(record.digest.rawValue)
-        buffer.writeImmutableBuffer(record.body)
     }
 
     /// Reads value bytes found under `name`; the body is a slice of them. Verifies version and digest and looks at the
@@ -68,9 +73,15 @@ package enum RecordFormat {
         var reader = ByteReader(value)
         guard (try? reader.readFixed(as: UInt8.self)) == self.version,
             let digest = try? reader.readFixed(as: UInt64.self),
-            digest == reader.xxh3OfRest(seed: name.token.rawValue),
-            let body = reader.readSlice(length: reader.readableBytes), let summary = try? Siblings.peek(body)
+            let body = reader.readSlice(length: reader.readableBytes), let summary = try? Siblings.peek(body),
+            digest == Siblings.hash(body, seed: name.token.rawValue)
         else { return .corrupt }
+        // The digest of a journal stands for its mark, and the mark for the entries.
+        if summary.hasJournal, let version = Siblings(journal: body)?.versions.first, version.bytesMissing <= 0,
+            version.entries(after: .start) == nil
+        {
+            return .corrupt
+        }
         let record = ObjectRecord(
             body: body, digest: RecordDigest(rawValue: digest), versionCount: summary.versionCount,
             hasExpiry: summary.hasExpiry)

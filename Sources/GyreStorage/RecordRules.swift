@@ -31,6 +31,7 @@ package enum RecordRules {
         case (.corrupt, _): .refused(.corrupt)
         case (.held(let record), .digest): .digest(record.digest)
         case (.held(let record), .record): .record(record.body, record.digest)
+        case (.held(let record), .tail(let mark)): .record(record.tail(after: mark), record.digest)
         }
     }
 
@@ -48,16 +49,26 @@ package enum RecordRules {
             siblings = decoded
         }
         let shown: VersionVector
+        var entry: ByteBuffer?
         switch update {
         case .put(var version, let seen, let ifAbsent, let now, let collecting, let isDated):
-            if !isDated { version = self.dated(version, after: siblings) }
+            if !isDated { self.date(&version, after: siblings) }
             if let collecting, case .held(let record) = held, record.hasExpiry {
                 siblings = siblings.hidingExpired(at: collecting)
             }
             let before = self.liveCount(siblings, at: now)
             if ifAbsent, before > 0 { return RecordDecision(.refused(.exists)) }
             guard siblings.isFresh(version.dot) else { return RecordDecision(.refused(.dotCovered)) }
-            version = Tally.version(version, beside: siblings, covered: { seen.covers($0.dot) }, at: now)
+            let mark = version.metadata.appendsTo
+            if let mark, mark != .start {
+                guard let longer = self.append(version, at: mark, to: siblings, seen) else {
+                    return RecordDecision(.refused(.exists))
+                }
+                (version, entry) = (longer, longer.last(longer.bytes(after: mark)))
+            } else {
+                version = Tally.version(version, beside: siblings, covered: { seen.covers($0.dot) }, at: now)
+                if mark != nil { version = version.entry(after: .start) ?? version }
+            }
             siblings.put(version, seen: seen)
             // What has expired waits to be collected, and is no sibling that anybody could merge.
             let after = self.liveCount(siblings, at: now)
@@ -85,15 +96,17 @@ package enum RecordRules {
             return RecordDecision(.updated(record.body, record.digest, context: shown, change: nil))
         }
         let change = RecordChange(held, after: record)
-        return RecordDecision(
-            .updated(record.body, record.digest, context: shown, change: change), write: record)
+        let told = entry.map { siblings.with(entries: $0).encoded } ?? record.body
+        return RecordDecision(.updated(told, record.digest, context: shown, change: change), write: record)
     }
 
-    /// The version, dated later than everything that is held. The clock of a node may be behind, or have been so when it started; here
+    /// Dates the version later than everything that is held. The clock of a node may be behind, or have been so when it started; here
     /// alone it is certain what the new version is put beside.
-    private static func dated(_ version: Version, after siblings: Siblings) -> Version {
-        guard let latest = siblings.versions.lazy.map(\.time).max(), version.time <= latest else { return version }
-        return Version(
+    private static func date(_ version: inout Version, after siblings: Siblings) {
+        var latest: HybridTime?
+        for index in siblings.versions.indices { latest = max(latest ?? .zero, siblings.versions[index].time) }
+        guard let latest, version.time <= latest else { return }
+        version = Version(
             dot: version.dot, time: latest.next, expiry: version.expiry, metadata: version.metadata,
             value: version.value)
     }
@@ -133,6 +146,7 @@ package enum RecordRules {
         }
         if case .corrupt = held, !heals { return RecordDecision(.refused(.corrupt)) }
         let decoded = self.decoded(incoming)
+        if let decoded, let decision = self.mergeTails(held, decoded, name: name) { return decision }
         var mine: Siblings?
         if case .held(let record) = held {
             // The usual case: all is news to this side and known to the other, whose bytes are stored as they came. The versions
@@ -191,7 +205,7 @@ package enum RecordRules {
 
     /// How many values are held that have not expired by then.
     private static func liveCount(_ siblings: Siblings, at now: WallTime) -> Int {
-        siblings.versions.count { !$0.isExpired(at: now) }
+        siblings.versions.indices.count { siblings.versions[$0].expiry.map { $0 > now } ?? true }
     }
 
     /// True when siblings make the record longer than it may be, and longer than it was.
@@ -207,11 +221,11 @@ package enum RecordRules {
             || siblings.context.entries.count > VersionVector.actorsMax
     }
 
-    private static func decoded(_ body: ByteBuffer) -> Siblings? {
+    static func decoded(_ body: ByteBuffer) -> Siblings? {
         try? Siblings(encoded: body)
     }
 
-    private static func record(of siblings: Siblings, name: ObjectName) -> ObjectRecord {
+    static func record(of siblings: Siblings, name: ObjectName) -> ObjectRecord {
         let body = siblings.encoded
         return self.record(of: siblings, as: body, RecordDigest(of: body, name: name))
     }

@@ -16,6 +16,8 @@ package enum StorageTable: UInt8, Sendable {
     case endings = 0x04
     /// One record a large record: where it lies in which file.
     case values = 0x05
+    /// One record a run of entries of a journal, which its object no longer has itself.
+    case journals = 0x06
 }
 
 /// Where a record lies in the store: table, token (8 bytes, big-endian), bucket length (1 byte), bucket, key.
@@ -55,9 +57,7 @@ package enum StorageKey {
 
     /// The storage key of the object `name`.
     package static func bytes(of name: ObjectName) -> ByteBuffer {
-        var writer = ByteWriter()
-        writer.reserveCapacity(
-            minimumWritableBytes: self.headBytes + name.bucket.readableBytes + name.key.readableBytes)
+        var writer = ByteWriter(capacity: self.headBytes + name.bucket.readableBytes + name.key.readableBytes)
         self.write(name, into: &writer)
         return writer.finish()
     }
@@ -84,6 +84,16 @@ package enum StorageKey {
         buffer.writeInteger(StorageTable.endings.rawValue)
         buffer.writeInteger(ending.rawValue)
         if let token { buffer.writeInteger(token.rawValue) }
+        return buffer.finish()
+    }
+
+    /// The key of the entries of a journal that end at `end`: table, length of the key (2 bytes), then as that of an object, then the end (4 bytes).
+    package static func run(of name: ObjectName, end: Int) -> ByteBuffer {
+        var buffer = ByteWriter()
+        buffer.writeInteger(StorageTable.journals.rawValue)
+        buffer.writeInteger(UInt16(clamping: name.key.readableBytes))
+        self.writeRest(name, into: &buffer)
+        buffer.writeInteger(UInt32(clamping: end))
         return buffer.finish()
     }
 

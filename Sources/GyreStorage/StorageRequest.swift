@@ -23,7 +23,7 @@ package struct RecordDigest: Hashable, Sendable {
 
     /// The fingerprint of `record`, the canonical `Siblings` bytes stored under `name`.
     package init(of record: ByteBuffer, name: ObjectName) {
-        self.rawValue = StableHash.xxh3(record, seed: name.token.rawValue)
+        self.rawValue = Siblings.hash(record, seed: name.token.rawValue)
     }
 }
 
@@ -40,12 +40,13 @@ package enum Update: Sendable {
 }
 
 /// How much of an object a read wants.
-package enum ReadDepth: UInt8, Sendable {
-    // On the wire; never renumber.
+package enum ReadDepth: Hashable, Sendable {
     /// The digest only.
-    case digest = 1
+    case digest
     /// The whole record.
-    case record = 2
+    case record
+    /// The record; of a journal only the entries behind the mark, and none where that is of another one.
+    case tail(after: JournalMark)
 }
 
 /// One thing the node asks of its disk. Every request gets exactly one reply, unless the process dies first.
@@ -196,8 +197,10 @@ package enum StorageRefusal: Hashable, Sendable {
     case corrupt
     /// The bytes to merge are not a canonical record.
     case malformed
-    /// The object already has a live sibling and the put asked for none.
+    /// The object already has a live sibling and the put asked for none, or it is not the journal that the put appends to.
     case exists
+    /// The tail to merge does not go on from what is held, which is a journal up to this mark, or none.
+    case behind(JournalMark)
     /// The dot of the put is covered by the context held: somebody forged a context. Another coordinator can do it.
     case dotCovered
     /// One more sibling would exceed the limit for new client data.
@@ -241,7 +244,7 @@ package enum StorageOutcome: Sendable {
     case digest(RecordDigest)
     /// Nothing is held under that name, not even a tombstone.
     case absent
-    /// The update is durable; this is the record that now stands, and the context its writer may be told: it covers no
+    /// The update is durable; this is the record that now stands, of a journal perhaps a tail, and the context its writer may be told: it covers no
     /// sibling that the writer was not shown.
     case updated(ByteBuffer, RecordDigest, context: VersionVector, change: RecordChange?)
     /// The merge is durable; `clash` when one dot was found with two values (a broken invariant to report).

@@ -46,11 +46,11 @@ struct CollectionTests {
             metadata: collection.kind.metadata, value: collection.encoded)
     }
 
-    @Test(arguments: 0..<200)
-    func sidesThatChangeApartAgreeWithTheTwin(seed: UInt64) throws {
-        var random = SeededRandom(seed: seed)
+    @Test(arguments: [Collection.Kind.set, .hash, .sorted, .list], 0..<50)
+    func sidesThatChangeApartAgreeWithTheTwin(kind: Collection.Kind, seed: UInt64) throws {
+        var random = SeededRandom(seed: seed * 8 + UInt64(kind.rawValue))
         let first = Dot(node: NodeID(rawValue: 9), counter: 1)
-        var sides = (0..<3).map { _ in Side(version: Self.version(Collection(.hash), first)) }
+        var sides = (0..<3).map { _ in Side(version: Self.version(Collection(kind), first)) }
         var counter: UInt64 = 1
         for _ in 0..<60 {
             let place = Int(random.below(3))

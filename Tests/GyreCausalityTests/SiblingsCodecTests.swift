@@ -115,7 +115,7 @@ import Testing
         Refusal(
             testDescription: "another format version", bytes: [0x02, 0, 0], error: .invalid(field: "siblings format")
         ),
-        Refusal(testDescription: "an unknown flag", bytes: [0x21, 0, 0], error: .invalid(field: "siblings format")),
+        Refusal(testDescription: "an unknown flag", bytes: [0x41, 0, 0], error: .invalid(field: "siblings format")),
         Refusal(
             testDescription: "an expiry flag over no versions", bytes: [0x11, 0, 0],
             error: .invalid(field: "siblings flags")
@@ -159,9 +159,9 @@ import Testing
             bytes: [0x01, 1] + contextOfA + version([0, 1], [2, 0, 65]), error: .tooMany(count: 65, countMax: 64)
         ),
         Refusal(
-            testDescription: "a value above 64 MiB",
-            bytes: [0x01, 1] + contextOfA + version([0, 1], [0, 0x81, 0x80, 0x80, 0x20]),
-            error: .tooLong(bytes: 67_108_865, bytesMax: 67_108_864)
+            testDescription: "a value above 256 MiB",
+            bytes: [0x01, 1] + contextOfA + version([0, 1], [0, 0x81, 0x80, 0x80, 0x80, 0x01]),
+            error: .tooLong(bytes: 268_435_457, bytesMax: 268_435_456)
         ),
     ])
     func decodingRefuses(_ example: Refusal) {

@@ -37,7 +37,7 @@ private let impostors: [BadBytes] = [
     BadBytes(testDescription: "a request of length 0", bytes: forgedFrame(kind: 0x10, payload: [])),
     BadBytes(testDescription: "a request of length -1", bytes: forgedHeader(kind: 0x10, length: .max)),
     BadBytes(testDescription: "a request of length 2^31", bytes: forgedHeader(kind: 0x10, length: 1 << 31)),
-    BadBytes(testDescription: "a request above 16 MiB", bytes: forgedHeader(kind: 0x10, length: 16 << 20)),
+    BadBytes(testDescription: "a request above 40 MiB", bytes: forgedHeader(kind: 0x10, length: 40 << 20)),
     BadBytes(
         testDescription: "a request that is all ones",
         bytes: forgedFrame(kind: 0x10, payload: [UInt8](repeating: 0xFF, count: 300))),

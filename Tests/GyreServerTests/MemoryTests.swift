@@ -50,6 +50,24 @@ struct MemoryTests {
         }
     }
 
+    @Test("counts frames that are not whole yet")
+    func unfinishedFrames() async throws {
+        var limits = ShellLimits()
+        limits.memoryMax = 32 << 20
+        try await TestServer.with(limits: limits) { test in
+            let sockets = try (0..<8).map { _ in try RawSocket(port: test.port) }
+            let begun = forgedHeader(kind: 0x10, length: 32 << 20) + [UInt8](repeating: 0, count: 24 << 20)
+            var taken = 0
+            for socket in sockets {
+                _ = try socket.introduce()
+                if (try? socket.send(begun)) != nil { taken += 1 }
+            }
+            #expect(taken >= 2)
+            #expect((24 << 20...56 << 20).contains(test.server.memory.held))
+            withExtendedLifetime(sockets) {}
+        }
+    }
+
     @Test("is a part of what the control group allows")
     func groups() {
         func limit(_ files: [String: String]) -> Int? { SystemMemory.groupLimit { files[$0] } }

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 import GyreWire
 import NIOCore
@@ -22,11 +23,12 @@ struct RespJobTests {
                     .ask(.admin(.status)) { _, _ in .answer(.bulk(ByteBuffer(repeating: 1, count: size(part)))) }
                 })
             job.begin(
+                on: nil,
                 ask: { _, part in
                     waiting.append(part)
                     asked += 1
                     most = max(most, waiting.count)
-                }, release: { _ in }, done: { answer = $0 })
+                }, done: { answer = $0 })
             let now = WallTime(milliseconds: 0)
             while !waiting.isEmpty { job.take(.failed(.timeout), part: waiting.removeFirst(), at: now) }
             return (most, asked, answer)
@@ -42,4 +44,19 @@ struct RespJobTests {
         let mixed = run { $0 % 100 == 99 ? Self.mebibyte : 100 }
         #expect(mixed.most <= 128 && mixed.asked == 1_000)
     }
+}
+
+@Test func aListThatWasEmptyWithinAStepWakesThoseWhoWait() throws {
+    let (now, job) = (WallTime(milliseconds: 0), ByteBuffer(string: "job"))
+    let name = try ObjectName(bucket: job, key: job)
+    var list = Collection(.list)
+    list.put(Collection.placeKey(0, mark: 1), job)
+    var siblings = Siblings()
+    let dot = Dot(node: NodeID(rawValue: 1), counter: 1)
+    siblings.put(
+        Version(dot: dot, time: .zero, expiry: nil, metadata: list.kind.metadata, value: list.encoded), seen: .blind)
+    var cell = try #require(RespCell(.found(record: siblings.encoded), at: now))
+    #expect(RespAction.pop(2, isFront: true, from: &cell) == [job])
+    RespAction.push([job], isFront: false, to: &cell)
+    if case .filled = cell.news(name) {} else { Issue.record("nobody is told") }
 }

@@ -26,15 +26,15 @@ struct HeaderCase: Sendable, CustomTestStringConvertible {
 private let badHeaders = [
     HeaderCase(
         testDescription: "a length of 2^32 - 1 is refused", bytes: header(length: .max),
-        error: .frameTooLong(bytes: 16 + 0xFFFF_FFFF, bytesMax: WireLimits.frameBytesMax)
+        error: .frameTooLong(bytes: 16 + 0xFFFF_FFFF, bytesMax: WireLimits.requestFrameBytesMax)
     ),
     HeaderCase(
         testDescription: "a length of 2^31 is refused", bytes: header(length: 1 << 31),
-        error: .frameTooLong(bytes: 16 + 1 << 31, bytesMax: WireLimits.frameBytesMax)
+        error: .frameTooLong(bytes: 16 + 1 << 31, bytesMax: WireLimits.requestFrameBytesMax)
     ),
     HeaderCase(
-        testDescription: "one byte above the limit is refused", bytes: header(length: (16 << 20) - 15),
-        error: .frameTooLong(bytes: (16 << 20) + 1, bytesMax: WireLimits.frameBytesMax)
+        testDescription: "one byte above the limit is refused", bytes: header(length: (40 << 20) - 15),
+        error: .frameTooLong(bytes: (40 << 20) + 1, bytesMax: WireLimits.requestFrameBytesMax)
     ),
     HeaderCase(
         testDescription: "a stranger's hello above 4 KiB is refused", bytes: header(length: 4_081, kind: 1),

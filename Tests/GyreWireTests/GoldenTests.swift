@@ -211,10 +211,22 @@ extension Golden {
             ("buckets-records", .peer(.buckets(.records(records, wantsRest: true)))),
         ]
     }
+
+    static func journalFrames() throws -> [(String, Frame)] {
+        var reader = ByteReader(ByteBuffer(bytes: 1...20))
+        let mark = try JournalMark(decoding: &reader)
+        var get = GetRequest(name: try ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "k")))
+        get.journal = mark
+        return [
+            ("get-journal", .request(tag: 1, timeoutMilliseconds: 1_000, .get(get))),
+            ("fetch-tail", .peer(.fetchTail(tag: 1, name: get.name, after: mark))),
+            ("behind", .peer(.behind(tag: 1, mark))),
+        ]
+    }
 }
 
 @Test func everyKindOfFrameHasItsGoldenBytes() throws {
-    let frames = try Golden.frames()
+    let frames = try Golden.frames() + Golden.journalFrames()
     let lines = goldenBytes.split(separator: "\n").map { $0.split(separator: " ") }
     let golden = Dictionary(uniqueKeysWithValues: lines.map { (String($0[0]), $0.dropFirst().joined()) })
     var actual = ""

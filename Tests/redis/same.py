@@ -52,7 +52,7 @@ SET k abc | EVAL "local r = redis.pcall('INCR',KEYS[1]) return r['err']" 1 k | E
 EVAL "return redis.sha1hex('')" 0 | EVAL "return redis.sha1hex('abc')" 0 | EVAL "return redis.status_reply('TEST')" 0 | EVAL "return redis.error_reply('MY ERR')" 0 | EVAL "return type(redis.call('TIME')[1])" 0 | EVAL "return tostring(redis.call('PING')['ok'])" 0
 EVAL "return cjson.encode({1,2,{a='x'}})" 0 | EVAL "return cjson.decode(ARGV[1]).b[2]" 0 '{"b":[1,42]}' | EVAL "return bit.band(12,10)" 0 | EVAL "return bit.tohex(255)" 0 | EVAL "return string.format('%.2f',math.floor(7.9))" 0 | EVAL "return #string.rep('x',1000)" 0
 SCRIPT LOAD "return 7" | EVALSHA 1cb8a21ddab2c7ae6c4a1ae6a98b1bba2d1ba0a7 0 | SCRIPT EXISTS ffffffffffffffffffffffffffffffffffffffff | EVALSHA ffffffffffffffffffffffffffffffffffffffff 0 | EVAL "return 1" | EVAL "return 1" x | EVAL "return 1" -1 | EVAL "return 1" 2 a
-EVAL_RO "return redis.call('GET',KEYS[1])" 1 k | SET k v | EVAL_RO "return redis.call('GET',KEYS[1])" 1 k | MULTI | SET a 1 | EVAL "return redis.call('INCR',KEYS[1])" 1 a | GET a | EXEC
+EVAL "return redis.call('INCR',KEYS[1]..KEYS[2])" 2 '' c | EVAL_RO "return redis.call('GET',KEYS[1])" 1 k | SET k v | EVAL_RO "return redis.call('GET',KEYS[1])" 1 k | MULTI | SET a 1 | EVAL "return redis.call('INCR',KEYS[1])" 1 a | GET a | EXEC
 EVAL "return tonumber('0x10')" 0 | EVAL "local t = {} for i=1,3 do t[i] = i*2 end return t" 0 | EVAL "return {tostring(1/2), select('#',1,2,3), (string.gsub('hello','l','L'))}" 0 | EVAL "return unpack({1,2})" 0 | EVAL "return table.concat({'a','b'},'-')" 0
 PUBLISH a x | PUBSUB NUMSUB a | PUBSUB NUMPAT | PUBSUB CHANNELS nothing* | CLUSTER INFO | UNSUBSCRIBE | PUNSUBSCRIBE x | PUBLISH a
 SUBSCRIBE a | UNSUBSCRIBE a | PSUBSCRIBE x* | PUNSUBSCRIBE
@@ -117,4 +117,5 @@ def main():
     return differences > 0 or asked < 500
 
 
-sys.exit(main())
+if __name__ == "__main__":
+    sys.exit(main())

@@ -185,4 +185,5 @@ def check(new):
     sys.exit(bool(failed))
 
 
-{"record": record, "check": check}[sys.argv[1]](os.path.abspath(sys.argv[2]))
+if __name__ == "__main__":
+    {"record": record, "check": check}[sys.argv[1]](os.path.abspath(sys.argv[2]))

@@ -27,7 +27,9 @@ extension ObjectRoutes {
         let id = self.local.makeRequestID()
         defer { self.local.release(id) }
         var found = try await self.read(kind, request, hold: id)
+        let most = max(found.all.bytes, Collection.bytesMax)
         try changes.apply(to: &found.all, at: found.now)
+        guard found.all.bytes <= most else { throw Refusal(.tooLarge(limit: UInt64(Collection.bytesMax))) }
         if found.all.isChanged {
             let (value, metadata) = found.written
             let put = PutRequest(

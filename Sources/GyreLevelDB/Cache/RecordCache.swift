@@ -43,7 +43,10 @@ final class RecordCache: Sendable {
             let outcome: StorageOutcome?
             switch depth {
             case .digest: outcome = self.slab.committedDigest(name).map(StorageOutcome.digest)
-            case .record: outcome = self.slab.record(name, isCommitted: true).map { .record($0.body, $0.digest) }
+            case .record, .tail:
+                guard let record = self.slab.record(name, isCommitted: true), record.startMissing(for: depth) == nil
+                else { return nil }
+                outcome = RecordRules.read(.held(record), depth: depth)
             }
             if outcome != nil { self.figures.hits &+= 1 }
             return outcome

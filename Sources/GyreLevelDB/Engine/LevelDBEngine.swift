@@ -92,7 +92,8 @@ package final class LevelDBEngine: Sendable {
     /// to read.
     package func read(_ name: ObjectName, _ depth: ReadDepth) throws(StorageFailure) -> StorageOutcome {
         var scratch = ByteBuffer()
-        return RecordRules.read(try self.held(RecordPlace(name), scratch: &scratch), depth: depth)
+        let held = try self.held(RecordPlace(name), scratch: &scratch)
+        return RecordRules.read(try self.completed(held, of: name, for: depth), depth: depth)
     }
 
     /// The answer to a read that needs neither LevelDB nor its thread; nil for any other. From any
@@ -110,7 +111,7 @@ package final class LevelDBEngine: Sendable {
         case .missed(let ticket):
             let held = try self.held(RecordPlace(name), scratch: &scratch)
             if let ticket, case .held(let record) = held { self.cache.add(name, record, ticket) }
-            return RecordRules.read(held, depth: depth)
+            return RecordRules.read(try self.completed(held, of: name, for: depth), depth: depth)
         }
     }
 
@@ -241,7 +242,10 @@ package final class LevelDBEngine: Sendable {
             scratch.clear(minimumCapacity: value.count)
             scratch.writeBytes(value)
             let held: HeldRecord
-            do throws(StorageFailure) { held = try self.record(scratch, of: name, at: key) } catch {
+            do throws(StorageFailure) {
+                let found = try self.record(scratch, of: name, at: key)
+                held = shape == .heads ? found : try self.completed(found, of: name, for: .record)
+            } catch {
                 failure = error
                 return .end
             }
@@ -430,62 +434,5 @@ package final class LevelDBEngine: Sendable {
         if isNew { batch.put(NodeRecord.endings.key, NodeRecord.endings.value(ByteBuffer())) }
         batch.put(NodeRecord.owner.key, NodeRecord.owner.value(ByteBuffer(integer: owner.rawValue)))
         try database.write(batch, isSynced: true)
-    }
-}
-
-/// Numbers that several threads read while one counts.
-final class EngineCounters: Sendable {
-    let keys = Atomic<UInt64>(0)
-    let tombstones = Atomic<UInt64>(0)
-    let corruptRecords = Atomic<UInt64>(0)
-    let commits = Atomic<UInt64>(0)
-    let committedWrites = Atomic<UInt64>(0)
-    let falsePositives = Atomic<UInt64>(0)
-    /// About what the records that stand take on the disk, and what records took that were replaced or removed since the start.
-    let liveBytes = Atomic<Int64>(0)
-    let garbageMade = Atomic<Int64>(0)
-    private let hints = Mutex(HintTotals())
-    private let groups = Mutex(CommitFigures())
-    private let lastDamage = Mutex<String?>(nil)
-
-    /// Counts a record that cannot be read, since LevelDB finds a file damaged.
-    func noteDamage(_ text: String) {
-        self.corruptRecords.wrappingAdd(1, ordering: .relaxed)
-        self.lastDamage.withLock { $0 = text }
-    }
-
-    /// The last text noted.
-    var damage: String? { self.lastDamage.withLock { $0 } }
-
-    /// Counts one group commit.
-    func noteCommit(nanoseconds: Int64, writes: Int) {
-        self.groups.withLock { figures in
-            figures.microseconds.record(UInt64(clamping: nanoseconds / 1_000))
-            figures.writes.record(UInt64(writes))
-            if nanoseconds >= CommitFigures.stallNanoseconds { figures.stalls &+= 1 }
-        }
-    }
-
-    /// What was counted of group commits.
-    var commitFigures: CommitFigures { self.groups.withLock { $0 } }
-
-    /// Publishes the totals of hints.
-    func set(_ totals: HintTotals) { self.hints.withLock { $0 = totals } }
-
-    /// The totals of hints last published.
-    var hintTotals: HintTotals { self.hints.withLock { $0 } }
-
-    /// Publishes the counts of objects.
-    func set(_ counts: ObjectCounts) {
-        self.keys.store(counts.keys, ordering: .relaxed)
-        self.tombstones.store(counts.tombstones, ordering: .relaxed)
-    }
-
-    /// The counts last published.
-    var objectCounts: ObjectCounts {
-        var counts = ObjectCounts()
-        counts.keys = self.keys.load(ordering: .relaxed)
-        counts.tombstones = self.tombstones.load(ordering: .relaxed)
-        return counts
     }
 }

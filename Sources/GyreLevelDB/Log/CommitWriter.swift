@@ -11,7 +11,9 @@ package struct CommitWriter: ~Copyable {
     let engine: LevelDBEngine
     var batch: WriteBatch
     /// Large records, which lie in files of their own.
-    private var values: ValueWriter
+    var values: ValueWriter
+    /// Journals whose runs the commit under way has changed, so that LevelDB does not know them yet.
+    var runsChanged: Set<ObjectName> = []
     /// What is dead or will be, by when.
     var endings = EndingsIndex()
     /// What the commit under way has written and the cache does not keep; nil where something was taken away.
@@ -23,7 +25,7 @@ package struct CommitWriter: ~Copyable {
     private var ceiling: UInt64
     private var keyScratch = ByteBuffer()
     private var entryScratch = ByteBuffer()
-    private var batchBytes = 0
+    var batchBytes = 0
     private var tablePace: TablePace
     private var hasUnsynced = false
     private var unnotedBytes = 0
@@ -77,7 +79,7 @@ package struct CommitWriter: ~Copyable {
             // begin a commit.
             let request = requests[index]
             if request.seesDiskOnly, self.batch.count > 0 { break }
-            let outcome = try self.outcome(of: request)
+            guard let outcome = try self.outcome(of: request) else { break }
             replies.append(StorageReply(tag: request.tag, outcome: outcome))
             index += 1
         }
@@ -103,6 +105,7 @@ package struct CommitWriter: ~Copyable {
         // Keys and what LevelDB adds to each entry, besides the values.
         let written = self.batchBytes - self.values.bytes + self.batch.count * 64
         self.values.end()
+        if !self.runsChanged.isEmpty { self.runsChanged = [] }
         self.batch.clear()
         let database = self.engine.database
         let isBehind = self.tablePace.isBehind(after: written, at: Mailbox.clock) { database.levelZeroTables }
@@ -145,21 +148,34 @@ package struct CommitWriter: ~Copyable {
         self.put(.liveBytes, ByteBuffer(integer: live))
     }
 
-    private mutating func outcome(of request: StorageRequest) throws(StorageFailure) -> StorageOutcome {
+    /// Nil for a request that has to wait for the next commit.
+    private mutating func outcome(of request: StorageRequest) throws(StorageFailure) -> StorageOutcome? {
         switch request {
         case .read(_, let name, let depth):
-            return RecordRules.read(try self.engine.held(RecordPlace(name), scratch: &self.keyScratch), depth: depth)
+            return try self.engine.read(name, depth)
         case .update(_, let name, let update):
             return try self.change(RecordPlace(name)) { RecordRules.update($0, update, name: name) }
         case .merge(_, let name, let record, let isPatient):
             if isPatient { self.mayWalk = true }
             return try self.change(RecordPlace(name)) { RecordRules.merge($0, record, name: name, heals: false) }
         case .heal(_, let name, let record):
-            if self.overlay[RecordPlace(name)] == nil, let known = self.engine.cache.record(name),
+            if self.runsChanged.contains(name) { return nil }
+            let current = try self.current(RecordPlace(name))
+            if case .held = current, case .corrupt = try self.whole(current, of: name) {
+                return try self.change(RecordPlace(name)) { _ in
+                    RecordRules.merge(.corrupt, record, name: name, heals: true)
+                }
+            }
+            if self.overlay[RecordPlace(name)] == nil, self.engine.cache.record(name) != nil,
                 case .corrupt = try self.engine.held(RecordPlace(name), scratch: &self.keyScratch)
             {
                 // What stood there is still in memory, and that is written again.
-                return try self.change(RecordPlace(name)) { _ in RecordRules.restore(known, record, name: name) }
+                return try self.change(RecordPlace(name)) { held in
+                    guard case .held(let known) = held else {
+                        return RecordRules.merge(held, record, name: name, heals: true)
+                    }
+                    return RecordRules.restore(known, record, name: name)
+                }
             }
             return try self.change(RecordPlace(name)) { RecordRules.merge($0, record, name: name, heals: true) }
         case .collect(_, let name, let moment, let since):
@@ -192,7 +208,7 @@ package struct CommitWriter: ~Copyable {
         }
     }
 
-    private mutating func outcome(of hint: HintRequest) throws(StorageFailure) -> StorageOutcome {
+    private mutating func outcome(of hint: HintRequest) throws(StorageFailure) -> StorageOutcome? {
         switch hint {
         case .keep(let target, let name, let record, let wall):
             return try self.change(RecordPlace(name, hintFor: target), at: wall) {
@@ -242,7 +258,10 @@ package struct CommitWriter: ~Copyable {
         var current = try self.current(place, onDisk: true)
         // Whoever asks without a digest could not read what is on disk; what memory holds says nothing of that.
         if case .corrupt = current, digest != nil, let known = self.engine.cache.record(name) { current = .held(known) }
-        guard RecordRules.mayDrop(current, digest) else { return false }
+        guard RecordRules.mayDrop(digest == nil ? try self.whole(current, of: name) : current, digest) else {
+            return false
+        }
+        if current.mayHaveRuns { try self.removeRuns(of: name) }
         self.counts.remove(current)
         try self.release(place, current)
         self.endings.replace(name, current, with: nil, in: &self.batch)
@@ -267,10 +286,17 @@ package struct CommitWriter: ~Copyable {
     /// Decides over what stands at `place` and puts what is to stand there into the batch.
     private mutating func change(
         _ place: RecordPlace, at wall: WallTime = WallTime(milliseconds: 0), _ decide: (HeldRecord) -> RecordDecision
-    ) throws(StorageFailure) -> StorageOutcome {
+    ) throws(StorageFailure) -> StorageOutcome? {
         let current = try self.current(place)
-        let decision = decide(current)
-        guard let record = decision.write else { return decision.outcome }
+        var decision = decide(current)
+        if place.target == nil, current.mayHaveRuns, let next = decision.write, !HeldRecord.held(next).mayHaveRuns {
+            // Something takes the place of a journal, or becomes its sibling.
+            if self.runsChanged.contains(place.name) { return nil }
+            if next.versionCount > 1 { decision = decide(try self.whole(current, of: place.name)) }
+            if decision.write != nil { try self.removeRuns(of: place.name) }
+        }
+        guard var record = decision.write else { return decision.outcome }
+        if place.target == nil { record = try self.sealed(record, after: current, of: place.name) }
         self.entryScratch.clear()
         var writer = ByteWriter(taking: &self.entryScratch)
         place.writeKey(into: &writer)

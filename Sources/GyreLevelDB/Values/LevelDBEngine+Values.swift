@@ -46,10 +46,16 @@ extension LevelDBEngine {
     /// Where the record at `place` lies, if it has a place in a file of its own there; `scratch` is reused for the storage key.
     func valuePlace(of place: RecordPlace, _ scratch: inout ByteBuffer) throws(StorageFailure) -> ValuePlace? {
         place.setKey(&scratch)
-        guard case .value(let value) = try self.stored(scratch), let found = ValuePlace(value),
+        guard case .value(let value) = try self.stored(scratch) else { return nil }
+        return try self.valuePlace(value, of: place.name)
+    }
+
+    /// The place that a value of the object `name` names, if it does.
+    func valuePlace(_ value: ByteBuffer, of name: ObjectName) throws(StorageFailure) -> ValuePlace? {
+        guard let found = ValuePlace(value),
             // What a damaged value names may belong to another object.
             case .value(let entry) = try self.stored(found.key), let known = ValuePlace.entry(found.key, entry),
-            known.place == found, known.token == place.name.token
+            known.place == found, known.token == name.token
         else { return nil }
         return found
     }

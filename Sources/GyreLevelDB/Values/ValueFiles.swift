@@ -228,6 +228,6 @@ final class ValueFiles: Sendable {
             end = place.end
         }
         var status = stat()
-        if fstat(descriptor, &status) == 0 { punch(end, UInt64(clamping: status.st_size)) }
+        if fstat(descriptor, &status) == 0 { punch(end, UInt64(clamping: status.st_size) + ValueFile.blockBytes) }
     }
 }

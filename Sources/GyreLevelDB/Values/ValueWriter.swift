@@ -6,32 +6,35 @@ import NIOCore
 struct ValueWriter: ~Copyable {
     private let files: ValueFiles
     private var file: ValueFile?
-    private var waiting = ByteBuffer()
     /// Where the commit under way has put what: LevelDB does not know yet.
     private var places: [RecordPlace: ValuePlace] = [:]
     private var garbage: [ValuePlace] = []
     private var needsSync = false
     /// Bytes that the commit under way puts into files.
-    var bytes: Int { self.waiting.readableBytes }
+    private(set) var bytes = 0
 
     init(_ files: ValueFiles) { self.files = files }
 
-    /// Takes a record in and says where it will lie.
+    /// Writes a record and says where it lies.
     mutating func append(_ record: ObjectRecord, at place: RecordPlace) throws(StorageFailure) -> ValuePlace {
-        let file: ValueFile
-        if let lent = self.file { file = lent } else { file = try self.files.lend() }
-        self.file = file
-        let start = self.waiting.readableBytes
-        var writer = ByteWriter(taking: &self.waiting)
-        writer.reserveCapacity(
-            minimumWritableBytes: RecordFormat.headBytes + record.body.readableBytes + Int(ValueFile.blockBytes))
-        RecordFormat.write(record, into: &writer)
-        self.waiting = writer.finish()
-        let length = self.waiting.readableBytes - start
-        let found = ValuePlace(
-            file: file.number, offset: file.end + UInt64(start), length: UInt32(clamping: length))
-        self.waiting.writeRepeatingByte(0, count: Int(found.end - found.offset) - length)
+        var head = ByteWriter()
+        RecordFormat.writeHead(of: record, into: &head)
+        let found = try self.append(head.finish(), record.body)
         self.places[place] = found
+        return found
+    }
+
+    /// Writes the two, one behind the other, and says where they lie.
+    mutating func append(_ head: ByteBuffer, _ body: ByteBuffer) throws(StorageFailure) -> ValuePlace {
+        var file: ValueFile
+        if let lent = self.file { file = lent } else { file = try self.files.lend() }
+        let found = ValuePlace(
+            file: file.number, offset: file.end, length: UInt32(clamping: head.readableBytes + body.readableBytes))
+        try self.files.write(head, to: &file)
+        try self.files.write(body, to: &file)
+        file.end = found.end
+        self.file = file
+        self.bytes += body.readableBytes
         return found
     }
 
@@ -41,11 +44,13 @@ struct ValueWriter: ~Copyable {
     /// After the commit under way nothing names `place` any more.
     mutating func release(_ place: ValuePlace) { self.garbage.append(place) }
 
-    /// Writes what was taken in, before LevelDB says where it lies.
+    /// Ends what was written, before LevelDB says where it lies.
     mutating func flush(isSynced: Bool) throws(StorageFailure) {
-        guard var file = self.file else { return }
-        try self.files.write(self.waiting, to: &file)
-        self.file = file
+        guard let file = self.file else {
+            // A sync of LevelDB's log covers earlier commits too.
+            if isSynced { try self.sync() }
+            return
+        }
         if isSynced { try self.files.sync(file) } else { self.needsSync = true }
     }
 
@@ -56,7 +61,7 @@ struct ValueWriter: ~Copyable {
         self.file = nil
         self.garbage.removeAll()
         self.places.removeAll()
-        if self.waiting.capacity > 1 << 20 { self.waiting = ByteBuffer() } else { self.waiting.clear() }
+        self.bytes = 0
     }
 
     /// Makes durable what was written without.

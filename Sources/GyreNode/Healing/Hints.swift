@@ -65,7 +65,7 @@ extension Node {
 
     /// Another coordinator reads what is kept for `target`.
     mutating func onFetchHint(from node: NodeID, _ tag: UInt64, for target: NodeID, _ name: ObjectName, whole: Bool) {
-        guard target != self.me else { return self.onFetch(from: node, tag, name, whole: whole) }
+        guard target != self.me else { return self.onFetch(from: node, tag, name, whole ? .record : .digest) }
         guard self.inFlight < self.options.inFlightMax else {
             self.counters.overloaded += 1
             return self.send(node, .fetched(tag: tag, .overloaded))

@@ -26,6 +26,7 @@ struct Rebuild {
 
 extension Node {
     /// Whether this node may not yet speak for the partition of `token`.
+    @inline(__always)
     func isRebuilding(_ token: Token) -> Bool {
         guard self.healing.mustRebuild else { return false }
         guard let rebuild = self.healing.rebuild else { return true }

@@ -60,8 +60,10 @@ extension Node {
         }
         guard let needs, !self.holdsFirst(request, target, timeout: timeout) else { return }
         let deadline = self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), self.options.timeoutMost))
+        // A fallback has nothing to append to.
         let isSloppy =
-            self.options.isSloppy && self.buckets.table.properties(of: name.bucket)?.allowsFallbacks ?? true
+            self.options.isSloppy && !request.isAppending
+            && self.buckets.table.properties(of: name.bucket)?.allowsFallbacks ?? true
         let isRead = if case .get = request { true } else { false }
         let replicas = self.replicaSet(of: name.token, isSloppy: isSloppy, isRead: isRead)
         guard let ownPlace = self.ownPlace(in: replicas, for: name.token, isPut: request.isPut) else {
@@ -82,7 +84,8 @@ extension Node {
         case .get(let get):
             self.beginGet(
                 GetOperation(
-                    target: target, name: name, headOnly: get.headOnly, replicas: replicas, ownPlace: ownPlace,
+                    target: target, name: name, wish: ReadWish(headOnly: get.headOnly, journal: get.journal),
+                    replicas: replicas, ownPlace: ownPlace,
                     generation: self.ringKeeper.generation, started: self.now.instant, deadline: deadline,
                     machine: GetMachine(
                         reachable: reachable, needed: needs.all, primaries: replicas.primaries,
@@ -251,6 +254,7 @@ extension Node {
     }
 
     /// Whether this node does nothing for clients: it does not know the ring yet, or is on its way out and gets no more answers.
+    @inline(__always)
     var isNoMember: Bool {
         self.draining || self.ring.members.isEmpty || !self.isFormed || self.isBanned || self.ringKeeper.isClosed
     }
@@ -265,8 +269,15 @@ extension Node {
         guard case .write(let write) = request else { return nil }
         if case .put(let put) = write {
             if put.value.readableBytes > self.options.valueBytesMax {
-                return .tooLarge(limit: UInt64(self.options.valueBytesMax))
+                guard Collection.Kind(put.metadata) != nil, self.mayWrite(.journals) else {
+                    return .tooLarge(limit: UInt64(self.options.valueBytesMax))
+                }
+                // What a join has made larger must be written back by who has read it here, or it could never shrink.
+                if put.time == nil, put.value.readableBytes > Collection.bytesMax {
+                    return .tooLarge(limit: UInt64(Collection.bytesMax))
+                }
             }
+            if put.metadata.appendsTo == .start { return .badRequest("only a node begins a journal") }
             if self.writes.silentBytes >= self.options.recordBytesMax { return .overloaded }
         }
         return self.refusal(of: write.seen)

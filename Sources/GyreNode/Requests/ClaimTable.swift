@@ -29,25 +29,25 @@ struct ClaimTable {
 
     /// Puts a claim in line; one that comes twice is answered twice.
     mutating func ask(_ claim: Claim, for name: ObjectName) -> Answer {
-        guard let line = self.lines[name] else {
-            self.lines[name] = [claim]
-            return .holds
-        }
+        Self.enter(claim, in: &self.lines[name, default: []])
+    }
+
+    private static func enter(_ claim: Claim, in line: inout [Claim]) -> Answer {
         if let place = line.firstIndex(where: { $0.tag == claim.tag && $0.holder == claim.holder }) {
             return place == 0 ? .holds : .waits
         }
         guard line.count < Self.lineMax else { return .refused }
-        self.lines[name]?.append(claim)
-        return .waits
+        line.append(claim)
+        return line.count == 1 ? .holds : .waits
     }
 
     /// Ends a claim, or one that waits; returns who holds the object from now on, if that is somebody new.
     mutating func end(_ tag: UInt64, of holder: NodeID, for name: ObjectName) -> Claim? {
-        guard let place = self.lines[name]?.firstIndex(where: { $0.tag == tag && $0.holder == holder }) else {
-            return nil
-        }
-        self.lines[name]?.remove(at: place)
-        return self.next(name, after: place)
+        guard var line = self.lines.removeValue(forKey: name) else { return nil }
+        let place = line.firstIndex { $0.tag == tag && $0.holder == holder }
+        if let place { line.remove(at: place) }
+        if !line.isEmpty { self.lines[name] = line }
+        return place == 0 ? line.first : nil
     }
 
     private mutating func next(_ name: ObjectName, after place: Int) -> Claim? {

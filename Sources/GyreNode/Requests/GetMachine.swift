@@ -148,6 +148,9 @@ package struct GetMachine: Sendable {
     private func next(from idle: SlotSet) -> Int? { idle.intersection(self.primaries).first ?? idle.first }
 
     private mutating func conclusion() -> Step {
+        if self.records.count == 1, self.stale(against: self.digests[self.records[0].slot]).isEmpty {
+            return .agreed(self.records[0].record)
+        }
         var missing = SlotSet()
         var distinct: [UInt64] = []
         for slot in self.answered where !distinct.contains(self.digests[slot]) {

@@ -23,7 +23,7 @@ extension Node {
         if let target = self.gets[index].replicas.target(at: self.gets[index].ownPlace) {
             self.store(.hint(tag, .read(target: target, name, .record)))
         } else {
-            self.store(.read(tag, name, .record))
+            self.store(.read(tag, name, self.gets[index].wish.depth))
         }
     }
 
@@ -89,6 +89,7 @@ extension Node {
         case .askRecord(let slots): self.ask(index, slots, whole: true)
         case .agreed(let record):
             let operation = self.gets.remove(index)
+            guard operation.wish.isMet(by: record) else { return self.readWhole(operation) }
             if record.readableBytes == 0,
                 operation.machine.answered.intersection(operation.replicas.primaries).isEmpty
             {
@@ -100,15 +101,15 @@ extension Node {
             }
             self.counters.readsAnswered += 1
             self.answer(
-                operation.target, self.found(record, operation.name, headOnly: operation.headOnly, self.now.wall))
+                operation.target, self.found(record, operation.name, operation.wish, self.now.wall))
             self.noteSlow(operation, isDone: true)
         case .differ:
             let operation = self.gets.remove(index)
+            let record = self.merged(operation.machine.records).encoded
+            guard operation.wish.isMet(by: record) else { return self.readWhole(operation) }
             self.counters.readsAnswered += 1
-            let merged = self.merged(operation.machine.records)
-            let record = merged.encoded
             self.answer(
-                operation.target, self.found(record, operation.name, headOnly: operation.headOnly, self.now.wall))
+                operation.target, self.found(record, operation.name, operation.wish, self.now.wall))
             self.noteSlow(operation, isDone: true)
             self.repair(operation, record)
         case .short(let got):
@@ -118,6 +119,16 @@ extension Node {
             self.answer(operation.target, .failed(failure))
             self.noteSlow(operation, isDone: false)
         }
+    }
+
+    /// Begins a get once more whose reader can do nothing with the tail of a journal.
+    private mutating func readWhole(_ operation: GetOperation) {
+        var again = operation
+        again.wish.after = nil
+        again.machine = GetMachine(
+            reachable: self.reachablePlaces(operation.replicas), needed: operation.machine.needed,
+            primaries: operation.machine.primaries, primariesNeeded: operation.machine.primariesNeeded)
+        self.beginGet(again)
     }
 
     private mutating func ask(_ index: Int, _ slots: SlotSet, whole: Bool) {
@@ -132,7 +143,7 @@ extension Node {
             if let target = self.gets[index].replicas.target(at: slot) {
                 self.send(node, .fetchHint(tag: tag, target: target, name: name, whole: whole))
             } else {
-                self.send(node, .fetch(tag: tag, name: name, whole: whole))
+                self.send(node, self.gets[index].wish.fetch(tag, name, whole: whole))
             }
         }
     }
@@ -152,33 +163,38 @@ extension Node {
         let primaries = operation.replicas.primaries
         for slot in operation.machine.stale(against: digest.rawValue).intersection(primaries) {
             self.counters.readRepairs += 1
-            if slot == operation.ownPlace {
-                let work = self.diskTag(.readRepair(operation.name))
-                self.store(.merge(work, operation.name, record: record))
-            } else {
-                let owner = operation.replicas.node(at: slot)
-                self.send(owner, .replicate(tag: 0, name: operation.name, record: record))
-            }
+            self.repair(operation.name, at: operation.replicas.node(at: slot), with: record)
         }
+    }
+
+    /// Lets an owner merge what a read has found; nobody waits for it.
+    mutating func repair(_ name: ObjectName, at owner: NodeID, with record: ByteBuffer) {
+        guard owner == self.me else { return self.send(owner, .replicate(tag: 0, name: name, record: record)) }
+        let work = self.diskTag(.readRepair(name))
+        self.store(.merge(work, name, record: record))
     }
 
     /// What a client is shown of a record: live siblings that have not expired, or only the context.
     mutating func found(
-        _ record: ByteBuffer, _ name: ObjectName, headOnly: Bool, _ wall: WallTime
+        _ record: ByteBuffer, _ name: ObjectName, _ wish: ReadWish, _ wall: WallTime
     ) -> ClientResponse {
         guard record.readableBytes > 0 else { return .notFound(context: VersionVector()) }
+        guard let summary = try? Siblings.peek(record) else { return .failed(.corrupt) }
         let bucket = name.bucket
-        let rule = self.buckets.table.properties(of: bucket)?.siblings ?? SiblingRule.standard(of: bucket)
-        let latestOnly = rule == .lastWriteWins
-        if !headOnly, let summary = try? Siblings.peek(record), summary.versionCount > 0, !summary.hasExpiry,
-            !latestOnly || summary.versionCount == 1
+        let latestOnly =
+            summary.versionCount > 1
+            && self.buckets.table.properties(of: bucket)?.siblings ?? SiblingRule.standard(of: bucket) == .lastWriteWins
+        let hidesJournals = summary.hasJournal && (!wish.knowsJournals || summary.versionCount > 1)
+        if !wish.headOnly, summary.versionCount > 0, !latestOnly, !hidesJournals,
+            !summary.hasExpiry || Siblings.earliestExpiry(of: record).map({ $0 > wall }) ?? false
         {
             return .found(record: record)
         }
         guard let siblings = try? Siblings(encoded: record) else { return .failed(.corrupt) }
-        let shown = latestOnly ? siblings.showingLatest(at: wall) : siblings.hidingExpired(at: wall)
+        var shown = latestOnly ? siblings.showingLatest(at: wall) : siblings.hidingExpired(at: wall)
         if shown.versions.isEmpty { return .notFound(context: shown.context) }
-        return .found(record: (headOnly ? shown.withoutValues() : shown).encoded)
+        if wish.headOnly { shown = shown.withoutValues() }
+        return .found(record: (hidesJournals ? shown.withoutJournals() : shown).encoded)
     }
 
     /// Ends what is past its deadline and hedges what is late.

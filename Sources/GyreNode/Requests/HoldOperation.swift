@@ -71,8 +71,8 @@ struct HoldOperation {
     /// Who is told what is there, and then what became of the write.
     var target: ReplyTarget
     /// The put that is done where nothing is there; nil for a read whose client goes on by itself.
-    let put: PutRequest?
-    let headOnly: Bool
+    let put: WriteRequest?
+    var wish: ReadWish
     /// Until then the client waits.
     let deadline: Instant
     var phase = Phase.looking(again: .start)
@@ -90,6 +90,8 @@ struct HoldOperation {
     var latest: HybridTime?
     /// Until then the write must be done: so long no owner forgets whom it holds the object for.
     var writeBy = Instant.start
+    /// Whether the write appends to a journal. Where it cannot, the object stays held for a write of the whole.
+    var isAppending = false
     /// Owners that did not answer in time, or cannot vouch for what they hold.
     var unfit: [NodeID] = []
     /// How often all owners were tried in vain: slow ones get more time each round.
@@ -123,6 +125,23 @@ extension HoldOperation {
 
     private var patience: TimeSpan {
         TimeSpan(nanoseconds: Self.patience.nanoseconds << Int64(min(self.rounds, 4)))
+    }
+
+    /// All that the owners have said as one record, empty for nothing; nil where what they differ in cannot be read.
+    var merged: (record: ByteBuffer, doDiffer: Bool)? {
+        var (all, doDiffer) = (ByteBuffer?.none, false)
+        for case .record(let record) in self.answers where record != all {
+            guard let known = all else {
+                all = record
+                continue
+            }
+            guard var one = try? Siblings(encoded: known), let other = try? Siblings(encoded: record) else {
+                return nil
+            }
+            one.merge(other)
+            (all, doDiffer) = (one.encoded, true)
+        }
+        return (all ?? ByteBuffer(), doDiffer)
     }
 
     /// The first of those that hold the object whose answer is still missing.

@@ -22,7 +22,9 @@ extension Node {
         switch request {
         case .get(let get):
             guard let id = get.hold else { return false }
-            self.beginHold(id, get.name, put: nil, headOnly: get.headOnly, target, timeout: timeout)
+            self.beginHold(
+                id, get.name, put: nil, ReadWish(headOnly: get.headOnly, journal: get.journal), target, timeout: timeout
+            )
         case .write(let write):
             if !self.holds.tags.isEmpty, let tag = self.holds.tags[write.id], let index = self.holds.index(of: tag),
                 self.holds[index].put == nil
@@ -31,7 +33,7 @@ extension Node {
                 return true
             }
             guard case .put(let put) = write, put.ifAbsent else { return false }
-            self.beginHold(put.id, put.name, put: put, headOnly: true, target, timeout: timeout)
+            self.beginHold(put.id, put.name, put: write, ReadWish(headOnly: true), target, timeout: timeout)
         case .list, .admin: return false
         }
         return true
@@ -39,7 +41,8 @@ extension Node {
 
     /// Holds the object of `name` for a request, and then answers with what is there, or does the `put` if nothing is.
     private mutating func beginHold(
-        _ id: RequestID, _ name: ObjectName, put: PutRequest?, headOnly: Bool, _ target: ReplyTarget, timeout: TimeSpan
+        _ id: RequestID, _ name: ObjectName, put: WriteRequest?, _ wish: ReadWish, _ target: ReplyTarget,
+        timeout: TimeSpan
     ) {
         if let tag = self.holds.tags[id], let index = self.holds.index(of: tag) {
             guard put != nil, self.holds[index].followers.count < 16 else {
@@ -50,7 +53,7 @@ extension Node {
         let deadline = self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), Self.waitMost))
         let index = self.holds.place(
             HoldOperation(
-                id: id, name: name, target: target, put: put, headOnly: headOnly, deadline: deadline,
+                id: id, name: name, target: target, put: put, wish: wish, deadline: deadline,
                 trace: self.traces.incoming))
         self.chooseOwners(index)
     }
@@ -59,48 +62,55 @@ extension Node {
 
     /// Picks owners that suffice, this node first since it costs nothing to ask, and asks the first of them.
     private mutating func chooseOwners(_ index: Int) {
-        let name = self.holds[index].name
-        let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: false)
-        let ranked = replicas.all.sorted { a, b in
-            let (one, other) = (replicas.owners.node(at: a), replicas.owners.node(at: b))
-            return (Self.rank(one, name), one) < (Self.rank(other, name), other)
-        }
-        let overlap = self.options.quorum.replicas - self.standardWrites(of: name.bucket) + 1
-        var chosen = SlotSet()
+        let token = self.holds[index].name.token
+        let replicas = self.replicaSet(of: token, isSloppy: false, isRead: false)
+        let overlap = self.options.quorum.replicas - self.standardWrites(of: self.holds[index].name.bucket) + 1
         var readers: [NodeID] = []
+        readers.reserveCapacity(replicas.owners.count)
         var isLonely = true
-        for place in ranked.filter({ replicas.owners.node(at: $0) == self.me }) + ranked {
-            let node = replicas.owners.node(at: place)
-            let mayHold = node == self.me ? !self.isRebuilding(name.token) && self.now.instant >= self.holds.from : true
+        for node in replicas.owners {
+            let mayHold = node != self.me || !self.isRebuilding(token) && self.now.instant >= self.holds.from
             if self.isReachable(node), mayHold, !self.holds[index].unfit.contains(node) {
-                if !replicas.suffices(chosen, overlap: overlap) { chosen.insert(place) }
-                if !readers.contains(node) { readers.append(node) }
+                readers.append(node)
             } else if self.membership.isAlive(node) {
                 isLonely = false
             }
         }
+        if readers.count > 1 { readers.sort { (Self.rank($0, token), $0) < (Self.rank($1, token), $1) } }
+        var owners = readers
+        if let own = readers.firstIndex(of: self.me), own > 0 { readers.insert(readers.remove(at: own), at: 0) }
+        var (chosen, suffices) = (SlotSet(), false)
+        for node in readers {
+            guard !suffices, let place = replicas.owners.slot(of: node) else {
+                owners.removeAll { $0 == node }
+                continue
+            }
+            chosen.insert(place)
+            suffices = replicas.suffices(chosen, overlap: overlap)
+        }
         // Owners that everybody takes for dead decide nothing. What they still do, if they are not, is merged later.
-        guard replicas.suffices(chosen, overlap: overlap) || isLonely && !chosen.isEmpty else {
+        guard suffices || isLonely && !chosen.isEmpty else {
             self.holds[index].unfit = []
             self.holds[index].rounds += 1
             self.holds[index].phase = .looking(again: self.now.instant.advanced(by: Self.lookInterval))
             return
         }
-        self.holds[index].isHeldByFew = !replicas.suffices(chosen, overlap: overlap)
+        self.holds[index].isHeldByFew = !suffices
         if self.holds[index].isHeldByFew { self.counters.heldByFew += 1 }
-        self.holds[index].owners = ranked.filter { chosen.contains($0) }.map { replicas.owners.node(at: $0) }
+        self.holds[index].owners = owners
         self.holds[index].readers = readers
         self.askNext(index)
     }
 
     /// The place of an owner in the order that all nodes agree on, whatever they know of the ring.
-    private static func rank(_ node: NodeID, _ name: ObjectName) -> UInt64 {
-        StableHash.xxh3(node.rawValue, seed: name.token.rawValue)
+    private static func rank(_ node: NodeID, _ token: Token) -> UInt64 {
+        StableHash.xxh3(node.rawValue, seed: token.rawValue)
     }
 
     /// Asks the next owner to hold the object, or reads it when all do.
     private mutating func askNext(_ index: Int) {
         guard self.holds[index].granted < self.holds[index].owners.count else {
+            self.holds[index].writeBy = self.now.instant.advanced(by: self.options.claimLease)
             return self.readHeld(index)
         }
         let tag = self.holds.tag(index)
@@ -140,13 +150,13 @@ extension Node {
         let readers = self.holds[index].readers
         self.holds[index].phase = .reading(since: self.now.instant)
         self.holds[index].answers = Array(repeating: nil, count: readers.count)
-        self.holds[index].writeBy = self.now.instant.advanced(by: self.options.claimLease)
+        let wish = self.holds[index].wish
         // This node is the first, if it is one of them.
         for (place, node) in readers.enumerated() {
             self.effects.append(
                 node == self.me
-                    ? .store(.read(StorageTag(rawValue: tag), name, .record))
-                    : .send(node, .fetch(tag: tag, name: name, whole: place == 0)))
+                    ? .store(.read(StorageTag(rawValue: tag), name, wish.depth))
+                    : .send(node, wish.fetch(tag, name, whole: place == 0)))
         }
     }
 
@@ -158,7 +168,7 @@ extension Node {
             case .absent: .absent
             default: .corrupt
             }
-        if answer == .corrupt, let index = self.holds.index(of: tag) {
+        if case .corrupt = answer, let index = self.holds.index(of: tag) {
             self.beginHeal(self.holds[index].name)
         }
         self.onHeld(from: self.me, tag, answer)
@@ -172,9 +182,15 @@ extension Node {
             return self.onClaimAnswer(from: node, tag, .holds)
         }
         guard case .reading = self.holds[index].phase, let place = self.holds[index].readers.firstIndex(of: node),
-            self.holds[index].answers[place] == nil
+            case .none = self.holds[index].answers[place]
         else { return }
-        let isUseless = outcome == .corrupt || outcome == .overloaded
+        // A late answer to the question before.
+        if self.holds[index].wish.after == nil, case .record(let record) = outcome, Siblings.isTail(record) { return }
+        let isUseless =
+            switch outcome {
+            case .corrupt, .overloaded: true
+            case .record, .digest, .absent: false
+            }
         if isUseless, self.holds[index].owners.contains(node) {
             return self.chooseOthers(index, than: node)
         }
@@ -185,14 +201,15 @@ extension Node {
     /// Fetches whole records from owners whose digest says that they know something else than the one record that is here, and goes on
     /// once nothing is missing.
     private mutating func compareHeld(_ index: Int) {
-        let name = self.holds[index].name
         guard let base = self.holds[index].answers[0] else { return }
+        guard self.holds[index].readers.count > 1 else { return self.concludeHold(index) }
+        let name = self.holds[index].name
         var known: UInt64 = 0
         if case .record(let record) = base { known = RecordDigest(of: record, name: name).rawValue }
         for (place, node) in self.holds[index].readers.enumerated() {
             guard case .digest(let digest) = self.holds[index].answers[place], digest != known else { continue }
             self.holds[index].answers[place] = nil
-            self.send(node, .fetch(tag: self.holds.tag(index), name: name, whole: true))
+            self.send(node, self.holds[index].wish.fetch(self.holds.tag(index), name, whole: true))
         }
         if !self.holds[index].answers.contains(where: { $0 == nil }) {
             self.concludeHold(index)
@@ -201,29 +218,35 @@ extension Node {
 
     /// All is known: the client is told, or the put is done.
     private mutating func concludeHold(_ index: Int) {
-        var merged = Siblings()
-        for case .record(let record) in self.holds[index].answers {
-            guard let siblings = try? Siblings(encoded: record) else {
-                self.counters.malformedMessages += 1
-                return self.endHold(index, .failed(.corrupt))
+        guard let (record, doDiffer) = self.holds[index].merged else {
+            self.counters.malformedMessages += 1
+            return self.endHold(index, .failed(.corrupt))
+        }
+        let (name, wish, target) = (self.holds[index].name, self.holds[index].wish, self.holds[index].target)
+        guard wish.isMet(by: record) else {
+            self.holds[index].wish.after = nil
+            // All have just answered, and a long journal takes its time.
+            self.holds[index].rounds += 3
+            return self.readHeld(index)
+        }
+        if doDiffer, Siblings.isTail(record) {
+            // The last entry may still be on its way to an owner from another node, and the next one would overtake it.
+            for (node, answer) in zip(self.holds[index].readers, self.holds[index].answers)
+            where answer != .record(record) {
+                self.repair(name, at: node, with: record)
             }
-            merged.merge(siblings)
         }
-        let living = merged.hidingExpired(at: self.now.wall)
+        let response = self.found(record, name, wish, self.now.wall)
         self.holds[index].phase = .held
-        self.holds[index].latest = living.showingLatest().versions.first?.time
-        let operation = self.holds[index]
-        guard var put = operation.put else {
-            let record = merged.isEmpty ? ByteBuffer() : merged.encoded
-            let response = self.found(record, operation.name, headOnly: operation.headOnly, self.now.wall)
-            return self.answer(operation.target, response)
-        }
-        guard living.versions.isEmpty else {
-            return self.endHold(index, .failed(.exists))
+        self.holds[index].answers = []
+        if case .found(let shown) = response { self.holds[index].latest = Siblings.latestTime(of: shown) }
+        guard case .put(var put) = self.holds[index].put else { return self.answer(target, response) }
+        guard case .notFound(let context) = response else {
+            return self.endHold(index, response == .failed(.corrupt) ? response : .failed(.exists))
         }
         put.ifAbsent = false
-        put.seen = .given(merged.context)
-        self.writeHeld(index, .put(put), operation.target)
+        put.seen = .given(context)
+        self.writeHeld(index, .put(put), target)
     }
 
     // MARK: - Writing
@@ -236,6 +259,7 @@ extension Node {
             return self.answer(target, .failed(.overloaded))
         }
         self.holds[index].phase = .writing
+        self.holds[index].isAppending = ClientRequest.write(request).isAppending
         self.holds[index].target = target
         let incoming = self.traces.incoming
         self.traces.incoming = incoming ?? self.holds[index].trace
@@ -243,13 +267,19 @@ extension Node {
         let needs = self.needed(by: .write(request), self.holds[index].name) ?? (0, 0)
         let standard = self.standardWrites(of: self.holds[index].name.bucket)
         let mayCountFallbacks = self.holds[index].isHeldByFew || needs.primaries >= max(needs.all, standard)
-        var write = request
-        if case .put(var put) = request {
+        var sizes = request.sizes
+        if needs.all < standard { sizes.all = .standard }
+        if !mayCountFallbacks { sizes.primaries = .matching }
+        let write: WriteRequest
+        switch request {
+        case .put(var put):
             put.time = put.time ?? HybridTime(afterReading: self.holds[index].latest, at: self.now.wall)
+            (put.writes, put.primaryWrites) = sizes
             write = .put(put)
+        case .delete(var delete):
+            (delete.writes, delete.primaryWrites) = sizes
+            write = .delete(delete)
         }
-        if needs.all < standard { write.sizes.all = .standard }
-        if !mayCountFallbacks { write.sizes.primaries = .matching }
         self.onRequest(.write(write), .hold(self.holds.tag(index)), timeout: left)
     }
 
@@ -258,6 +288,11 @@ extension Node {
         while !self.holds.writes.isEmpty {
             let (tag, answer) = self.holds.writes.removeFirst()
             guard let index = self.holds.index(of: tag) else { continue }
+            if self.holds[index].isAppending, answer.refusesAppending {
+                self.holds[index].phase = .held
+                self.answer(self.holds[index].target, answer)
+                continue
+            }
             let id = self.holds[index].id
             var response = answer
             if case .stored(_, let acks, let needed) = answer {
@@ -287,7 +322,8 @@ extension Node {
         self.letGo(index)
         let operation = self.holds.remove(index)
         guard let response else { return }
-        for target in [operation.target] + operation.followers { self.answer(target, response) }
+        self.answer(operation.target, response)
+        for target in operation.followers { self.answer(target, response) }
     }
 
     /// Ends the claims at all owners that were asked.
@@ -416,9 +452,9 @@ extension ReplicaSet {
     /// Whether those at `places` share one with any other such set, and at least `overlap` less one owners are not among them, so that
     /// they have met every acknowledged write: in both rings while the ring changes.
     fileprivate func suffices(_ places: SlotSet, overlap: Int) -> Bool {
-        let lists = self.lists.map { [$0.0, $0.1] } ?? [self.all]
-        return lists.allSatisfy { list in
+        func suffices(in list: SlotSet) -> Bool {
             places.intersection(list).count >= max(list.count / 2 + 1, min(overlap, list.count))
         }
+        return self.lists.map { suffices(in: $0.0) && suffices(in: $0.1) } ?? suffices(in: self.all)
     }
 }

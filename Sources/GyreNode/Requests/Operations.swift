@@ -15,11 +15,13 @@ enum ReplyTarget: Sendable {
     case hold(UInt64)
     /// A `ClearOperation` of this node, and the place of what it asks for.
     case clear(UInt64, place: Int)
+    /// The node itself, which does not wait for it.
+    case nobody
 
     /// Whether the operation may still be forwarded; once is enough.
     var mayForward: Bool {
         switch self {
-        case .client, .hold, .clear: true
+        case .client, .hold, .clear, .nobody: true
         case .peer: false
         }
     }
@@ -70,7 +72,7 @@ struct PutOperation {
 struct GetOperation {
     let target: ReplyTarget
     let name: ObjectName
-    let headOnly: Bool
+    var wish: ReadWish
     let replicas: ReplicaSet
     let ownPlace: Int
     let generation: UInt64

@@ -71,9 +71,12 @@ extension Node {
                 let (end, overflow) = self.now.wall.milliseconds.addingReportingOverflow(span)
                 return WallTime(milliseconds: overflow ? .max : end)
             }
+            let beginsJournal =
+                put.value.readableBytes > self.options.wholeBytesMax && put.metadata.fields.isEmpty
+                && Collection.Kind(put.metadata) != nil && self.mayWrite(.journals)
             let version = Version(
                 dot: dot, time: put.time ?? self.clocks.cluster.date(at: self.now), expiry: expiry,
-                metadata: put.metadata,
+                metadata: beginsJournal ? put.metadata.appending(to: .start) : put.metadata,
                 value: put.value)
             return .put(
                 version, seen: put.seen, ifAbsent: put.ifAbsent, now: self.now.wall,
@@ -127,6 +130,7 @@ extension Node {
         let name = self.puts[index].name
         let node = self.puts[index].replicas.node(at: place)
         if let target = self.puts[index].replicas.target(at: place) {
+            if Siblings.isTail(stored.record) { return self.onPlaceFailed(index, place) }
             self.send(node, .hint(tag: tag, target: target, name: name, record: stored.record))
         } else {
             self.send(node, .replicate(tag: tag, name: name, record: stored.record))
@@ -159,6 +163,7 @@ extension Node {
         guard let stored = self.puts[index].stored else { return }
         let owner = self.puts[index].replicas.owners.node(at: place)
         guard owner != self.me else { return }
+        if Siblings.isTail(stored.record) { return self.owe(self.puts[index].name, to: owner) }
         self.keepHint(for: owner, self.puts[index].name, stored.record)
     }
 
@@ -172,7 +177,7 @@ extension Node {
         self.requestLog.forget(operation.id)
         let failure: Failure
         switch refusal {
-        case .exists: failure = .exists
+        case .exists, .behind: failure = .exists
         case .hintsFull:
             self.counters.hintsRefused += 1
             failure = .overloaded

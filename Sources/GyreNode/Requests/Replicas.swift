@@ -28,7 +28,7 @@ extension Node {
     }
 
     /// Reads for another node.
-    mutating func onFetch(from node: NodeID, _ tag: UInt64, _ name: ObjectName, whole: Bool) {
+    mutating func onFetch(from node: NodeID, _ tag: UInt64, _ name: ObjectName, _ depth: ReadDepth) {
         guard self.inFlight < self.options.inFlightMax else {
             self.counters.overloaded += 1
             return self.send(node, .fetched(tag: tag, .overloaded))
@@ -39,7 +39,7 @@ extension Node {
             return self.send(node, .fetched(tag: tag, .overloaded))
         }
         let work = self.diskTag(.fetch(from: node, tag: tag, name: name))
-        self.store(.read(work, name, whole ? .record : .digest))
+        self.store(.read(work, name, depth))
     }
 
     /// The disk has merged a record for its coordinator, or refused to.
@@ -47,6 +47,10 @@ extension Node {
         from node: NodeID, _ tag: UInt64, _ name: ObjectName, bytes: Int, _ outcome: StorageOutcome
     ) {
         self.writes.recordBytes -= bytes
+        if case .refused(.behind(let mark)) = outcome {
+            if tag != 0 { self.send(node, .behind(tag: tag, mark)) }
+            return
+        }
         let answer = self.replicateOutcome(outcome, name)
         if node == self.me {
             self.onHintDelivered(to: node, tag, answer)

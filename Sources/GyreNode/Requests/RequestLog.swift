@@ -21,6 +21,8 @@ struct RequestLog {
     /// Finished requests in the order they ended: a ring buffer of `entriesMax` places.
     private var finished: [(id: RequestID, at: Instant)] = []
     private var oldest = 0
+    /// A client that sends nothing twice, so that nothing of it is kept.
+    var exempt: UInt64?
 
     init(entriesMax: Int, age: TimeSpan, ageLeast: TimeSpan) {
         self.entriesMax = entriesMax
@@ -29,16 +31,19 @@ struct RequestLog {
     }
 
     /// What is known of `id`, unless it ended too long ago.
-    subscript(_ id: RequestID) -> Entry? { self.entries[id] }
+    subscript(_ id: RequestID) -> Entry? { id.client == self.exempt ? nil : self.entries[id] }
 
     /// `id` has begun under `tag`.
-    mutating func begin(_ id: RequestID, tag: UInt64) { self.entries[id] = .running(tag: tag) }
+    mutating func begin(_ id: RequestID, tag: UInt64) {
+        if id.client != self.exempt { self.entries[id] = .running(tag: tag) }
+    }
 
     /// `id` had no effect; a retry may try again.
     mutating func forget(_ id: RequestID) { self.entries[id] = nil }
 
     /// `id` ended with `response`; when all places are taken, those that ended more than `ageLeast` ago give up theirs.
     mutating func finish(_ id: RequestID, _ response: ClientResponse, at now: Instant) {
+        guard id.client != self.exempt else { return }
         self.entries[id] = .finished(response)
         while self.finished.count - self.oldest >= self.entriesMax,
             now.since(self.finished[self.oldest].at) > self.ageLeast

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMembership
 import GyreMessages
 import GyreRing
@@ -13,6 +14,8 @@ enum DiskWork {
     case fetch(from: NodeID, tag: UInt64, name: ObjectName)
     /// Merging what a read found to be newer elsewhere.
     case readRepair(ObjectName)
+    /// Reading what an owner lacks of a journal.
+    indirect case catchUp(CatchUps.Lag, put: UInt64, after: JournalMark?)
     /// Replacing a corrupt record.
     case heal(ObjectName)
     /// Leasing dots.
@@ -126,6 +129,7 @@ extension Node {
         case .readRepair(let name):
             if case .merged(_, _, let change) = outcome { self.noteChange(change, of: name) }
             if case .refused(.corrupt) = outcome { self.beginHeal(name) }
+        case .catchUp(let lag, let tag, let mark): self.onCatchUpRead(lag, tag, after: mark, outcome)
         case .heal(let name):
             guard case .merged(_, _, let change) = outcome else { return }
             self.noteChange(change, of: name)

@@ -159,6 +159,15 @@ extension AnsweringConnection {
         self.countedBytes = 0
     }
 
+    /// Hands long bytes to the channel as they are, behind what there is to say so far.
+    func pass(_ bytes: ByteBuffer) {
+        self.passPiece()
+        self.output.bytes = bytes
+        self.passPiece()
+        self.announceOutput()
+        self.countMemory()
+    }
+
     /// Hands a long output to the channel before the turn ends.
     private func passPiece() {
         guard let context = self.context else { return }

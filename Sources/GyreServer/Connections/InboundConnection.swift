@@ -53,6 +53,8 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     /// Those in flight whose answer is likely to carry values.
     private var readsInFlight = 0
     private var requestBytes = 0
+    /// Bytes of a client's frame that is not whole yet, as far as they are charged.
+    private var unfinishedBytes = 0
     private var pace = AnswerPace()
     /// Whether the connection is encrypted, and whose certificate was shown.
     private(set) var security = ConnectionSecurity(isEncrypted: false)
@@ -95,6 +97,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     func channelInactive(context: ChannelHandlerContext) {
         self.phase = .closed
         self.forgetMemory()
+        self.chargeUnfinished(0)
         self.shell.requestBytes -= self.requestBytes
         self.requestBytes = 0
         self.shell.changeCallers { $0.remove(self.id) }
@@ -139,7 +142,11 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     private func readFrames(after bytes: ByteBuffer? = nil) {
         var decoder = FrameDecoder()
         swap(&decoder, &self.decoder)
-        defer { if !self.isClosing { swap(&decoder, &self.decoder) } }
+        self.chargeUnfinished(0)
+        defer {
+            if case .client = self.phase, !self.isClosing { self.chargeUnfinished(decoder.pendingBytes) }
+            if !self.isClosing { swap(&decoder, &self.decoder) }
+        }
         if let bytes { decoder.append(bytes) }
         do {
             while !self.isClosing {
@@ -153,6 +160,17 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             self.shell.notice("frame rejected", ["error": "\(error)", "remote": "\(self.remote)"])
             self.refuse("unreadable frame: \(error)")
         }
+    }
+
+    /// Counts a long frame while it arrives, and ends the connection where there is no room for it.
+    private func chargeUnfinished(_ pending: Int) {
+        let bytes = max(0, pending - ConnectionOutput.lookBytes)
+        guard bytes != self.unfinishedBytes else { return }
+        let total = self.shell.requestBytes + bytes - self.unfinishedBytes
+        guard bytes == 0 || total <= self.shell.limits.requestBytesMax + WireLimits.requestFrameBytesMax else {
+            return self.refuse("the node has no memory left for requests (--memory); try again later")
+        }
+        (self.shell.requestBytes, self.unfinishedBytes) = (total, bytes)
     }
 
     /// Lets other frames in once the first one was accepted.

@@ -5,11 +5,12 @@ import NIOCore
 extension NodeShell {
     /// Lets go of a value for which there is no room, rather than keep it for its client.
     func bounded(_ response: ClientResponse) -> ClientResponse {
-        guard case .found(let record) = response,
-            record.readableBytes > max(self.memory.left, MemoryBudget.shortAnswerBytes)
-        else { return response }
+        guard case .found(let record) = response, !self.hasRoom(for: record.readableBytes) else { return response }
         return .failed(.overloaded)
     }
+
+    /// Whether an answer of so many bytes may be kept for its client.
+    func hasRoom(for bytes: Int) -> Bool { bytes <= MemoryBudget.shortAnswerBytes || bytes <= self.memory.left }
 
     /// The most bytes of messages that wait for one peer. They count in the budget, and a few slow peers must leave room for clients.
     var peerOutputMost: Int { min(self.limits.peerOutputBytesMax, max(8 << 20, self.memory.most / 8)) }

@@ -72,7 +72,8 @@ enum PeerKind: Int, CaseIterable {
     static func of(_ message: PeerMessage) -> PeerKind {
         switch message {
         case .membership, .buckets, .access, .clocks: .gossip
-        case .replicate, .replicated, .fetch, .fetched, .forward, .forwarded, .hint, .fetchHint, .claim:
+        case .replicate, .replicated, .fetch, .fetched, .forward, .forwarded, .hint, .fetchHint, .claim, .fetchTail,
+            .behind:
             .data
         case .exchange, .exchanged: .exchange
         case .traced(_, let question): PeerKind.of(question)

@@ -138,7 +138,7 @@ final class PeerSpans {
     private static func name(of question: PeerMessage) -> String {
         switch question {
         case .replicate: "replicate"
-        case .fetch: "fetch"
+        case .fetch, .fetchTail: "fetch"
         case .forward: "forward"
         case .hint: "hint"
         case .fetchHint: "fetch hint"

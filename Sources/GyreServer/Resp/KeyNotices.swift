@@ -67,7 +67,7 @@ extension NodeShell {
     func tell(_ news: [RespNews]) {
         for one in news {
             switch one {
-            case .filled(let name): self.onFilled(name)
+            case .filled(let name): self.redis.waiters.tell(name, isFilled: true)
             case .gone(let name): self.tell("del", [name])
             case .published(let message, let channel): _ = self.publish(message, on: channel)
             }

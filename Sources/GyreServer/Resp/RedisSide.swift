@@ -1,9 +1,12 @@
 import GyreBase
 import GyreMembership
 import GyreNode
+import NIOCore
 
 /// What the Redis clients of a node share. Confined to the shell's loop.
 final class RedisSide {
+    /// How their commands get at keys.
+    let cells: CellStore
     /// What they do with keys that have to be read first.
     let keySteps: KeySteps
     /// Their scripts.
@@ -11,7 +14,7 @@ final class RedisSide {
     /// Scripts that run or wait for a thread.
     var scriptsRunning = 0
     /// The latest requests that took long; their number counts all there were.
-    private(set) var slow: [SlowEntry] = []
+    private(set) var slow = CircularBuffer<SlowEntry>()
     private var slowCount: Int64 = 0
     /// Whether all members know how counters and collections end.
     private(set) var endsCounters = false
@@ -20,16 +23,20 @@ final class RedisSide {
     /// What is told of keys.
     var notices = KeyNotices()
     /// Who waits for something to take.
-    let waiters = Waiters()
+    let waiters: Waiters
 
     init(_ shell: NodeShell) {
-        self.keySteps = KeySteps(shell)
+        self.cells = CellStore(shell)
+        self.waiters = Waiters(shell)
+        self.keySteps = KeySteps(shell, self.cells)
         self.scripts = ScriptStore(shell)
         self.topics = Topics()
     }
 
-    /// Looks at what the members read.
-    func note(_ members: [MemberRecord]) {
+    /// Looks at what the members read, and lets go of what is old.
+    func onSecond(_ members: [MemberRecord]) {
+        self.cells.sweep()
+        self.waiters.sweep()
         self.endsCounters = members.allSatisfy { $0.state == .removed || $0.format >= .messages }
     }
 

@@ -31,6 +31,12 @@ enum RespCommand: String, CaseIterable {
     case gyreGet = "gyre.get"
     case gyrePut = "gyre.put"
 
+    /// Its place among all cases: comparing and hashing would go by the name.
+    var ordinal: Int { Int(unsafeBitCast(self, to: UInt8.self)) }
+
+    static func == (a: RespCommand, b: RespCommand) -> Bool { a.ordinal == b.ordinal }
+    static func != (a: RespCommand, b: RespCommand) -> Bool { a.ordinal != b.ordinal }
+
     /// How many arguments it takes, its name included; at least as many when negative.
     var arity: Int {
         switch self {

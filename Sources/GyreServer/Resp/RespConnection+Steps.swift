@@ -11,7 +11,7 @@ extension RespConnection {
         switch step {
         case .answer(let answer): self.answer(answer)
         case .ask(let request, let shape, let access):
-            var slot = RespSlot(
+            let slot = RespSlot(
                 shape: shape, access: access, operation: OperationLabel.of(request), version: self.session.version,
                 bytes: request.valueBytes, values: shape == .value ? 1 : 0, started: self.shell.now.instant)
             if shape == .stored, case .write(.put(let put)) = request, put.timeToLiveMilliseconds == nil {
@@ -19,7 +19,7 @@ extension RespConnection {
             }
             self.enter(slot, step)
         case .run(let job, let access, let operation, let values):
-            var slot = RespSlot(
+            let slot = RespSlot(
                 shape: .value, access: access, operation: operation, version: self.session.version,
                 bytes: commandBytes, values: values, started: self.shell.now.instant)
             slot.job = job
@@ -27,7 +27,7 @@ extension RespConnection {
         case .act(let name, _, _, let operation):
             self.enter(
                 RespSlot(
-                    shape: .value, access: RespAccess(.update, name), operation: operation,
+                    shape: .value, access: RespAccess(.step, name), operation: operation,
                     version: self.session.version,
                     bytes: commandBytes, values: 1, started: self.shell.now.instant), step)
         case .flush:

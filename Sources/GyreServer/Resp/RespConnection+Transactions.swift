@@ -26,9 +26,10 @@ extension RespConnection {
                 }
             })
         job.begin(
+            on: shell,
             ask: { request, part in
                 shell.calls.ask(request, timeout: timeout) { job.take($0, part: part, at: shell.clusterTime) }
-            }, release: { shell.deliver(.release($0)) },
+            },
             done: { [weak self] answer in
                 guard let self else { return }
                 // Nothing else was begun, so what follows comes right behind it.

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 import GyreNode
 import GyreTLS
@@ -254,7 +255,10 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
             if access.mode == .update { self.beginUpdate(job, number, index) } else { self.begin(job, number) }
         case .script(let script): self.begin(script, number)
         case .act(let name, let id, let run, _):
-            let part = KeySteps.Part(id: id, run: run) { [weak self] in self?.complete(number, .done($0)) }
+            let part = KeySteps.Part(id: id, run: run) { answer in
+                self.pace.note(answer.bytesExpected)
+                self.complete(number, .done(answer))
+            }
             self.shell.redis.keySteps.add(part, to: name)
         case .flush(let buckets, let isAsync):
             self.flush(buckets) { [weak self] failure in
@@ -273,11 +277,18 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     private func begin(_ job: RespJob, _ number: UInt32) {
         let (shell, timeout) = (self.shell, self.shell.limits.respTimeout)
         job.begin(
-            memory: shell.memory,
+            on: shell,
             ask: { [id = self.id] request, part in
                 let address = ReplyAddress(connection: id, request: UInt64(number) << 32 | UInt64(part))
                 shell.deliver(.client(address, request, timeout: timeout))
-            }, release: { shell.deliver(.release($0)) }, done: { [weak self] in self?.complete(number, .done($0)) })
+            },
+            done: { [weak self, isCounted = job.countsAnswers] answer in
+                guard !isCounted else { return self?.complete(number, .done(answer)) ?? () }
+                let bytes = answer.bytesExpected
+                self?.pace.note(bytes)
+                self?.complete(
+                    number, .done(shell.hasRoom(for: bytes) ? answer : .error(RespFailure.text(.overloaded))))
+            })
     }
 
     /// What reads and then writes comes to its end though its client is gone, so that it has either happened or not; so long its bytes
@@ -288,12 +299,13 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
         self.requestBytes -= bytes
         let (shell, timeout) = (self.shell, self.shell.limits.respUpdateTimeout)
         job.begin(
+            on: shell,
             ask: { [weak self] request, part in
                 shell.calls.ask(request, timeout: timeout) { [weak self] response in
                     self?.pace.note(response)
                     job.take(response, part: part, at: shell.clusterTime)
                 }
-            }, release: { shell.deliver(.release($0)) }, tell: { shell.tell($0) },
+            },
             done: { [weak self] answer in
                 shell.requestBytes -= bytes
                 self?.complete(number, .done(answer))
@@ -328,7 +340,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
         // It waits for the earlier ones. A client can have anything sent back to it, so this is charged like a value.
         let isTooMuch = self.shell.requestBytes + answer.bytesExpected > self.shell.limits.requestBytesMax
         let state = RespSlot.State.done(isTooMuch ? .error(RespFailure.text(.overloaded)) : answer)
-        var slot = RespSlot(
+        let slot = RespSlot(
             shape: .value, access: .none, operation: .other, version: self.session.version, bytes: state.bytes,
             values: 0, started: self.shell.now.instant)
         slot.answerBytes = state.bytes
@@ -351,29 +363,30 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     }
 
     func complete(_ number: UInt32, _ state: RespSlot.State) {
-        guard let index = self.pipeline.index(of: number), case .waiting = self.pipeline[index].state else { return }
+        guard let index = self.pipeline.index(of: number) else { return }
+        let slot = self.pipeline[index]
+        guard case .waiting = slot.state else { return }
         self.pipeline.touch(number, .none)
-        // Its parts one by one, since a copy of all of it would count a dozen references up and down.
-        let (operation, bytes) = (self.pipeline[index].operation, self.pipeline[index].bytes)
-        self.valuesWaiting -= self.pipeline[index].values
-        self.answerBytesHeld -= self.pipeline[index].answerBytes
+        let (operation, bytes) = (slot.operation, slot.bytes)
+        self.valuesWaiting -= slot.values
+        self.answerBytesHeld -= slot.answerBytes
         if bytes != 0 { self.charge(-bytes) }
-        let span = self.shell.now.instant.since(self.pipeline[index].started)
+        let span = self.shell.now.instant.since(slot.started)
         switch state {
         case .answered(let response):
             self.shell.counters.record(operation, response, valueBytes: bytes, took: span)
         case .done(.error): self.shell.counters.record(operation, .refused, took: span)
         case .waiting, .done: self.shell.counters.record(operation, .done, took: span)
         }
-        let followers = self.pipeline[index].followers
-        let written = followers.isEmpty ? nil : self.pipeline[index].written
+        let followers = slot.followers
+        let written = followers.isEmpty ? nil : slot.written
         if index == 0 {
-            if !self.pipeline[0].isSilent { self.write(state, self.pipeline[0].shape, self.pipeline[0].version) }
+            if !slot.isSilent { self.write(state, slot.shape, slot.version) }
             self.removeFirst()
             self.writeHeld()
         } else {
-            self.pipeline[index].end(state)
-            self.answerBytesHeld += self.pipeline[index].answerBytes
+            slot.end(state)
+            self.answerBytesHeld += slot.answerBytes
         }
         for follower in followers { self.goOn(follower, after: written, state) }
     }
@@ -442,6 +455,13 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     }
 
     private func write(_ state: RespSlot.State, _ shape: RespShape, _ version: RespVersion) {
+        if case .answered(.found(let record)) = state, record.readableBytes >= ConnectionOutput.lookBytes,
+            case (let value, isCollection: false)? = Siblings.latest(of: record)
+        {
+            RespEncoder.beginBulk(count: value.readableBytes, into: &self.output.bytes)
+            self.pass(value)
+            return RespEncoder.endLine(&self.output.bytes)
+        }
         let added = self.output.append(state, shape, version)
         self.note(added)
     }

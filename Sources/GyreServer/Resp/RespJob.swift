@@ -10,7 +10,7 @@ enum RespPlan {
     case answer(RespAnswer)
     case ask(ClientRequest, then: (ClientResponse, _ now: WallTime) -> RespPlan)
     /// Something is done elsewhere, which hands over on the loop how it goes on.
-    case wait((@escaping (RespPlan) -> Void) -> Void)
+    case wait((CellStore, @escaping (RespPlan) -> Void) -> Void)
     /// Others may want to hear what was done.
     indirect case tell([RespNews], then: RespPlan)
     /// The last step of an `update`: lets go of its objects, and answers.
@@ -35,7 +35,7 @@ enum RespPlan {
         switch self {
         case .answer(let answer): .release([id], answer)
         case .ask(let request, let then): .ask(request) { then($0, $1).releasing(id) }
-        case .wait(let start): .wait { resume in start { resume($0.releasing(id)) } }
+        case .wait(let start): .wait { cells, resume in start(cells) { resume($0.releasing(id)) } }
         case .tell(let news, let then): .tell(news, then: then.releasing(id))
         case .release(let ids, let answer): .release(ids + [id], answer)
         }
@@ -94,7 +94,7 @@ extension ClientRequest {
 }
 
 /// What is there under a key, as a database shows it: the latest of the siblings, under the context of all.
-struct RespObject {
+final class RespObject: Sendable {
     let latest: Version
     let context: VersionVector
     /// How long it still lived when it was read; nil for ever.
@@ -134,8 +134,7 @@ final class RespJob {
     private var waiting: [Int: (ClientResponse, WallTime) -> RespPlan] = [:]
     private var answers: [RespAnswer]
     private var ask: ((ClientRequest, Int) -> Void)?
-    private var release: ((RequestID) -> Void)?
-    private var tell: (([RespNews]) -> Void)?
+    private var shell: NodeShell?
     /// Where long answers are counted until all are there, and what was taken.
     private var memory: MemoryBudget?
     private var taken = 0
@@ -159,6 +158,9 @@ final class RespJob {
         self.answers = [RespAnswer](repeating: .null, count: count)
     }
 
+    /// Whether it sees to it by itself that there is room for its answer.
+    var countsAnswers: Bool { self.bytesMax != nil }
+
     deinit { self.giveBack() }
 
     private func giveBack() {
@@ -180,16 +182,12 @@ final class RespJob {
         return true
     }
 
-    /// Starts; `ask` hands a request of a part to the node, `release` lets go of what a get holds, `done` is called once.
-    func begin(
-        memory: MemoryBudget? = nil, ask: @escaping (ClientRequest, Int) -> Void,
-        release: @escaping (RequestID) -> Void, tell: (([RespNews]) -> Void)? = nil,
-        done: @escaping (RespAnswer) -> Void
-    ) {
-        self.tell = tell
-        self.memory = memory
+    /// Starts; `ask` hands a request of a part to the node, `done` is called once. A job that does nothing but ask needs no shell.
+    func begin(on shell: NodeShell?, ask: @escaping (ClientRequest, Int) -> Void, done: @escaping (RespAnswer) -> Void)
+    {
+        self.shell = shell
+        self.memory = shell?.memory
         self.ask = ask
-        self.release = release
         self.done = done
         self.advance()
     }
@@ -204,16 +202,17 @@ final class RespJob {
     private func follow(_ plan: RespPlan, _ part: Int) {
         switch plan {
         case .release(let ids, let answer):
-            for id in ids { self.release?(id) }
+            for id in ids { self.shell?.deliver(.release(id)) }
             self.follow(.answer(answer), part)
         case .tell(let news, let then):
-            self.tell?(news)
+            self.shell?.tell(news)
             self.follow(then, part)
         case .answer(let answer):
             self.running -= 1
             self.keep(answer, of: part)
         case .wait(let start):
-            start { plan in
+            guard let cells = self.shell?.redis.cells else { return }
+            start(cells) { plan in
                 self.follow(plan, part)
                 self.advance()
             }
@@ -261,8 +260,7 @@ final class RespJob {
         guard self.next == self.count, self.running == 0, let done = self.done else { return }
         self.done = nil
         self.ask = nil
-        self.release = nil
-        self.tell = nil
+        self.shell = nil
         if !self.hasRoomForAll {
             done(.error(RespFailure.text(.overloaded)))
         } else if let bytesMax = self.bytesMax, self.bytes > bytesMax {
@@ -278,9 +276,10 @@ extension RespJob {
     func begin(on shell: NodeShell, done: @escaping (RespAnswer) -> Void) {
         let timeout = shell.limits.respUpdateTimeout
         self.begin(
+            on: shell,
             ask: { request, part in
                 shell.calls.ask(request, timeout: timeout) { self.take($0, part: part, at: shell.clusterTime) }
-            }, release: { shell.deliver(.release($0)) }, tell: { shell.tell($0) }, done: done)
+            }, done: done)
     }
 
     /// The first of `answers` that is an error.

@@ -4,6 +4,8 @@ import NIOCore
 
 /// What a client must be allowed for each command.
 extension RespCommand {
+    private static let both: Permissions = [.read, .write]
+
     /// On the bucket of the database; nil for what is about no key. Those for collections have a table of their own.
     var permissions: Permissions? {
         switch self {
@@ -23,11 +25,11 @@ extension RespCommand {
         case .getdel, .getset, .getex, .incr, .decr, .incrby, .decrby, .incrbyfloat, .append, .setbit, .rename,
             .renamenx,
             .copy, .eval, .evalsha:
-            [.read, .write]
+            Self.both
         case .scan, .keys, .dbsize, .randomkey: .list
         case .flushdb, .flushall: [.write, .list]
         // They show what was there.
-        default: self.collectionRule.isRead ? .read : [.read, .write]
+        default: self.collectionRule.isRead ? .read : Self.both
         }
     }
 

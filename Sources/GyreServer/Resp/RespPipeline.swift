@@ -13,6 +13,7 @@ struct RespPipeline {
     private var reads = 0
     private var writes = 0
     private var updates = 0
+    private var steps = 0
 
     var count: Int { self.slots.count }
     var isEmpty: Bool { self.slots.isEmpty }
@@ -33,10 +34,7 @@ struct RespPipeline {
     }
 
     /// The command at a place.
-    subscript(_ index: Int) -> RespSlot {
-        _read { yield self.slots[offset: index] }
-        _modify { yield &self.slots[offset: index] }
-    }
+    subscript(_ index: Int) -> RespSlot { self.slots[offset: index] }
 
     /// One more command is refused behind the last one.
     mutating func noteRefused() { self.slots[offset: self.slots.count - 1].refusedBehind += 1 }
@@ -55,6 +53,7 @@ struct RespPipeline {
         case .read: self.reads += change
         case .write: self.writes += change
         case .update: self.updates += change
+        case .step: self.steps += change
         }
     }
 
@@ -63,8 +62,9 @@ struct RespPipeline {
         // For pipelines of one kind, without a look at each.
         switch access.mode {
         case .none: return nil
-        case .read: if self.writes + self.updates == 0 { return nil }
-        case .write: if self.reads + self.updates == 0 { return nil }
+        case .read: if self.writes + self.updates + self.steps == 0 { return nil }
+        case .write: if self.reads + self.updates + self.steps == 0 { return nil }
+        case .step: if self.reads + self.writes + self.updates == 0 { return nil }
         case .update: break
         }
         var index = Int(number &- self.head)
@@ -94,6 +94,6 @@ struct RespPipeline {
         self.head &+= UInt32(self.slots.count)
         self.slots.removeAll()
         self.accesses.removeAll()
-        (self.reads, self.writes, self.updates) = (0, 0, 0)
+        (self.reads, self.writes, self.updates, self.steps) = (0, 0, 0, 0)
     }
 }

@@ -18,12 +18,10 @@ enum RespShape {
     func write(_ response: ClientResponse, _ version: RespVersion, into out: inout ByteBuffer) {
         switch (response, self) {
         case (.found(let record), .value):
-            if Siblings.isCollection(record) {
-                return RespEncoder.write(RespRefusal.wrongType.answer, version, into: &out)
-            }
-            guard let value = Siblings.latestValue(of: record) else {
+            guard let (value, isCollection) = Siblings.latest(of: record) else {
                 return RespEncoder.error(RespFailure.text(.corrupt), into: &out)
             }
+            if isCollection { return RespEncoder.write(RespRefusal.wrongType.answer, version, into: &out) }
             RespEncoder.bulk(value, into: &out)
         case (.notFound, .value): RespEncoder.null(version, into: &out)
         case (.stored, .stored), (.stored, .storedUnlessThere): RespEncoder.simple("OK", into: &out)
@@ -79,6 +77,8 @@ struct RespAccess {
         case none, read, write
         /// Reads and then writes, or more.
         case update
+        /// The same, through `KeySteps`.
+        case step
     }
 
     let mode: Mode
@@ -89,11 +89,11 @@ struct RespAccess {
     static let none = RespAccess(mode: .none, token: nil)
 
     /// Whether the order of the two can be told from the outside. Plain writes of one key stay in order by themselves, as they
-    /// go the same way to the same disk.
+    /// go the same way to the same disk, and so do steps, which stand in one line.
     func concerns(_ other: RespAccess) -> Bool {
         switch (self.mode, other.mode) {
-        case (.none, _), (_, .none), (.read, .read), (.write, .write): return false
-        case (.read, _), (.write, _), (.update, _): break
+        case (.none, _), (_, .none), (.read, .read), (.write, .write), (.step, .step): return false
+        case (.read, _), (.write, _), (.update, _), (.step, _): break
         }
         if let token = self.token, let otherToken = other.token { return token == otherToken }
         return true

@@ -3,8 +3,8 @@ import GyreMessages
 import GyreWire
 import NIOCore
 
-/// A command that is not answered, or whose answer waits for an earlier one.
-struct RespSlot {
+/// A command that is not answered, or whose answer waits for an earlier one. A class, since each look at a value in a buffer would copy it.
+final class RespSlot {
     let shape: RespShape
     let access: RespAccess
     let operation: OperationLabel
@@ -32,8 +32,16 @@ struct RespSlot {
     var job: RespJob?
     var state = State.waiting
 
+    init(
+        shape: RespShape, access: RespAccess, operation: OperationLabel, version: RespVersion, bytes: Int, values: Int,
+        started: Instant
+    ) {
+        (self.shape, self.access, self.operation, self.version) = (shape, access, operation, version)
+        (self.bytes, self.values, self.started) = (bytes, values, started)
+    }
+
     /// Has its answer, which waits for an earlier one.
-    mutating func end(_ state: State) {
+    func end(_ state: State) {
         self.state = state
         self.answerBytes = state.bytes
         (self.bytes, self.job, self.written, self.followers) = (0, nil, nil, [])

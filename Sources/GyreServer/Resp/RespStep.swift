@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 import GyreWire
 import NIOCore
@@ -16,7 +17,7 @@ enum RespStep {
     /// Something is taken out of these keys as soon as there is any; a client waits for so many seconds, 0 for ever.
     case block(RespGroup, [ObjectName], Double)
     /// `EVAL` and its family.
-    case script(RespScript)
+    indirect case script(RespScript)
     /// `SCRIPT LOAD`.
     case loadScript(ByteBuffer)
     /// `SCRIPT EXISTS` with these hashes.
@@ -28,7 +29,7 @@ enum RespStep {
     /// `CONFIG GET` with these patterns.
     case settings([ByteBuffer])
     /// A secret has to be checked.
-    case login(RespLogin)
+    indirect case login(RespLogin)
     /// `ACL` with these words.
     case acl([ByteBuffer])
     /// A command about messages between clients, with its words.
@@ -65,6 +66,11 @@ struct RespRefusal: Error {
     /// The key holds another kind of value.
     static var wrongType: RespRefusal {
         RespRefusal("WRONGTYPE Operation against a key holding the wrong kind of value")
+    }
+    /// A collection would grow beyond its limit.
+    static var tooLarge: RespRefusal {
+        RespRefusal(
+            "TOOLARGE a collection has at most \(Collection.bytesMax >> 20) MiB; remove members, or use another key")
     }
     /// A number that is none.
     static var notInteger: RespRefusal { RespRefusal("ERR value is not an integer or out of range") }
@@ -110,16 +116,6 @@ extension RespParser {
     /// The beginning of an argument, for an error.
     func shown(_ index: Int, _ bytesMax: Int) -> String {
         String(decoding: self.argument(index).readableBytesView.prefix(bytesMax), as: UTF8.self)
-    }
-}
-
-extension Double {
-    /// The number that a text is; nil for what is none.
-    init?(text: ByteBuffer) {
-        guard (1...64).contains(text.readableBytes), let value = Double(String(buffer: text)), !value.isNaN else {
-            return nil
-        }
-        self = value
     }
 }
 

@@ -98,7 +98,7 @@ extension NodeShell {
     /// Another node has handed on a message. Channels that begin with a zero are the nodes' own; a client's message there does no harm.
     func receive(_ message: ByteBuffer, on channel: ByteBuffer) {
         switch channel {
-        case Waiters.channel: self.onFilled(message: message)
+        case Waiters.channel: self.redis.waiters.hear(message)
         case KeyNotices.channel: self.wantNotices()
         default: self.redis.topics.publish(message, on: channel)
         }

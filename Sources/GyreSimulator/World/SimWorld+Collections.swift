@@ -4,7 +4,8 @@ import GyreMessages
 import GyreNode
 import NIOCore
 
-/// A set and a hash that clients change, through any nodes and under every fault. The hash has a field that is added to.
+/// One collection of each type that clients change, through any nodes and under every fault. The hash and the sorted set have a member that is
+/// added to, and the list is a queue.
 struct SimCollections {
     /// A member, which is added once.
     struct Member {
@@ -24,10 +25,17 @@ struct SimCollections {
     struct Step {
         let place: Int
         let node: Int
+        /// Whether the collection is held meanwhile, and whether all owners must have the write: only then no lost disk excuses anything.
+        let isHeld: Bool
+        let isSure: Bool
+        /// What its node knew of the journal.
+        var known: CollectionJournal?
         var change: Change?
+        /// What is written where it cannot append.
+        var whole: PutRequest?
     }
 
-    static let kinds = [Collection.Kind.set, .hash]
+    static let kinds = [Collection.Kind.set, .hash, .sorted, .list]
     /// The field that is added to.
     static let sum = ByteBuffer(string: "sum")
 
@@ -35,8 +43,10 @@ struct SimCollections {
     /// By collection.
     var members: [[Member]]
     /// Increments that were acknowledged, and all that were sent.
-    var counted = 0
-    var countsSent = 0
+    var counted = Self.kinds.map { _ in 0 }
+    var countsSent = Self.kinds.map { _ in 0 }
+    /// By node and collection.
+    var journals: [[Int]: CollectionJournal] = [:]
     var steps: [Step] = []
     var random: SeededRandom
 
@@ -61,9 +71,18 @@ extension SimWorld {
         let node = Int(self.collections.random.below(UInt64(self.plan.machineCount)))
         let place = Int(self.collections.random.below(UInt64(self.collections.names.count)))
         guard self.nodes[node].life != nil else { return }
-        self.collections.steps.append(SimCollections.Step(place: place, node: node))
-        try self.gather(.get(GetRequest(name: self.collections.names[place])), self.collections.steps.count - 1)
+        let step = SimCollections.Step(
+            place: place, node: node, isHeld: self.collections.random.chance(1, in: 2),
+            isSure: self.collections.random.chance(2, in: 3), known: self.collections.journals[[node, place]])
+        let number = self.collections.steps.count
+        self.collections.steps.append(step)
+        var get = GetRequest(name: self.collections.names[place], hold: step.isHeld ? Self.gatherID(number) : nil)
+        // The others are clients that know no journals.
+        if self.collections.random.chance(7, in: 8) { get.journal = step.known?.mark ?? .start }
+        try self.gather(.get(get), number)
     }
+
+    private static func gatherID(_ step: Int) -> RequestID { RequestID(client: .max / 5, sequence: UInt64(step) + 1) }
 
     private func gather(_ request: ClientRequest, _ step: Int) throws(Violation) {
         let address = ReplyAddress(connection: Self.collectionConnection, request: UInt64(step))
@@ -83,53 +102,79 @@ extension SimWorld {
             try self.change(siblings.showingLatest().versions.first, siblings.context, number)
         case .notFound(let context): try self.change(nil, context, number)
         case .stored:
-            switch step.change {
+            if self.collections.steps[number].whole.take() != nil { self.mark(.appended) }
+            switch step.isSure ? step.change : nil {
             case .add(let member): self.collections.members[step.place][member].isAdded = true
             case .remove(let member): self.collections.members[step.place][member].isGone = true
-            case .count: self.collections.counted += 1
+            case .count: self.collections.counted[step.place] += 1
             case nil: break
             }
-        default: break
+        default:
+            guard let whole = self.collections.steps[number].whole.take(), response.refusesAppending,
+                self.nodes[step.node].life != nil
+            else { return }
+            try self.gather(.put(whole), number)
         }
+    }
+
+    /// Reads a journal on from what the node of a step knew, which must come to the same as reading all of it from a disk.
+    private func follow(_ version: Version?, _ number: Int) throws(Violation) -> CollectionJournal? {
+        let known = self.collections.steps[number].known.take()
+        let step = self.collections.steps[number]
+        guard let version, version.journal != nil else { return nil }
+        guard let journal = known?.following(version) ?? CollectionJournal(version) else {
+            throw Violation("INV 20", "a reader was shown a tail that does not go on from what it knew")
+        }
+        let stored = self.nodes[step.node].disk.siblings(self.collections.names[step.place]).versions
+        if let whole = stored.first(where: { $0.dot == version.dot }), Collection(whole) != journal.all {
+            throw Violation("INV 20", "a journal on a disk is not what its entries were")
+        }
+        self.collections.journals[[step.node, step.place]] = journal
+        return journal
     }
 
     /// Adds a member to what was read, removes one that was there, or adds to the sum.
     private func change(_ version: Version?, _ context: VersionVector, _ number: Int) throws(Violation) {
+        let step = self.collections.steps[number]
         // A node may have ended since it answered.
-        guard self.nodes[self.collections.steps[number].node].life != nil else { return }
-        let place = self.collections.steps[number].place
-        let kind = SimCollections.kinds[place]
-        var all = version.flatMap { Collection($0) } ?? Collection(kind)
+        guard self.nodes[step.node].life != nil else { return }
+        let (place, kind) = (step.place, SimCollections.kinds[step.place])
+        let journal = try self.follow(version, number)
+        var all = journal?.all ?? version.flatMap { Collection($0) } ?? Collection(kind)
         let shown = Self.numbers(all)
-        if kind == .hash, self.collections.random.chance(1, in: 3) {
+        if kind == .hash || kind == .sorted, self.collections.random.chance(1, in: 3) {
             all.add(1, to: SimCollections.sum, at: 0)
-            self.collections.countsSent += 1
+            self.collections.countsSent[place] += 1
             self.collections.steps[number].change = .count
         } else if shown.count > 1, self.collections.random.chance(1, in: 3) {
-            let removed = shown[Int(self.collections.random.below(UInt64(shown.count)))]
-            all.remove(Self.key(removed), at: 0)
-            self.collections.members[place][removed].mayBeGone = true
-            self.collections.steps[number].change = .remove(removed)
+            let at = kind == .list ? 0 : Int(self.collections.random.below(UInt64(shown.count)))
+            all.remove(all[at].key, at: 0)
+            self.collections.members[place][shown[at]].mayBeGone = true
+            self.collections.steps[number].change = .remove(shown[at])
         } else {
             let added = self.collections.members[place].count
             self.collections.members[place].append(SimCollections.Member())
-            all.put(Self.key(added))
+            let text = ByteBuffer(string: "\(added)")
+            let end = kind == .list ? (all.lastPlace ?? 0) + Collection.placeStep : nil
+            all.put(end.map { Collection.placeKey($0, mark: UInt64(added)) } ?? text, text)
             self.collections.steps[number].change = .add(added)
         }
         all.see(context)
-        let put = PutRequest(
-            id: RequestID(client: .max / 5, sequence: UInt64(number) + 1), name: self.collections.names[place],
-            seen: .given(context), value: all.encoded, metadata: kind.metadata,
-            writes: .all, primaryWrites: .matching)
+        var put = PutRequest(
+            id: Self.gatherID(number), name: self.collections.names[place], seen: .given(context), value: all.encoded,
+            metadata: kind.metadata, writes: step.isSure ? .all : .standard,
+            primaryWrites: step.isSure ? .matching : .standard)
+        if let entry = journal?.entry(for: all) {
+            self.collections.steps[number].whole = put
+            (put.value, put.metadata) = entry
+        }
         try self.gather(.put(put), number)
     }
 
-    private static func key(_ number: Int) -> ByteBuffer { ByteBuffer(string: "\(number)") }
-
     private static func numbers(_ all: Collection) -> [Int] {
         var numbers: [Int] = []
-        all.forEach(at: 0) { key, _ in
-            if key != SimCollections.sum { numbers.append(Int(String(buffer: key)) ?? 0) }
+        all.forEach(at: 0) { key, value in
+            if key != SimCollections.sum { numbers.append(Int(String(buffer: value)) ?? 0) }
             return true
         }
         return numbers
@@ -137,16 +182,18 @@ extension SimWorld {
 
     /// Members that were added are there, unless somebody has removed them; then they are not. All increments are in the sum once.
     func checkCollections() throws(Violation) {
-        for (name, members) in zip(self.collections.names, self.collections.members) where !members.isEmpty {
+        for (place, members) in self.collections.members.enumerated() where !members.isEmpty {
+            let name = self.collections.names[place]
+            let (counted, sent) = (self.collections.counted[place], self.collections.countsSent[place])
             var merged = Siblings()
             for machine in self.members { merged.merge(machine.disk.siblings(name)) }
             let all = merged.showingLatest().versions.first.flatMap { Collection($0) }
             let shown = Set(all.map(Self.numbers) ?? [])
             let sum = all?.value(of: SimCollections.sum, at: 0).flatMap(Tally.number) ?? 0
-            if all?.kind == .hash, !(self.collections.counted...self.collections.countsSent).contains(Int(sum)) {
+            if !(counted...sent).contains(Int(sum)) {
                 throw Violation(
                     "INV 20",
-                    "the sum is \(sum) after \(self.collections.counted) acknowledged increments of \(self.collections.countsSent)"
+                    "the sum is \(sum) after \(counted) acknowledged increments of \(sent)"
                 )
             }
             for (number, member) in members.enumerated() {

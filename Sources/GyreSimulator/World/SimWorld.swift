@@ -277,6 +277,7 @@ final class SimWorld {
             options.leaseBlock = self.plan.leaseBlock
             options.isSloppy = self.plan.isSloppy
             options.exchange.interval = self.plan.exchangeInterval
+            options.wholeBytesMax = 128
             options.exchange.batchMax = 4
             options.trees.scanCountMax = 4
             options.trees.scrubPeriod = .seconds(60)

@@ -25,6 +25,7 @@ extension ClientRequest {
         static let clear: UInt8 = 12
         static let access: UInt8 = 13
         static let login: UInt8 = 14
+        static let getJournal: UInt8 = 15
     }
 
     /// Appends the kind, then what belongs to it.
@@ -37,8 +38,9 @@ extension ClientRequest {
             buffer.writeInteger(Kind.delete)
             delete.encode(into: &buffer)
         case .get(let get):
-            buffer.writeInteger(Kind.get)
+            buffer.writeInteger(get.journal == nil ? Kind.get : Kind.getJournal)
             get.encode(into: &buffer)
+            get.journal?.encode(into: &buffer)
         case .list(let request):
             buffer.writeInteger(Kind.list)
             try request.encode(into: &buffer)
@@ -104,6 +106,10 @@ extension ClientRequest {
         switch try buffer.readFixed(as: UInt8.self) {
         case Kind.put: self = .put(try PutRequest(decoding: &buffer))
         case Kind.get: self = .get(try GetRequest(decoding: &buffer))
+        case Kind.getJournal:
+            var get = try GetRequest(decoding: &buffer)
+            get.journal = try JournalMark(decoding: &buffer)
+            self = .get(get)
         case Kind.delete: self = .delete(try DeleteRequest(decoding: &buffer))
         case Kind.status: self = .admin(.status)
         case Kind.locate: self = .admin(.locate(try ObjectName(decoding: &buffer)))
@@ -174,7 +180,7 @@ extension PutRequest {
         if flags & Flag.timeToLive != 0 { timeToLive = try buffer.readVarint() }
         let time = flags & Flag.time != 0 ? HybridTime(rawValue: try buffer.readFixed()) : nil
         let metadata = try VersionMetadata(decoding: &buffer)
-        let value = try buffer.readCounted(bytesMax: WireLimits.frameBytesMax)
+        let value = try buffer.readCounted(bytesMax: WireLimits.recordFrameBytesMax)
         self.init(
             id: id, name: name, seen: seen, value: value, metadata: metadata, timeToLiveMilliseconds: timeToLive,
             ifAbsent: flags & Flag.ifAbsent != 0, writes: writes, primaryWrites: primaryWrites

@@ -11,6 +11,8 @@ extension PeerMessage {
         case .replicate: .replicate
         case .replicated: .replicated
         case .fetch: .fetch
+        case .fetchTail: .fetchTail
+        case .behind: .behind
         case .fetched: .fetched
         case .forward: .forward
         case .forwarded: .forwarded
@@ -37,63 +39,55 @@ extension PeerMessage {
 
     /// Appends the tag if there is one, then the parts in the order of the declaration.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
+        if let tag = self.tag { buffer.writeInteger(tag) }
         switch self {
-        case .replicate(let tag, let name, let record):
-            buffer.writeInteger(tag)
+        case .replicate(_, let name, let record):
             name.encode(into: &buffer)
             buffer.writeCounted(record)
-        case .replicated(let tag, let outcome):
-            buffer.writeInteger(tag)
+        case .replicated(_, let outcome):
             buffer.writeInteger(outcome.rawValue)
-        case .fetch(let tag, let name, let whole):
-            buffer.writeInteger(tag)
+        case .fetch(_, let name, let whole):
             name.encode(into: &buffer)
             buffer.writeFlag(whole)
-        case .fetched(let tag, let outcome):
-            buffer.writeInteger(tag)
+        case .fetchTail(_, let name, let mark):
+            name.encode(into: &buffer)
+            mark.encode(into: &buffer)
+        case .behind(_, let mark):
+            mark.encode(into: &buffer)
+        case .fetched(_, let outcome):
             outcome.encode(into: &buffer)
-        case .forward(let tag, let timeoutMilliseconds, let request):
-            buffer.writeInteger(tag)
+        case .forward(_, let timeoutMilliseconds, let request):
             buffer.writeInteger(timeoutMilliseconds)
             try request.encode(into: &buffer)
-        case .forwarded(let tag, let response):
-            buffer.writeInteger(tag)
+        case .forwarded(_, let response):
             try response.encode(into: &buffer)
         case .membership(let message): try message.encode(into: &buffer)
-        case .hint(let tag, let target, let name, let record):
-            buffer.writeInteger(tag)
+        case .hint(_, let target, let name, let record):
             try buffer.writeNode(target)
             name.encode(into: &buffer)
             buffer.writeCounted(record)
-        case .fetchHint(let tag, let target, let name, let whole):
-            buffer.writeInteger(tag)
+        case .fetchHint(_, let target, let name, let whole):
             try buffer.writeNode(target)
             name.encode(into: &buffer)
             buffer.writeFlag(whole)
-        case .exchange(let tag, let step, let partition, let question):
-            buffer.writeInteger(tag)
+        case .exchange(_, let step, let partition, let question):
             buffer.writeInteger(step)
             buffer.writeInteger(partition)
             try question.encode(into: &buffer)
-        case .exchanged(let tag, let step, let answer):
-            buffer.writeInteger(tag)
+        case .exchanged(_, let step, let answer):
             buffer.writeInteger(step)
             try answer.encode(into: &buffer)
         case .repair(let message): try message.encode(into: &buffer)
-        case .inspect(let tag, let name):
-            buffer.writeInteger(tag)
+        case .inspect(_, let name):
             name.encode(into: &buffer)
-        case .inspected(let tag, let inspection):
-            buffer.writeInteger(tag)
+        case .inspected(_, let inspection):
             try inspection.encode(into: &buffer)
         case .buckets(let message): try message.encode(into: &buffer)
         case .access(let message): try message.encode(into: &buffer)
         case .ring(let message): message.encode(into: &buffer)
-        case .list(let tag, let question):
-            buffer.writeInteger(tag)
+        case .list(_, let question):
             try question.encode(into: &buffer)
-        case .listed(let tag, let answer):
-            buffer.writeInteger(tag)
+        case .listed(_, let answer):
             try answer.encode(into: &buffer)
         case .published(let channel, let message):
             buffer.writeCounted(channel)
@@ -104,6 +98,18 @@ extension PeerMessage {
             buffer.writeInteger(wall.milliseconds)
             buffer.writeInteger(hybrid.rawValue)
         case .traced(let trace, let message): try Self.encode(message, trace, into: &buffer)
+        }
+    }
+
+    private var tag: UInt64? {
+        switch self {
+        case .replicate(let tag, _, _), .replicated(let tag, _), .fetch(let tag, _, _), .fetchTail(let tag, _, _),
+            .behind(let tag, _), .fetched(let tag, _), .forward(let tag, _, _), .forwarded(let tag, _),
+            .hint(let tag, _, _, _), .fetchHint(let tag, _, _, _), .exchange(let tag, _, _, _),
+            .exchanged(let tag, _, _), .inspect(let tag, _), .inspected(let tag, _), .list(let tag, _),
+            .listed(let tag, _):
+            tag
+        case .membership, .repair, .buckets, .access, .ring, .published, .claim, .tombstones, .clocks, .traced: nil
         }
     }
 
@@ -158,6 +164,10 @@ extension PeerMessage {
         case .fetch:
             let name = try ObjectName(decoding: &buffer)
             return .fetch(tag: tag, name: name, whole: try buffer.readFlag())
+        case .fetchTail:
+            let name = try ObjectName(decoding: &buffer)
+            return .fetchTail(tag: tag, name: name, after: try JournalMark(decoding: &buffer))
+        case .behind: return .behind(tag: tag, try JournalMark(decoding: &buffer))
         case .fetched: return .fetched(tag: tag, try FetchOutcome(decoding: &buffer))
         case .forward:
             let timeout = try buffer.readFixed(as: UInt32.self)

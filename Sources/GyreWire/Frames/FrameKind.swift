@@ -58,6 +58,10 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case access = 0x3A
     /// `PeerMessage.published`; only where the handshake agreed on protocol version 6.
     case published = 0x3B
+    /// `PeerMessage.fetchTail`; from here on only where the handshake agreed on protocol version 7.
+    case fetchTail = 0x3C
+    /// `PeerMessage.behind`.
+    case behind = 0x3D
 
     /// Whether the frame belongs to the handshake, and to nothing after it.
     package var isHandshake: Bool { self == .hello || self == .helloReply }
@@ -67,8 +71,9 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
         switch self {
         case .hello, .helloReply: WireLimits.handshakeFrameBytesMax
         case .replicate, .fetched, .forwarded, .hint, .exchange, .exchanged, .inspected, .traced, .clientResponse,
-            .access:
+            .access, .forward:
             WireLimits.recordFrameBytesMax
+        case .clientRequest: WireLimits.requestFrameBytesMax
         default: WireLimits.frameBytesMax
         }
     }
@@ -76,7 +81,7 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     /// Whether a frame of that kind may be inside one of kind `traced`.
     var mayBeTraced: Bool {
         switch self {
-        case .replicate, .fetch, .forward, .hint, .fetchHint: true
+        case .replicate, .fetch, .forward, .hint, .fetchHint, .fetchTail: true
         default: false
         }
     }
@@ -102,9 +107,11 @@ package enum WireLimits {
     package static let goodbyeTag = UInt64.max
     /// The longest frame of most kinds, header included: a value of 8 MiB fits.
     package static let frameBytesMax = 16 << 20
+    /// The longest request of a client, header included: the largest collection fits.
+    package static let requestFrameBytesMax = 40 << 20
     /// The longest frame that brings a record, header included: what seven coordinators may each have added to one key at the same
-    /// time fits (`ObjectRecord.siblingBytesMax`). A record that fitted into no frame could be neither read nor repaired.
-    package static let recordFrameBytesMax = 64 << 20
+    /// time fits (`CollectionJournal.entry`). A record that fitted into no frame could be neither read nor repaired.
+    package static let recordFrameBytesMax = 256 << 20
     /// The longest frame before the handshake is done: strangers get little memory.
     package static let handshakeFrameBytesMax = 4 << 10
     /// The longest cluster name in UTF-8 bytes.

@@ -31,6 +31,11 @@ extension PeerMessage {
         case .list(let tag, var question) where version < WireLimits.livingVersion:
             question.scope = .held
             return .list(tag: tag, question)
+        case .fetchTail(let tag, let name, _) where version < FormatVersion.journals.rawValue:
+            return .fetch(tag: tag, name: name, whole: true)
+        case .forward(let tag, let milliseconds, .get(var get)) where version < FormatVersion.journals.rawValue:
+            get.journal = nil
+            return .forward(tag: tag, timeoutMilliseconds: milliseconds, .get(get))
         default: return self
         }
     }

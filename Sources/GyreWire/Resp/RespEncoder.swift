@@ -88,9 +88,14 @@ package enum RespEncoder {
     /// `$length`, then the bytes.
     package static func bulk(_ bytes: ByteBuffer, into out: inout ByteBuffer) {
         out.reserveCapacity(minimumWritableBytes: bytes.readableBytes + 24)
-        self.header(UInt8(ascii: "$"), Int64(bytes.readableBytes), &out)
+        self.beginBulk(count: bytes.readableBytes, into: &out)
         out.writeImmutableBuffer(bytes)
         self.endLine(&out)
+    }
+
+    /// `$count`; that many bytes and the end of a line must follow.
+    package static func beginBulk(count: Int, into out: inout ByteBuffer) {
+        self.header(UInt8(ascii: "$"), Int64(count), &out)
     }
 
     /// Nothing there: `$-1`, or `_` in RESP3.
@@ -156,23 +161,23 @@ package enum RespEncoder {
         }
     }
 
-    private static func endLine(_ out: inout ByteBuffer) { out.writeInteger(0x0D0A as UInt16) }
+    /// CR LF.
+    package static func endLine(_ out: inout ByteBuffer) { out.writeInteger(0x0D0A as UInt16) }
 
     /// A line of a mark and a decimal number, written without a detour over text.
     private static func header(_ mark: UInt8, _ value: Int64, _ out: inout ByteBuffer) {
-        out.writeInteger(mark)
-        if value < 0 { out.writeInteger(UInt8(ascii: "-")) }
-        let magnitude = value.magnitude
-        if magnitude < 10 {
-            out.writeInteger(UInt8(ascii: "0") + UInt8(truncatingIfNeeded: magnitude))
-        } else {
-            var divisor: UInt64 = 10
-            while magnitude / divisor >= 10 { divisor *= 10 }
-            while divisor > 0 {
-                out.writeInteger(UInt8(ascii: "0") + UInt8(truncatingIfNeeded: magnitude / divisor % 10))
-                divisor /= 10
+        out.writeWithUnsafeMutableBytes(minimumWritableBytes: 24) { bytes in
+            (bytes[0], bytes[1]) = (mark, UInt8(ascii: "-"))
+            let first = value < 0 ? 2 : 1
+            var (end, rest) = (first + 1, value.magnitude)
+            while rest >= 10 { (end, rest) = (end + 1, rest / 10) }
+            rest = value.magnitude
+            for index in (first..<end).reversed() {
+                bytes[index] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
+                rest /= 10
             }
+            (bytes[end], bytes[end + 1]) = (13, 10)
+            return end + 2
         }
-        self.endLine(&out)
     }
 }

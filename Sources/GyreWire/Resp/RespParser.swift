@@ -119,7 +119,9 @@ package struct RespParser {
     package var count: Int { self.inline.isEmpty ? self.places.count : self.inline.count }
 
     /// Bytes of the command that `next` found.
-    package var commandBytes: Int { self.position }
+    package var commandBytes: Int {
+        self.position > 0 ? self.position : self.inline.reduce(0) { $0 + $1.readableBytes + 6 }
+    }
 
     /// One argument of the command that `next` found, 0 for its name: a slice.
     package func argument(_ index: Int) -> ByteBuffer {

@@ -54,7 +54,10 @@ struct ExplainCommand: AsyncParsableCommand {
         if node.isCorrupt { return "corrupt" }
         if node.context == nil { return "nothing" }
         if node.isBehind, !isInSync { return "behind" }
-        return node.siblings.isEmpty ? "tombstone" : "record"
+        let kind = Collection.Kind.allCases.first { kind in
+            node.siblings.allSatisfy { $0.contentType == "\(kind.contentType)" }
+        }
+        return node.siblings.isEmpty ? "tombstone" : kind.map { "record (\($0))" } ?? "record"
     }
 
     /// Dots and context of each distinct record, with the names of those who hold it.

@@ -16,57 +16,59 @@ final class KeySteps {
         let done: (RespAnswer) -> Void
     }
 
-    /// The most commands that wait for one key.
-    private static let waitingMax = 16_384
+    /// The commands of one key: those of the step under way with what they come to, and those of the next.
+    private final class Line {
+        let name: ObjectName
+        var running: [Part] = []
+        var answers: [RespAnswer] = []
+        var news: RespNews?
+        var waiting: [Part]
+
+        init(_ name: ObjectName, _ first: Part) { (self.name, self.waiting) = (name, [first]) }
+    }
 
     private unowned let shell: NodeShell
-    /// By key, what comes next; a key is there while a step is under way.
-    private var waiting: [ObjectName: [Part]] = [:]
+    private let cells: CellStore
+    /// A key is there while a step is under way.
+    private var lines: [ObjectName: Line] = [:]
 
-    init(_ shell: NodeShell) { self.shell = shell }
+    init(_ shell: NodeShell, _ cells: CellStore) { (self.shell, self.cells) = (shell, cells) }
 
     /// Does `part` with the key now or with the next step.
     func add(_ part: Part, to name: ObjectName) {
-        guard let count = self.waiting[name]?.count else {
-            self.waiting[name] = [part]
-            return self.begin(name)
+        guard let line = self.lines[name] else {
+            let line = Line(name, part)
+            self.lines[name] = line
+            return self.begin(line)
         }
-        guard count < Self.waitingMax else { return part.done(.error(RespFailure.text(.overloaded))) }
-        self.waiting[name]?.append(part)
+        guard line.waiting.count < CellStore.waitingMax else { return part.done(.error(RespFailure.text(.overloaded))) }
+        line.waiting.append(part)
     }
 
     // By hand and not as a `RespPlan`, since this is the way of most commands that change something.
-    private func begin(_ name: ObjectName) {
-        guard let id = self.waiting[name]?.first?.id else {
-            self.waiting[name] = nil
+    private func begin(_ line: Line) {
+        guard let id = line.waiting.first?.id else {
+            self.lines[line.name] = nil
             return
         }
-        self.ask(.get(GetRequest(name: name, hold: id))) { response in
+        self.cells.read(line.name, hold: id) { result in
             // Whoever has come until now takes part.
-            let parts = self.waiting.updateValue([], forKey: name) ?? []
-            guard var cell = RespCell(response, at: self.shell.clusterTime) else {
-                return self.end(name, id, parts, Array(repeating: RespFailure.answer(response), count: parts.count))
-            }
-            let answers = parts.map { $0.run(&cell) }
-            guard let write = cell.write(name, id) else { return self.end(name, id, parts, answers) }
-            self.ask(write) { response in
-                guard case .stored = response else {
-                    let failure = RespFailure.answer(response)
-                    return self.end(name, id, parts, Array(repeating: failure, count: parts.count))
-                }
-                if let news = cell.news(name) { self.shell.tell([news]) }
-                self.end(name, id, parts, answers)
+            swap(&line.waiting, &line.running)
+            switch result {
+            case .failure(let refusal): self.end(line, id, refusal.answer)
+            case .success(var cell):
+                for part in line.running { line.answers.append(part.run(&cell)) }
+                line.news = cell.news(line.name)
+                self.cells.write(cell, line.name, id) { self.end(line, id, $0) }
             }
         }
     }
 
-    private func ask(_ request: ClientRequest, then: @escaping (ClientResponse) -> Void) {
-        self.shell.calls.ask(request, timeout: self.shell.limits.respUpdateTimeout, then: then)
-    }
-
-    private func end(_ name: ObjectName, _ id: RequestID, _ parts: [Part], _ answers: [RespAnswer]) {
+    private func end(_ line: Line, _ id: RequestID, _ failure: RespAnswer?) {
         self.shell.deliver(.release(id))
-        for (part, answer) in zip(parts, answers) { part.done(answer) }
-        self.begin(name)
+        if let news = line.news.take(), failure == nil { self.shell.tell([news]) }
+        for (place, part) in line.running.enumerated() { part.done(failure ?? line.answers[place]) }
+        (line.running, line.answers) = ([], [])
+        self.begin(line)
     }
 }

@@ -76,7 +76,7 @@ extension RespAction {
             guard words.word(1) == RespParser.packed("USAGE") else { throw .subcommand("MEMORY", words) }
             // Key, value, context and date as they lie on the disk of each replica, about.
             let key = words.argument(2).readableBytes
-            return { $0.value.map { .integer(Int64($0.readableBytes + key + 64)) } ?? .null }
+            return { $0.value == nil ? .null : .integer(Int64($0.bytes + key + 64)) }
         default: return try Self.describe(words)
         }
     }

@@ -21,7 +21,8 @@ struct RespAction {
         if let kind = command.collectionKind {
             guard let run = try Self.members(command, kind, words, at: now) else { return nil }
             self.isRead = command.collectionRule.isRead
-            self.run = Self.checked(kind, run)
+            self.run = Self.checked(
+                kind, run, byName: command.goesByName, adding: self.isRead ? 0 : words.commandBytes + words.count * 64)
             return
         }
         let run: Run
@@ -41,12 +42,20 @@ struct RespAction {
         self.isRead = command.permissions == .read && (command != .getex || words.count == 2)
     }
 
-    /// Refuses to work with another kind of value.
-    private static func checked(_ kind: Collection.Kind?, _ run: @escaping Run) -> Run {
+    /// Refuses to work with another kind of value, and to let a collection grow beyond its limit; the command adds at most `bytes`.
+    private static func checked(
+        _ kind: Collection.Kind?, _ run: @escaping Run, byName: Bool = false, adding bytes: Int = 0
+    ) -> Run {
         { cell in
             guard cell.suits(kind) else { return RespRefusal.wrongType.answer }
-            guard cell.readMembers() else { return .error(RespFailure.text(.corrupt)) }
-            return run(&cell)
+            guard cell.readMembers(byName: byName) else { return .error(RespFailure.text(.corrupt)) }
+            guard bytes > 0, cell.bytes + bytes > Collection.bytesMax else { return run(&cell) }
+            // By itself, so that others of the same step can still take something out.
+            let before = cell
+            let answer = run(&cell)
+            guard cell.isTooLarge(after: before.bytes) else { return answer }
+            cell = before
+            return RespRefusal.tooLarge.answer
         }
     }
 

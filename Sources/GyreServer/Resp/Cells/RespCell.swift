@@ -19,12 +19,24 @@ struct RespCell {
         case members
     }
 
+    /// Boxed, as most cells have none and all are copied.
+    private final class Journal: Sendable {
+        let read: CollectionJournal
+
+        init(_ read: CollectionJournal) { self.read = read }
+    }
+
+    /// Fields of a hash are removed so many milliseconds after their end, so that a clock that is ahead for a moment removes none.
+    private static let endedMargin: UInt64 = 120_000
+
     /// The value; nil where there is nothing. Empty where only what is around it was read, and for a collection that was changed.
     private(set) var value: ByteBuffer?
     /// What it is, if it is a collection.
     private(set) var kind: Collection.Kind?
     /// The collection, as soon as somebody has looked at it.
     private var members: Collection?
+    /// The journal that was found.
+    private var journal: Journal?
     /// When the value ends, in milliseconds since 1970; nil for never.
     private(set) var end: UInt64?
     /// The cluster's time as the key was read, in milliseconds since 1970.
@@ -32,6 +44,8 @@ struct RespCell {
     private let found: RespObject?
     private let context: VersionVector
     private var change = Change.none
+    /// Whether it was empty in between, so that a command of the same step may have found nothing.
+    private var wasRemoved = false
     /// Whether it is written before the others of its step: what moves is there twice for a moment, and never nowhere.
     var goesFirst = false
 
@@ -87,16 +101,41 @@ struct RespCell {
 
     /// Whether somebody may have waited for what is there now.
     private var isFilled: Bool {
-        self.found == nil && self.value != nil && (self.kind == .list || self.kind == .sorted)
+        (self.found == nil || self.wasRemoved) && self.value != nil && (self.kind == .list || self.kind == .sorted)
     }
 
     // MARK: - Collections
 
+    /// The version that was found, if it is a journal, and how far that goes.
+    var journalFound: (Version, JournalMark)? {
+        guard self.kind != nil, let version = self.found?.latest, let mark = version.journal else { return nil }
+        return (version, mark)
+    }
+
+    var isJournal: Bool { self.journal != nil }
+
+    /// Takes what the journal that was found comes to; nil for one that is damaged.
+    mutating func take(_ journal: CollectionJournal?) {
+        (self.journal, self.members) = (journal.map(Journal.init), journal?.all)
+    }
+
+    /// About how many bytes the value is stored in.
+    var bytes: Int { self.members?.bytes ?? self.value?.readableBytes ?? 0 }
+
+    /// Whether it is a collection above the limit that has grown since it had so many bytes, or since it was read.
+    func isTooLarge(after bytes: Int? = nil) -> Bool {
+        guard self.bytes > Collection.bytesMax else { return false }
+        return self.bytes > bytes ?? self.journal?.read.all.bytes ?? self.found.flatMap { Collection($0.latest) }?.bytes
+            ?? 0
+    }
+
     /// Whether a command for that kind of collection, nil for plain values, can work with what is there.
     func suits(_ kind: Collection.Kind?) -> Bool { self.value == nil || self.kind == kind }
 
-    /// Reads the collection that is there, which is kept for whoever works with it; false when it is damaged.
-    mutating func readMembers() -> Bool {
+    /// Reads the collection that is there, which is kept for whoever works with it; false when it is damaged. `byName` where no place or rank is
+    /// looked at.
+    mutating func readMembers(byName: Bool = false) -> Bool {
+        if !byName { self.members?.settle() }
         guard self.kind != nil, self.members == nil, let latest = self.found?.latest else { return true }
         self.members = Collection(latest)
         return self.members != nil
@@ -145,12 +184,15 @@ struct RespCell {
 
     /// Deletes what is there.
     mutating func remove() {
+        self.wasRemoved = true
         (self.value, self.end, self.change) = (nil, nil, .value)
         (self.kind, self.members) = (nil, nil)
     }
 
+    var isChanged: Bool { if case .none = self.change { false } else { true } }
+
     /// What has to be written; nil for nothing.
-    func write(_ name: ObjectName, _ id: RequestID) -> ClientRequest? {
+    func write(_ name: ObjectName, _ id: RequestID, mayAppend: Bool) -> ClientRequest? {
         guard let value = self.value else { return self.found.map { .delete(name, $0, id) } }
         var put = PutRequest(
             id: id, name: name, seen: .given(self.context), value: value,
@@ -162,95 +204,22 @@ struct RespCell {
             // The value keeps its date, so that a `SET` beside this is the later one in either order.
             put.metadata = found.latest.metadata
             put.time = found.latest.time.next
-            if let kind = self.kind { self.write(kind, into: &put) }
+            if let kind = self.kind { self.write(kind, into: &put, mayAppend: mayAppend) }
         case .sum(let change): put.metadata = Tally.adding(change)
-        case .members: if let kind = self.kind { self.write(kind, into: &put) }
+        case .members: if let kind = self.kind { self.write(kind, into: &put, mayAppend: mayAppend) }
         case .value: break
         }
         return .put(put)
     }
 
-    private func write(_ kind: Collection.Kind, into put: inout PutRequest) {
+    private func write(_ kind: Collection.Kind, into put: inout PutRequest, mayAppend: Bool) {
         var members = self.opened(kind)
         members.see(self.context)
+        if mayAppend, let entry = self.journal?.read.entry(for: members) {
+            (put.value, put.metadata) = entry
+            return
+        }
+        members.removeEnded(by: self.now - min(self.now, Self.endedMargin))
         (put.value, put.metadata) = (members.encoded, kind.metadata)
     }
-}
-
-extension RespPlan {
-    /// Reads a key, and shows it to `then`.
-    static func cell(_ get: GetRequest, then: @escaping (RespCell) -> RespPlan) -> RespPlan {
-        .ask(.get(get)) { response, now in RespCell(response, at: now).map(then) ?? .failure(response) }
-    }
-
-    /// Holds several keys, which nobody else changes in this way until the answer is there, and writes back what `then` has made of them. The
-    /// keys have an order that all clients go by, so that no two wait for each other.
-    static func cells(
-        _ keys: [(name: ObjectName, id: RequestID)], then: @escaping (inout RespCells) -> RespAnswer
-    ) -> RespPlan {
-        self.hold(keys.sorted { $0.name < $1.name }[...], RespCells()) { cells in
-            var cells = cells
-            let answer = then(&cells)
-            return .writes(cells, answer: answer)
-        }
-    }
-
-    /// The same, and the keys are in the hands of `then` meanwhile. Whoever only reads need not hold them.
-    static func hold(
-        _ keys: ArraySlice<(name: ObjectName, id: RequestID)>, _ cells: RespCells, isHeld: Bool = true,
-        then: @escaping (RespCells) -> RespPlan
-    ) -> RespPlan {
-        guard let (name, id) = keys.first else { return then(cells) }
-        let plan = RespPlan.cell(GetRequest(name: name, hold: isHeld ? id : nil)) { cell in
-            var cells = cells
-            cells.take(cell, name, id)
-            return self.hold(keys.dropFirst(), cells, isHeld: isHeld, then: then)
-        }
-        return isHeld ? plan.releasing(id) : plan
-    }
-
-    /// Writes what was changed, and tells who waits for it.
-    static func writes(_ cells: RespCells, news: [RespNews] = [], answer: RespAnswer) -> RespPlan {
-        let all = news + cells.news
-        let last = RespPlan.answer(answer)
-        return self.writes(cells.writes[...], then: all.isEmpty ? last : .tell(all, then: last))
-    }
-
-    /// One write after the other; the first that fails is the answer.
-    private static func writes(_ writes: ArraySlice<ClientRequest>, then last: RespPlan) -> RespPlan {
-        guard let write = writes.first else { return last }
-        return .ask(write) { response, _ in
-            if case .stored = response { .writes(writes.dropFirst(), then: last) } else { .failure(response) }
-        }
-    }
-}
-
-/// Several keys that are held. Pure value.
-struct RespCells {
-    private var all: [(name: ObjectName, id: RequestID, cell: RespCell)] = []
-
-    mutating func take(_ cell: RespCell, _ name: ObjectName, _ id: RequestID) { self.all.append((name, id, cell)) }
-
-    /// Shows one of them to `body`, which may change it; nil for a key that is not held.
-    mutating func change<Result>(_ name: ObjectName, _ body: (inout RespCell) -> Result) -> Result? {
-        guard let place = self.all.firstIndex(where: { $0.name == name }) else { return nil }
-        return body(&self.all[place].cell)
-    }
-
-    /// What names the value of a key.
-    func stamp(of name: ObjectName) -> Dot? { self.all.first { $0.name == name }?.cell.stamp }
-
-    /// What has to be written, in the order of the keys.
-    var writes: [ClientRequest] {
-        let ordered = self.all.filter(\.cell.goesFirst) + self.all.filter { !$0.cell.goesFirst }
-        return ordered.compactMap { $0.cell.write($0.name, $0.id) }
-    }
-
-    /// What others may want to hear of.
-    var news: [RespNews] {
-        self.all.compactMap { $0.cell.news($0.name) }
-    }
-
-    /// Whether that key is held.
-    func holds(_ name: ObjectName) -> Bool { self.all.contains { $0.name == name } }
 }

@@ -11,14 +11,14 @@ struct CollectionRule {
     let keys: (first: Int64, last: Int64, step: Int64)
 
     /// Kind, arity, reads or writes, and where the keys are if there is not just one in front.
-    private static let table: [RespCommand: CollectionRule] = {
-        var table: [RespCommand: CollectionRule] = [:]
+    private static let table: [CollectionRule?] = {
+        var table = [CollectionRule?](repeating: nil, count: RespCommand.allCases.count)
         func add(
             _ kind: Collection.Kind, _ arity: Int, reads isRead: Bool, keys: (Int64, Int64, Int64) = (1, 1, 1),
             _ commands: [RespCommand]
         ) {
             for command in commands {
-                table[command] = CollectionRule(kind: kind, arity: arity, isRead: isRead, keys: keys)
+                table[command.ordinal] = CollectionRule(kind: kind, arity: arity, isRead: isRead, keys: keys)
             }
         }
         add(.set, 2, reads: true, [.smembers, .scard])
@@ -89,8 +89,8 @@ struct CollectionRule {
     /// For a command that is about no collection, of which nobody asks: a command that is in no table takes no arguments.
     private static let none = CollectionRule(kind: .set, arity: 1, isRead: true, keys: (0, 0, 0))
 
-    static func of(_ command: RespCommand) -> CollectionRule? { self.table[command] }
-    fileprivate static func sure(_ command: RespCommand) -> CollectionRule { self.table[command] ?? self.none }
+    static func of(_ command: RespCommand) -> CollectionRule? { self.table[command.ordinal] }
+    fileprivate static func sure(_ command: RespCommand) -> CollectionRule { self.table[command.ordinal] ?? self.none }
 }
 
 extension RespCommand {
@@ -98,6 +98,14 @@ extension RespCommand {
     var collectionRule: CollectionRule { CollectionRule.sure(self) }
     /// The kind of collection that it works with; nil for other commands.
     var collectionKind: Collection.Kind? { CollectionRule.of(self)?.kind }
+
+    /// Whether it changes members by their names, and looks at no place or rank.
+    var goesByName: Bool {
+        switch self {
+        case .sadd, .srem, .hset, .hmset, .hsetnx, .hdel, .hincrby, .zadd, .zincrby, .zrem: true
+        default: false
+        }
+    }
 
     /// Whether it does the same with a value of any type.
     func isForAnyType(_ words: RespParser) -> Bool {

@@ -39,10 +39,8 @@ extension RespAction {
             let now = cell.now
             let count = cell.change(.hash) { hash in
                 var count: Int64 = 0
-                for (field, value) in pairs {
-                    let isNew = hash.value(of: field, at: now) == nil
-                    if isNew { count += 1 }
-                    if isNew || command != .hsetnx { hash.put(field, value) }
+                for (field, value) in pairs where command != .hsetnx || hash.value(of: field, at: now) == nil {
+                    if hash.put(field, value, at: now) { count += 1 }
                 }
                 return count
             }
@@ -56,14 +54,15 @@ extension RespAction {
             guard let change = Fraction(words.argument(3)) else { throw RespRefusal("ERR value is not a valid float") }
             return { cell in
                 let now = cell.now
-                let hash = cell.opened(.hash)
-                let before = hash.value(of: field, at: now) ?? ByteBuffer(string: "0")
+                let before = cell.opened(.hash).value(of: field, at: now) ?? ByteBuffer(string: "0")
                 guard let number = Fraction(before) else { return .error("ERR hash value is not a float") }
                 guard let sum = number.adding(change) else {
                     return .error("ERR increment would produce NaN or Infinity")
                 }
                 let text = ByteBuffer(string: sum.text)
-                cell.change(.hash) { $0.put(field, text, until: hash.end(of: field).flatMap { $0 > now ? $0 : nil }) }
+                cell.change(.hash) {
+                    _ = $0.put(field, text, until: $0.end(of: field).flatMap { $0 > now ? $0 : nil })
+                }
                 return .bulk(text)
             }
         }
@@ -84,9 +83,8 @@ extension RespAction {
         guard words.count <= 3 || hasValues else { throw .syntax }
         let count = words.count > 2 ? try words.integer(2) : nil
         return { cell in
-            let pairs = cell.opened(.hash).pairs(at: cell.now)
-            guard let count else { return pairs.randomElement().map { .bulk($0.key) } ?? .null }
-            let chosen = Self.chosen(pairs, count)
+            let chosen = Self.chosen(cell.opened(.hash), count ?? 1, at: cell.now)
+            guard count != nil else { return Self.shown(chosen.first?.key) }
             return Self.listed(chosen.map { (.bulk($0.key), .bulk($0.value)) }, withSecond: hasValues)
         }
     }

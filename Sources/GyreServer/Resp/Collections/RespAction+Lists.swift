@@ -2,6 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreWire
 import NIOCore
+import Synchronization
 
 /// Lists of one key.
 extension RespAction {
@@ -27,26 +28,43 @@ extension RespAction {
         case .lrange:
             let (from, to) = (try words.integer(2), try words.integer(3))
             return { cell in
-                let all = cell.opened(.list).pairs(at: 0)
-                return .array(all[Self.range(from, to, count: all.count)].map { .bulk($0.value) })
+                let list = cell.opened(.list)
+                return .array(Self.range(from, to, count: list.count(at: 0)).map { .bulk(list[$0].value) })
             }
         case .lindex:
             let index = try words.integer(2)
-            return { cell in
-                let all = cell.opened(.list).pairs(at: 0)
-                return Self.place(index, of: all.count).map { .bulk(all[$0].value) } ?? .null
-            }
+            return { Self.shown(Self.element(index, of: $0.opened(.list))?.value) }
         case .lpos: return try Self.find(words)
         case .lset, .lrem, .ltrim, .linsert: return try Self.edit(command, words)
         default: return nil
         }
     }
 
-    /// A place from either end; nil outside.
-    private static func place(_ index: Int64, of count: Int) -> Int? {
-        let place = index < 0 ? index &+ Int64(count) : index
-        return (0..<Int64(count)).contains(place) ? Int(place) : nil
+    /// The element at a place from either end; nil outside.
+    private static func element(_ index: Int64, of list: Collection) -> (key: ByteBuffer, value: ByteBuffer)? {
+        let count = Int64(list.count(at: 0))
+        let place = index < 0 ? index &+ count : index
+        return (0..<count).contains(place) ? list[Int(place)] : nil
     }
+
+    /// The places of the first `count` elements that are `value`, among `looks` from an end.
+    private static func places(
+        of value: ByteBuffer, in list: Collection, fromBack: Bool = false, count: UInt64, looks: Int = .max
+    ) -> [Int] {
+        let length = list.count(at: 0)
+        var found: [Int] = []
+        for step in 0..<min(length, looks) {
+            let place = fromBack ? length - 1 - step : step
+            if list[place].value == value { found.append(place) }
+            if found.count == count { break }
+        }
+        return found
+    }
+
+    /// Begun by chance; a number from the system for each element would cost a system call.
+    private static let marks = Atomic(UInt64.random(in: 0 ... .max))
+
+    static func nextMark() -> UInt64 { Self.marks.wrappingAdd(1, ordering: .relaxed).newValue }
 
     /// Adds elements one after the other at an end; returns how many there are.
     @discardableResult
@@ -55,7 +73,7 @@ extension RespAction {
             let end = isFront ? list.firstPlace : list.lastPlace
             var place = end.map { isFront ? $0 - Collection.placeStep : $0 + Collection.placeStep } ?? 0
             for value in values {
-                list.put(Collection.placeKey(place, mark: .random(in: 0 ... .max)), value)
+                list.put(Collection.placeKey(place, mark: Self.nextMark()), value)
                 place += isFront ? -Collection.placeStep : Collection.placeStep
             }
             return list.count(at: 0)
@@ -64,11 +82,10 @@ extension RespAction {
 
     /// Takes elements from an end.
     static func pop(_ count: Int64, isFront: Bool, from cell: inout RespCell) -> [ByteBuffer] {
-        let all = cell.opened(.list).pairs(at: 0)
-        let most = Int(min(count, Int64(all.count)))
-        let popped = isFront ? Array(all.prefix(most)) : Array(all.reversed().prefix(most))
-        if !popped.isEmpty { cell.change(.list) { list in for one in popped { list.remove(one.key, at: 0) } } }
-        return popped.map(\.value)
+        cell.change(.list) { list in
+            let length = list.count(at: 0)
+            return list.take((0..<min(Int(count), length)).map { isFront ? $0 : length - 1 - $0 }).map(\.value)
+        }
     }
 
     private static func edit(_ command: RespCommand, _ words: RespParser) throws(RespRefusal) -> Run {
@@ -77,30 +94,27 @@ extension RespAction {
             let (index, value) = (try words.integer(2), words.argument(3))
             return { cell in
                 guard cell.value != nil else { return .error("ERR no such key") }
-                let all = cell.opened(.list).pairs(at: 0)
-                guard let place = Self.place(index, of: all.count) else { return .error("ERR index out of range") }
-                cell.change(.list) { $0.put(all[place].key, value) }
+                guard let old = Self.element(index, of: cell.opened(.list)) else {
+                    return .error("ERR index out of range")
+                }
+                cell.change(.list) { _ = $0.put(old.key, value) }
                 return .simple("OK")
             }
         case .lrem:
             let (count, value) = (try words.integer(2), words.argument(3))
             return { cell in
-                let all = cell.opened(.list).pairs(at: 0).filter { $0.value == value }
-                let most = count == 0 ? all.count : Int(min(count.magnitude, UInt64(all.count)))
-                let removed = count < 0 ? all.suffix(most) : all.prefix(most)
-                if !removed.isEmpty {
-                    cell.change(.list) { list in for one in removed { list.remove(one.key, at: 0) } }
+                cell.change(.list) { list in
+                    let found = Self.places(
+                        of: value, in: list, fromBack: count < 0, count: count == 0 ? .max : count.magnitude)
+                    return .integer(Int64(list.take(found).count))
                 }
-                return .integer(Int64(most))
             }
         case .ltrim:
             let (from, to) = (try words.integer(2), try words.integer(3))
             return { cell in
-                let all = cell.opened(.list).pairs(at: 0)
-                let kept = Self.range(from, to, count: all.count)
-                let removed = all[..<kept.lowerBound] + all[kept.upperBound...]
-                if !removed.isEmpty {
-                    cell.change(.list) { list in for one in removed { list.remove(one.key, at: 0) } }
+                cell.change(.list) { list in
+                    let kept = Self.range(from, to, count: list.count(at: 0))
+                    _ = list.take(Array(0..<kept.lowerBound) + (kept.upperBound..<list.count(at: 0)))
                 }
                 return .simple("OK")
             }
@@ -114,24 +128,25 @@ extension RespAction {
     private static func insertion(of value: ByteBuffer, at pivot: ByteBuffer, isBefore: Bool) -> Run {
         { cell in
             guard cell.value != nil else { return .integer(0) }
-            var all = cell.opened(.list).pairs(at: 0)
-            guard let found = all.firstIndex(where: { $0.value == pivot }) else { return .integer(-1) }
+            let old = cell.opened(.list)
+            guard let found = Self.places(of: pivot, in: old, count: 1).first else { return .integer(-1) }
             let place = isBefore ? found : found + 1
-            let low = place > 0 ? Collection.place(all[place - 1].key) : nil
-            let high = place < all.count ? Collection.place(all[place].key) : nil
+            let low = place > 0 ? Collection.place(old[place - 1].key) : nil
+            let high = place < old.count(at: 0) ? Collection.place(old[place].key) : nil
             let (before, after) = (
                 low ?? (high ?? 0) - Collection.placeStep * 2, high ?? (low ?? 0) + Collection.placeStep * 2
             )
             cell.change(.list) { list in
                 if after - before >= 2 {
-                    return list.put(
-                        Collection.placeKey(before + (after - before) / 2, mark: .random(in: 0 ... .max)), value)
+                    list.put(Collection.placeKey(before + (after - before) / 2, mark: Self.nextMark()), value)
+                    return
                 }
                 // No room is left in between, so all get new places.
+                var all = old.pairs(at: 0)
                 all.insert((ByteBuffer(), value), at: place)
                 list.removeAll()
                 for (index, one) in all.enumerated() {
-                    let key = Collection.placeKey(Int64(index) * Collection.placeStep, mark: .random(in: 0 ... .max))
+                    let key = Collection.placeKey(Int64(index) * Collection.placeStep, mark: Self.nextMark())
                     list.put(key, one.value)
                 }
             }
@@ -168,13 +183,12 @@ extension RespAction {
         }
         let value = words.argument(2)
         return { [rank, count, most] cell in
-            let all = Array(cell.opened(.list).pairs(at: 0).enumerated())
-            let ordered = rank < 0 ? all.reversed() : all
-            let looked = most == 0 ? ordered[...] : ordered.prefix(Int(min(most, Int64(all.count))))
-            let found = looked.lazy.filter { $0.element.value == value }.map { RespAnswer.integer(Int64($0.offset)) }
-                .dropFirst(Int(min(rank.magnitude - 1, UInt64(all.count))))
-            guard let count else { return found.first ?? .null }
-            return .array(Array(count == 0 ? Array(found) : Array(found.prefix(Int(min(count, Int64(all.count)))))))
+            let wanted = count == 0 ? .max : rank.magnitude - 1 + (count ?? 1).magnitude
+            let found = Self.places(
+                of: value, in: cell.opened(.list), fromBack: rank < 0, count: wanted,
+                looks: most == 0 ? .max : Int(most)
+            ).dropFirst(Int(rank.magnitude - 1)).map { RespAnswer.integer(Int64($0)) }
+            return count == nil ? found.first ?? .null : .array(found)
         }
     }
 }

@@ -10,15 +10,8 @@ extension RespAction {
         switch command {
         case .sadd:
             return { cell in
-                let now = cell.now
-                return cell.change(.set) { set in
-                    var count: Int64 = 0
-                    for member in members where set.value(of: member, at: now) == nil {
-                        set.put(member)
-                        count += 1
-                    }
-                    return .integer(count)
-                }
+                // One that is there is added anew, so that it outlasts a removal on another side.
+                cell.change(.set) { set in .integer(Int64(members.count { set.put($0) })) }
             }
         case .srem: return Self.removal(.set, members)
         case .smembers: return { .set($0.opened(.set).keys(at: $0.now).map { .bulk($0) }) }
@@ -50,25 +43,33 @@ extension RespAction {
         if command == .srandmember {
             let count = words.count == 3 ? try words.integer(2) : nil
             return { cell in
-                let keys = cell.opened(.set).keys(at: cell.now)
-                guard let count else { return keys.randomElement().map { .bulk($0) } ?? .null }
-                return .array(Self.chosen(keys, count).map { .bulk($0) })
+                let chosen = Self.chosen(cell.opened(.set), count ?? 1, at: cell.now)
+                return count == nil ? Self.shown(chosen.first?.key) : .array(chosen.map { .bulk($0.key) })
             }
         }
         let count = words.count == 3 ? try words.amount(2) : nil
         return { cell in
             let now = cell.now
-            let chosen = Self.chosen(cell.opened(.set).keys(at: now), count ?? 1)
+            let chosen = Self.chosen(cell.opened(.set), count ?? 1, at: now).map(\.key)
             if !chosen.isEmpty { cell.change(.set) { set in for key in chosen { set.remove(key, at: now) } } }
             return count == nil ? chosen.first.map { .bulk($0) } ?? .null : .set(chosen.map { .bulk($0) })
         }
     }
 
     /// So many of them by chance; below zero as many, and each perhaps several times.
-    static func chosen<Element>(_ all: [Element], _ count: Int64) -> [Element] {
-        if count >= 0 { return Array(all.shuffled().prefix(Int(min(count, Int64(all.count))))) }
-        let most = Int(min(count.magnitude, UInt64(chosenMax)))
-        return all.isEmpty ? [] : (0..<most).compactMap { _ in all.randomElement() }
+    static func chosen(_ all: Collection, _ count: Int64, at now: UInt64) -> [(key: ByteBuffer, value: ByteBuffer)] {
+        let length = all.count(at: now)
+        guard length > 0 else { return [] }
+        let living = length == all.count(at: 0) ? nil : all.pairs(at: now)
+        var random = SeededRandom(seed: Self.nextMark())
+        // A shuffle that stops early, with only the places noted that it has moved.
+        var moved: [Int: Int] = [:]
+        return (0..<Int(min(count.magnitude, UInt64(count < 0 ? Self.chosenMax : length)))).map { drawn in
+            let first = count < 0 ? 0 : drawn
+            var place = first + Int(random.below(UInt64(length - first)))
+            if count > 1 { place = moved.updateValue(moved[first] ?? first, forKey: place) ?? place }
+            return living?[place] ?? all[place]
+        }
     }
     /// The most members that one command draws.
     private static let chosenMax = 1 << 20
@@ -121,6 +122,13 @@ extension RespParser {
 }
 
 extension Collection {
+    /// Removes the members at some places, and returns them.
+    mutating func take(_ places: [Int]) -> [(key: ByteBuffer, value: ByteBuffer)] {
+        let taken = places.map { self[$0] }
+        for one in taken { self.remove(one.key, at: 0) }
+        return taken
+    }
+
     /// The keys that are shown, in the order of their bytes.
     func keys(at now: UInt64) -> [ByteBuffer] {
         var keys: [ByteBuffer] = []

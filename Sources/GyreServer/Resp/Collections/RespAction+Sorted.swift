@@ -30,17 +30,17 @@ extension RespAction {
         case .zpopmin, .zpopmax: return try Self.pop(command, words)
         case .zcount, .zlexcount:
             let range = try SortedRange(command, words, from: 2)
-            return { .integer(Int64(range.of(Scored.all($0.opened(.sorted), at: $0.now)).count)) }
+            return { .integer(Int64(range.ranks(in: $0.opened(.sorted).ranking).count)) }
         case .zrange, .zrevrange, .zrangebyscore, .zrevrangebyscore, .zrangebylex, .zrevrangebylex:
             let range = try SortedRange(command, words, from: 2)
             return { cell in
-                Self.listed(range.of(Scored.all(cell.opened(.sorted), at: cell.now)), withScores: range.hasScores)
+                Self.listed(range.of(cell.opened(.sorted).ranking), withScores: range.hasScores)
             }
         case .zremrangebyrank, .zremrangebyscore, .zremrangebylex:
             let range = try SortedRange(command, words, from: 2)
             return { cell in
                 let now = cell.now
-                let found = range.of(Scored.all(cell.opened(.sorted), at: now))
+                let found = range.of(cell.opened(.sorted).ranking)
                 if !found.isEmpty {
                     cell.change(.sorted) { set in for one in found { set.remove(one.member, at: now) } }
                 }
@@ -138,9 +138,9 @@ extension RespAction {
                 var counts: (added: Int64, changed: Int64) = (0, 0)
                 for (score, member) in pairs {
                     let old = set.value(of: member, at: now).flatMap(Double.init(text:))
-                    guard options.allows(score, insteadOf: old), old != score else { continue }
+                    guard options.allows(score, insteadOf: old) else { continue }
                     set.put(member, ByteBuffer(string: RespAnswer.decimal(score)))
-                    if old == nil { counts.added += 1 } else { counts.changed += 1 }
+                    if old == nil { counts.added += 1 } else if old != score { counts.changed += 1 }
                 }
                 return counts
             }
@@ -153,10 +153,11 @@ extension RespAction {
         guard words.count == 3 || hasScore else { throw .syntax }
         let member = words.argument(2)
         return { cell in
-            let all = Scored.all(cell.opened(.sorted), at: cell.now)
-            guard let place = all.firstIndex(where: { $0.member == member }) else { return .null }
-            let rank = RespAnswer.integer(Int64(command == .zrank ? place : all.count - 1 - place))
-            return hasScore ? .array([rank, .double(all[place].score)]) : rank
+            let set = cell.opened(.sorted)
+            guard let score = set.value(of: member, at: 0).flatMap(Double.init(text:)) else { return .null }
+            let place = set.ranking.rank { $0 < Scored(member: member, score: score) }
+            let rank = RespAnswer.integer(Int64(command == .zrank ? place : set.count(at: 0) - 1 - place))
+            return hasScore ? .array([rank, .double(score)]) : rank
         }
     }
 
@@ -165,9 +166,10 @@ extension RespAction {
         guard words.count <= 3 || hasScores else { throw .syntax }
         let count = words.count > 2 ? try words.integer(2) : nil
         return { cell in
-            let all = Scored.all(cell.opened(.sorted), at: cell.now)
-            guard let count else { return all.randomElement().map { .bulk($0.member) } ?? .null }
-            return Self.listed(Self.chosen(all, count), withScores: hasScores)
+            let chosen = Self.chosen(cell.opened(.sorted), count ?? 1, at: 0)
+            guard count != nil else { return Self.shown(chosen.first?.key) }
+            return Self.listed(
+                chosen.map { (.bulk($0.key), .double(Double(text: $0.value) ?? 0)) }, withSecond: hasScores)
         }
     }
 
@@ -183,11 +185,12 @@ extension RespAction {
 
     /// Takes the first members, or the last ones, out of a sorted set.
     static func pop(_ isLast: Bool, _ count: Int64, from cell: inout RespCell) -> [Scored] {
-        let now = cell.now
-        let all = Scored.all(cell.opened(.sorted), at: now)
-        let most = Int(min(count, Int64(all.count)))
-        let popped = isLast ? Array(all.reversed().prefix(most)) : Array(all.prefix(most))
-        if !popped.isEmpty { cell.change(.sorted) { set in for one in popped { set.remove(one.member, at: now) } } }
-        return popped
+        cell.change(.sorted) { set in
+            let length = set.count(at: 0)
+            let most = min(Int(count), length)
+            let popped = isLast ? set.ranking[length - most..<length].reversed() : set.ranking[0..<most]
+            for one in popped { set.remove(one.member, at: 0) }
+            return popped
+        }
     }
 }

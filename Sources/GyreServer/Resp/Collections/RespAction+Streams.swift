@@ -61,7 +61,7 @@ extension RespAction {
                 let fresh = EntryID(milliseconds: cell.now, sequence: UInt64.random(in: 0..<1 << 32))
                 id = last.map { $0 < fresh ? fresh : $0.next } ?? fresh
             }
-            cell.change(.stream) { $0.put(id.key, bytes) }
+            cell.change(.stream) { _ = $0.put(id.key, bytes) }
             if let trim { _ = trim.apply(to: &cell) }
             return .text(id.text)
         }
@@ -76,11 +76,14 @@ extension RespAction {
             most = try words.integer(5)
         }
         return { [most] cell in
-            var found = cell.opened(.stream).pairs(at: 0).map { (EntryID(key: $0.key), $0.value) }
-            found.removeAll { $0.0 < range.0 || range.1 < $0.0 }
-            if isReversed { found.reverse() }
+            let stream = cell.opened(.stream)
+            let first = stream.place(of: range.0.key)
+            let end = stream.place(of: range.1.key) + (stream.value(of: range.1.key, at: 0) == nil ? 0 : 1)
             return .array(
-                found.prefix(Int(max(0, most))).map { .array([.text($0.text), .array(Self.fields($1))]) })
+                (0..<max(0, min(Int(most), end - first))).map { step in
+                    let (key, value) = stream[isReversed ? end - 1 - step : first + step]
+                    return .array([.text(EntryID(key: key).text), .array(Self.fields(value))])
+                })
         }
     }
 
@@ -177,11 +180,10 @@ private struct StreamTrim {
 
     /// Says how many it has removed.
     func apply(to cell: inout RespCell) -> Int {
-        let keys = cell.opened(.stream).keys(at: 0)
-        var surplus = Int(max(0, Int64(keys.count) - self.countMax))
-        if let least = self.least { surplus = keys.prefix { EntryID(key: $0) < least }.count }
-        guard surplus > 0 else { return 0 }
-        cell.change(.stream) { stream in for key in keys.prefix(surplus) { stream.remove(key, at: 0) } }
-        return surplus
+        cell.change(.stream) { stream in
+            let surplus =
+                self.least.map { stream.place(of: $0.key) } ?? max(0, stream.count(at: 0) - Int(self.countMax))
+            return stream.take(Array(0..<surplus)).count
+        }
     }
 }

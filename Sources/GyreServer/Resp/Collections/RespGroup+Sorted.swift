@@ -71,7 +71,7 @@ extension RespGroup {
             var refusal: RespAnswer?
             var result: [ByteBuffer: Double] = [:]
             for (number, key) in (keys.count - sources.count..<keys.count).enumerated() {
-                let found = Self.open(look, key, &refusal, .sorted, .set).map { Scored.all($0.all, at: $0.now) } ?? []
+                let found = Self.open(look, key, &refusal, .sorted, .set).map { Self.scores($0.all) } ?? []
                 let scores = Dictionary(
                     found.map { ($0.member, Self.product($0.score, options.weights[number])) },
                     uniquingKeysWith: { a, _ in a })
@@ -87,7 +87,7 @@ extension RespGroup {
             }
             if let refusal { return refusal }
             if command == .zintercard { return .integer(Int64(min(result.count, most))) }
-            let ordered = result.map { Scored(member: $0.key, score: $0.value) }.sorted(by: Scored.precedes)
+            let ordered = result.map { Scored(member: $0.key, score: $0.value) }.sorted()
             guard isStored else { return RespAction.listed(ordered, withScores: options.hasScores) }
             Self.store(ordered, look)
             return .integer(Int64(ordered.count))
@@ -97,6 +97,11 @@ extension RespGroup {
     private static func product(_ score: Double, _ weight: Double) -> Double {
         let product = score * weight
         return product.isNaN ? 0 : product
+    }
+
+    /// All of a sorted set, or of a set with 1 for each.
+    private static func scores(_ all: Collection) -> [Scored] {
+        all.pairs(at: 0).map { Scored(member: $0.key, score: all.kind == .set ? 1 : Double(text: $0.value) ?? 0) }
     }
 
     private static func store(_ all: [Scored], _ look: Look) {
@@ -111,7 +116,7 @@ extension RespGroup {
             var refusal: RespAnswer?
             let source = Self.open(look, 1, &refusal, .sorted)
             if let refusal { return refusal }
-            let found = source.map { range.of(Scored.all($0.all, at: $0.now)) } ?? []
+            let found = source.map { range.of($0.all.ranking) } ?? []
             Self.store(found, look)
             return .integer(Int64(found.count))
         }

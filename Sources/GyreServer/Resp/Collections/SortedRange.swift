@@ -2,24 +2,6 @@ import GyreCausality
 import GyreWire
 import NIOCore
 
-/// A member of a sorted set with its score.
-struct Scored {
-    let member: ByteBuffer
-    let score: Double
-
-    /// All of a sorted set, or of a set with 1 for each, in the order of scores, and of bytes where those are equal.
-    static func all(_ collection: Collection, at now: UInt64) -> [Scored] {
-        let isSet = collection.kind == .set
-        return collection.pairs(at: now)
-            .map { Scored(member: $0.key, score: isSet ? 1 : Double(text: $0.value) ?? 0) }
-            .sorted(by: Self.precedes)
-    }
-
-    static func precedes(_ a: Scored, _ b: Scored) -> Bool {
-        a.score == b.score ? Collection.order(a.member, b.member) < 0 : a.score < b.score
-    }
-}
-
 /// Which members of a sorted set are meant: by their ranks, their scores or their bytes.
 struct SortedRange {
     private enum Bounds {
@@ -98,38 +80,38 @@ struct SortedRange {
         }
     }
 
-    /// Those of `all`, which are in order, that are meant, in the order that is asked for.
-    func of(_ all: [Scored]) -> [Scored] {
-        if case .rank(let from, let to) = self.bounds {
-            let ordered = self.isReversed ? all.reversed() : all
-            return Array(ordered[RespAction.range(from, to, count: all.count)])
-        }
-        let found = all.filter(self.contains)
-        let ordered = self.isReversed ? found.reversed() : found
-        guard self.limit.offset >= 0 else { return [] }
-        let rest = ordered.dropFirst(Int(min(self.limit.offset, Int64(ordered.count))))
-        return Array(self.limit.count < 0 ? rest : rest.prefix(Int(min(self.limit.count, Int64(rest.count)))))
+    /// Those of `all` that are meant, in the order that is asked for.
+    func of(_ all: Ranking) -> [Scored] {
+        let found = all[self.ranks(in: all)]
+        return self.isReversed ? found.reversed() : found
     }
 
-    private func contains(_ scored: Scored) -> Bool {
+    /// Their ranks.
+    func ranks(in all: Ranking) -> Range<Int> {
+        let (first, end): (Int, Int)
         switch self.bounds {
-        case .rank: return true
+        case .rank(let from, let to):
+            let places = RespAction.range(from, to, count: all.count)
+            return self.isReversed ? all.count - places.upperBound..<all.count - places.lowerBound : places
         case .score(let low, let high):
-            let isAbove = low.isOpen ? scored.score > low.0 : scored.score >= low.0
-            return isAbove && (high.isOpen ? scored.score < high.0 : scored.score <= high.0)
+            first = all.rank { low.isOpen ? $0.score <= low.0 : $0.score < low.0 }
+            end = all.rank { high.isOpen ? $0.score < high.0 : $0.score <= high.0 }
         case .text(let low, let high):
-            let isAbove =
-                switch low {
-                case .least: true
-                case .greatest: false
-                case .member(let text, let isOpen): Collection.order(scored.member, text) >= (isOpen ? 1 : 0)
-                }
-            guard isAbove else { return false }
-            switch high {
-            case .least: return false
-            case .greatest: return true
-            case .member(let text, let isOpen): return Collection.order(scored.member, text) <= (isOpen ? -1 : 0)
-            }
+            first = Self.rank(of: low, isLow: true, in: all)
+            end = Self.rank(of: high, isLow: false, in: all)
+        }
+        let skipped = Int(self.limit.offset)
+        guard skipped >= 0, skipped < end - first else { return 0..<0 }
+        let count = min(end - first - skipped, self.limit.count < 0 ? .max : Int(self.limit.count))
+        return self.isReversed ? end - skipped - count..<end - skipped : first + skipped..<first + skipped + count
+    }
+
+    /// As in Redis, this makes sense where all have the same score.
+    private static func rank(of bound: TextBound, isLow: Bool, in all: Ranking) -> Int {
+        switch bound {
+        case .least: 0
+        case .greatest: all.count
+        case .member(let text, let isOpen): all.rank { Collection.order($0.member, text) < (isOpen == isLow ? 1 : 0) }
         }
     }
 }

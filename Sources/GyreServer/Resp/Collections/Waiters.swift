@@ -1,141 +1,103 @@
 import GyreBase
 import GyreMessages
 import GyreNode
-import GyreWire
 import NIOCore
 
-/// Clients of this node that wait for something to take, each key's in their order. Confined to the shell's loop.
+/// Clients that wait for something to take, each key's in their order. Confined to the shell's loop.
 ///
-/// Whoever fills an empty list or sorted set tells all nodes, and each wakes the first that waits there; who finds something wakes the next. A
-/// message between nodes may be lost, so each also looks from time to time.
+/// Nodes tell each other since when their first client waits for a key. Whoever fills an empty list or sorted set tells all nodes, and the one
+/// with the longest wait wakes its client; who finds something passes the turn on. A message may be lost or a node gone, so the others look a
+/// moment later, and each from time to time.
 final class Waiters {
     /// The channel on which nodes tell each other. A client's message there wakes others in vain, and does no harm.
     static let channel = ByteBuffer(string: "\0filled")
+    /// The most keys of which it is known who waits elsewhere; for others each node serves its own clients at once.
+    private static let keysMax = 65_536
 
+    /// The first client of another node: since when it waits, in the cluster's milliseconds.
+    private struct Rival {
+        let node: UInt64
+        let since: UInt64
+        let heardAt: Instant
+    }
+
+    private unowned let shell: NodeShell
     private var waiting: [ObjectName: [Waiter]] = [:]
+    private var rivals: [ObjectName: [Rival]] = [:]
+    private var sweptAt = Instant.start
     /// How many wait.
     private(set) var count = 0
+
+    init(_ shell: NodeShell) { self.shell = shell }
 
     func add(_ waiter: Waiter) {
         self.count += 1
         for name in waiter.distinct { self.waiting[name, default: []].append(waiter) }
     }
 
-    func remove(_ waiter: Waiter) {
+    /// A client has found nothing.
+    func noteWaiting(_ waiter: Waiter) {
+        for name in waiter.distinct where self.waiting[name]?.first === waiter { self.tell(name, isFilled: false) }
+    }
+
+    /// A client waits no more; with `mayBeFilled` there may be something for the next.
+    func remove(_ waiter: Waiter, mayBeFilled: Bool) {
         self.count -= 1
         for name in waiter.distinct {
             self.waiting[name]?.removeAll { $0 === waiter }
             if self.waiting[name]?.isEmpty ?? false { self.waiting[name] = nil }
+            if waiter.hasWaited || self.waiting[name]?.first?.hasWaited ?? false {
+                self.tell(name, isFilled: mayBeFilled)
+            } else if mayBeFilled {
+                self.wake(name)
+            }
         }
     }
 
-    /// There may be something to take under a key.
-    func wake(_ name: ObjectName) { self.waiting[name]?.first?.wake() }
-}
-
-/// A client that waits.
-final class Waiter {
-    private let shell: NodeShell
-    private let group: RespGroup
-    private let names: [ObjectName]
-    let distinct: Set<ObjectName>
-    private var end: Instant?
-    /// Whether its client has set no end.
-    private let isForever: Bool
-    private let nextID: () -> RequestID
-    private var done: ((RespAnswer?) -> Void)?
-    private var isLooking = false
-    /// Whether there was news while it looked.
-    private var isWoken = false
-    private var timer: Scheduled<Void>?
-    /// How often it looks though nobody has said anything.
-    private static let interval = TimeSpan.seconds(10)
-
-    /// `done` is called once, on the loop; without an answer when the node stops and the client waits for one for ever.
-    init(
-        _ shell: NodeShell, _ group: RespGroup, _ names: [ObjectName], nextID: @escaping () -> RequestID,
-        done: @escaping (RespAnswer?) -> Void
-    ) {
-        (self.shell, self.group, self.names, self.nextID, self.done) = (shell, group, names, nextID, done)
-        self.distinct = Set(names)
-        // A hundred years are for ever.
-        let seconds = min(group.patience ?? 0, 3_000_000_000)
-        self.isForever = seconds == 0
-        self.end =
-            seconds == 0 ? nil : shell.now.instant.advanced(by: TimeSpan(nanoseconds: Int64(seconds * 1_000_000_000)))
-    }
-
-    func begin() {
-        self.shell.redis.waiters.add(self)
-        self.look()
-    }
-
-    /// Waits no longer; its client is gone.
-    func cancel() {
-        guard self.done != nil else { return }
-        self.finish { _ in }
-    }
-
-    /// Looks a last time; the node stops.
-    func hurry() {
-        self.end = self.shell.now.instant
-        self.wake()
-    }
-
-    func wake() {
-        if self.isLooking { self.isWoken = true } else { self.look() }
-    }
-
-    private func look() {
-        self.timer?.cancel()
-        (self.isLooking, self.isWoken) = (true, false)
-        let keys = self.distinct.map { (name: $0, id: self.nextID()) }
-        let (shell, group, names) = (self.shell, self.group, self.names)
-        let job = RespJob(
-            RespPlan.cells(keys) { cells in group.run { key, body in cells.change(names[key], body) } })
-        job.begin(on: shell) { self.onAnswer($0) }
-    }
-
-    private func onAnswer(_ answer: RespAnswer) {
-        self.isLooking = false
-        guard self.done != nil else { return }
-        guard answer == .null else {
-            self.finish { $0(answer) }
-            // There may be more for the next.
-            for name in self.distinct { self.shell.redis.waiters.wake(name) }
-            return
+    /// Says to all nodes who waits here for a key, and whether there may be something to take.
+    func tell(_ name: ObjectName, isFilled: Bool) {
+        if !self.shell.links.all.isEmpty {
+            var writer = ByteWriter()
+            name.encode(into: &writer)
+            writer.writeInteger(self.shell.identity.node.rawValue)
+            writer.writeInteger(self.waiting[name]?.first { $0.hasWaited }?.since ?? 0)
+            writer.writeInteger(isFilled ? 1 as UInt8 : 0)
+            self.shell.tellNodes(writer.finish(), on: Self.channel)
         }
-        if self.isWoken { return self.look() }
-        let now = self.shell.now.instant
-        if let end = self.end, now >= end { return self.finish { $0(self.isForever ? nil : .null) } }
-        let span = min(self.end?.since(now) ?? Self.interval, Self.interval)
-        self.timer = self.shell.loop.assumeIsolated().scheduleTask(in: .nanoseconds(span.nanoseconds)) { [weak self] in
-            self?.shell.readClock()
-            self?.look()
-        }
+        if isFilled { self.wake(name) }
     }
 
-    private func finish(_ tell: ((RespAnswer?) -> Void) -> Void) {
-        guard let done = self.done else { return }
-        self.done = nil
-        self.timer?.cancel()
-        self.shell.redis.waiters.remove(self)
-        tell(done)
-    }
-}
-
-extension NodeShell {
-    /// Clients have filled what was empty: whoever waits for it, on any node, is woken.
-    func onFilled(_ name: ObjectName) {
-        var writer = ByteWriter()
-        name.encode(into: &writer)
-        self.tellNodes(writer.finish(), on: Waiters.channel)
-        self.redis.waiters.wake(name)
-    }
-
-    /// The same, heard from another node.
-    func onFilled(message: ByteBuffer) {
+    /// What another node has told. Older programs say no more than the name of what was filled.
+    func hear(_ message: ByteBuffer) {
         var reader = ByteReader(message)
-        if let name = try? ObjectName(decoding: &reader) { self.redis.waiters.wake(name) }
+        guard let name = try? ObjectName(decoding: &reader) else { return }
+        if let node = try? reader.readFixed(as: UInt64.self), let since = try? reader.readFixed(as: UInt64.self) {
+            var rivals = (self.rivals.removeValue(forKey: name) ?? []).filter { $0.node != node }
+            if since > 0, rivals.count <= self.shell.links.all.count {
+                rivals.append(Rival(node: node, since: since, heardAt: self.shell.now.instant))
+            }
+            if !rivals.isEmpty, self.rivals.count < Self.keysMax {
+                // A copy, or it would keep alive all that came with the message.
+                var copy = ByteReader(ByteBuffer(bytes: message.readableBytesView))
+                self.rivals[(try? ObjectName(decoding: &copy)) ?? name] = rivals
+            }
+        }
+        if (try? reader.readFixed(as: UInt8.self)) != 0 { self.wake(name) }
+    }
+
+    private func wake(_ name: ObjectName) {
+        guard let first = self.waiting[name]?.first else { return }
+        first.wake(isFirst: !(self.rivals[name] ?? []).contains { $0.since < first.since })
+    }
+
+    /// Forgets clients of nodes that have not spoken of them again; wanted once a second.
+    func sweep() {
+        let now = self.shell.now.instant
+        guard now.since(self.sweptAt) > Waiter.interval / 2 else { return }
+        self.sweptAt = now
+        self.rivals = self.rivals.compactMapValues { all in
+            let left = all.filter { now.since($0.heardAt) < Waiter.interval * 2 }
+            return left.isEmpty ? nil : left
+        }
     }
 }

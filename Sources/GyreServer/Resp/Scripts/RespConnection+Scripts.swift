@@ -67,16 +67,14 @@ extension NodeShell {
     func run(_ script: RespScript, _ body: ByteBuffer, then: @escaping (RespAnswer) -> Void) {
         guard self.redis.scriptsRunning < Self.scriptsMax else { return then(.error(RespFailure.text(.overloaded))) }
         var names: [ObjectName] = []
+        // Libraries pass prefixes in KEYS, the empty one too. What names nothing is refused when a command uses it.
         for key in script.keys {
-            do throws(RespRefusal) {
-                let name = try RespSession.name(script.bucket, key)
-                if !names.contains(name) { names.append(name) }
-            } catch { return then(error.answer) }
+            if let name = try? RespSession.name(script.bucket, key), !names.contains(name) { names.append(name) }
         }
         self.redis.scriptsRunning += 1
         let keys = zip(names, script.ids).map { (name: $0, id: $1) }.sorted { $0.name < $1.name }
         let plan = RespPlan.hold(keys[...], RespCells(), isHeld: !script.isReadOnly) { cells in
-            .wait { resume in self.compute(script, body, cells, resume) }
+            .wait { _, resume in self.compute(script, body, cells, resume) }
         }
         RespJob(plan).begin(on: self) { answer in
             self.redis.scriptsRunning -= 1

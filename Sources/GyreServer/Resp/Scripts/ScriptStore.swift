@@ -15,6 +15,8 @@ final class ScriptStore {
 
     private unowned let shell: NodeShell
     private var known: [String: ByteBuffer] = [:]
+    /// The other way round, for clients that send the text each time.
+    private var hashes: [ByteBuffer: String] = [:]
     private var bytes = 0
     private var sequence: UInt64 = 0
 
@@ -22,17 +24,19 @@ final class ScriptStore {
 
     private func keep(_ body: ByteBuffer, _ hash: String) {
         if self.bytes + body.readableBytes > Self.bytesMax { self.forget() }
-        if self.known.updateValue(ByteBuffer(bytes: body.readableBytesView), forKey: hash) == nil {
+        if self.known[hash] == nil {
+            let body = ByteBuffer(bytes: body.readableBytesView)
+            (self.known[hash], self.hashes[body]) = (body, hash)
             self.bytes += body.readableBytes
         }
     }
 
     /// Forgets what is known here.
-    func forget() { (self.known, self.bytes) = ([:], 0) }
+    func forget() { (self.known, self.hashes, self.bytes) = ([:], [:], 0) }
 
     /// Keeps a script for all nodes; `then` gets its hash, or why it is not kept.
     func add(_ body: ByteBuffer, then: @escaping (Result<String, Failure>) -> Void) {
-        let hash = ScriptHash.of(body)
+        let hash = self.hashes[body] ?? ScriptHash.of(body)
         guard self.known[hash] == nil, let name = try? ObjectName(bucket: Self.bucket, key: ByteBuffer(string: hash))
         else {
             return then(.success(hash))

@@ -17,17 +17,18 @@ extension Collection.Kind {
     /// The kind that a version with this metadata is.
     package init?(_ metadata: VersionMetadata) {
         let type = metadata.contentType
-        guard type.readableBytes > 18, let kind = Self.byType[type] else { return nil }
-        self = kind
+        guard type.readableBytes > 18, let place = Self.metadata.firstIndex(where: { $0.contentType == type }) else {
+            return nil
+        }
+        self.init(rawValue: UInt8(place + 1))
     }
 
-    private static let byType = Dictionary(
-        uniqueKeysWithValues: Self.allCases.map { (ByteBuffer(staticString: $0.contentType), $0) })
+    private static let metadata = Self.allCases.map {
+        (try? VersionMetadata(contentType: ByteBuffer(staticString: $0.contentType), fields: [])) ?? .none
+    }
 
     /// What a put of such a collection says about its value.
-    package var metadata: VersionMetadata {
-        (try? VersionMetadata(contentType: ByteBuffer(staticString: self.contentType), fields: [])) ?? .none
-    }
+    package var metadata: VersionMetadata { Self.metadata[Int(self.rawValue) - 1] }
 }
 
 extension Version {
@@ -46,25 +47,54 @@ extension Collection {
     package init?(_ version: Version) { self.init(version, isStored: true) }
 
     /// `isStored` is false for a version on its way to the disk, whose own members are still new.
-    private init?(_ version: Version, isStored: Bool) {
-        guard let kind = version.collectionKind else { return nil }
-        var reader = ByteReader(version.value)
+    init?(_ version: Version, isStored: Bool) {
+        guard let kind = version.collectionKind, version.bytesMissing == 0 else { return nil }
+        var (bytes, own) = (version.value, Origin?(Origin(time: version.time, dot: version.dot)))
+        var entries = ByteReader(version.journal == nil ? ByteBuffer() : version.value)
+        if entries.readableBytes > 0 {
+            guard let first = try? JournalEntry(decoding: &entries) else { return nil }
+            (bytes, own) = (first.bytes, Origin(time: first.time, dot: first.dot))
+        }
+        if !isStored, entries.readableBytes == 0 { own = nil }
+        var reader = ByteReader(bytes)
+        guard let (members, seen) = try? Self.members(&reader, own), reader.readableBytes == 0 else { return nil }
+        self.init(kind, members: members, seen: seen, dots: own.map { [$0.dot] } ?? [])
+        guard self.replay(&entries, isStored: isStored) else { return nil }
+    }
+
+    /// Does what further entries of its journal say; false for bytes that are none.
+    mutating func replay(_ entries: inout ByteReader, isStored: Bool) -> Bool {
         do throws(DecodeError) {
-            guard try reader.readFixed(as: UInt8.self) == Self.form else { return nil }
-            let seen = try VersionVector(decoding: &reader)
-            let own = isStored ? Origin(time: version.time, dot: version.dot) : nil
-            let count = try reader.readVarint()
-            guard count <= UInt64(reader.readableBytes) else { return nil }
-            var members: [Member] = []
-            members.reserveCapacity(Int(count))
-            for _ in 0..<Int(count) {
-                let member = try Self.member(&reader, own, seen)
-                if let last = members.last, !last.precedes(member) { return nil }
-                members.append(member)
+            while entries.readableBytes > 0 {
+                let entry = try JournalEntry(decoding: &entries)
+                let own = isStored || entries.readableBytes > 0 ? Origin(time: entry.time, dot: entry.dot) : nil
+                var reader = ByteReader(entry.bytes)
+                let (members, seen) = try Self.members(&reader, own)
+                var removed: [ByteBuffer] = []
+                while reader.readableBytes > 0 { removed.append(try reader.readCounted(bytesMax: Self.keyBytesMax)) }
+                self.apply(members, removed: removed, seen: seen, by: own?.dot)
             }
-            try reader.requireEnd()
-            self.init(kind, members: members, seen: seen, dots: isStored ? [version.dot] : [])
-        } catch { return nil }
+            return true
+        } catch { return false }
+    }
+
+    private static func members(
+        _ reader: inout ByteReader, _ own: Origin?
+    ) throws(DecodeError) -> ([Member], seen: VersionVector) {
+        guard try reader.readFixed(as: UInt8.self) == Self.form else { throw .invalid(field: "collection form") }
+        let seen = try VersionVector(decoding: &reader)
+        let count = try reader.readVarint()
+        guard count <= UInt64(reader.readableBytes / 3) else { throw .truncated }
+        var members: [Member] = []
+        members.reserveCapacity(Int(count))
+        for _ in 0..<Int(count) {
+            let member = try Self.member(&reader, own, seen)
+            guard members.isEmpty || members[members.count - 1].precedes(member) else {
+                throw .invalid(field: "order of members")
+            }
+            members.gather(member)
+        }
+        return (members, seen)
     }
 
     private static func member(
@@ -100,15 +130,48 @@ extension Collection {
     /// The value of the version that is to carry it. Whoever stores it has called `see` with the context that it was shown, under which
     /// nothing is missing.
     package var encoded: ByteBuffer {
+        let members = self.members
+        var count = 0
+        members.forEach(0..<members.count) { member in
+            count += 1 + (member.rivals?.count ?? 0)
+            return true
+        }
+        var writer = ByteWriter(capacity: 96 + self.bytes)
+        let seen = self.writeHead(count: count, &writer)
+        members.forEach(0..<members.count) { member in
+            if let rivals = member.rivals { for rival in rivals { Self.write(rival, seen, &writer) } }
+            Self.write(member, seen, &writer)
+            return true
+        }
+        return writer.finish()
+    }
+
+    /// The same with only the members that were changed, and behind them the keys of those that were removed; nil where that is not known.
+    var encodedChanges: ByteBuffer? {
+        guard let changes = self.changes else { return nil }
+        var (members, removed) = ([Member](), [ByteBuffer]())
+        members.reserveCapacity(changes.count)
+        for (key, member) in changes { if let member { members.append(member) } else { removed.append(key) } }
+        // The order of a dictionary must reach nobody.
+        let order = members.indices.sorted { a, b in
+            members[a].outline == members[b].outline
+                ? members[a].precedes(members[b]) : members[a].outline < members[b].outline
+        }
+        removed.sort { Self.order($0, $1) < 0 }
+        var writer = ByteWriter(capacity: 96 + changes.count * 64)
+        let seen = self.writeHead(count: members.count, &writer)
+        for place in order { Self.write(members[place], seen, &writer) }
+        for key in removed { writer.writeCounted(key) }
+        return writer.finish()
+    }
+
+    private func writeHead(count: Int, _ writer: inout ByteWriter) -> VersionVector {
         var seen = self.seen
         for dot in self.dots { seen.record(dot) }
-        var writer = ByteWriter()
-        writer.reserveCapacity(minimumWritableBytes: 64 + seen.encodedBytesMax + self.members.count * 32)
         writer.writeInteger(Self.form)
         seen.encode(into: &writer)
-        writer.writeVarint(UInt64(self.members.count))
-        for member in self.members { Self.write(member, seen, &writer) }
-        return writer.finish()
+        writer.writeVarint(UInt64(count))
+        return seen
     }
 
     private static func write(_ member: Member, _ seen: VersionVector, _ writer: inout ByteWriter) {
@@ -141,10 +204,7 @@ extension Collection {
             guard let held = Collection(other), held.kind == all.kind else { continue }
             isChanged = all.joinNumbers(of: held) || isChanged
         }
-        guard isChanged else { return version }
-        return Version(
-            dot: version.dot, time: version.time, expiry: version.expiry, metadata: version.metadata, value: all.encoded
-        )
+        return isChanged ? version.with(metadata: version.metadata, value: all.encoded) : version
     }
 
     /// `latest` with what all `versions` of its kind hold, as far as they are still shown; the others tell what was removed.
@@ -155,7 +215,6 @@ extension Collection {
             if !living.contains(where: { $0.dot == version.dot }) { other.removeAll() }
             all.join(other)
         }
-        return Version(
-            dot: latest.dot, time: latest.time, expiry: latest.expiry, metadata: latest.metadata, value: all.encoded)
+        return latest.with(metadata: latest.metadata.with([]), value: all.encoded)
     }
 }

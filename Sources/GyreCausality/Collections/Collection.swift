@@ -1,0 +1,375 @@
+import GyreBase
+package import NIOCore
+
+/// A set, a hash, a sorted set or a list: members that merge one by one.
+///
+/// Each member remembers the write that brought it, and the collection which writes it has seen. So a join keeps what is on both sides, and what
+/// the other side has not seen; what it has seen and does not hold was removed there. Adding wins over a removal that had not seen it. Joining
+/// is commutative, associative and idempotent. Pure value.
+package struct Collection: Equatable, Sendable {
+    package enum Kind: UInt8, CaseIterable, Sendable {
+        case set = 1
+        /// Fields with values.
+        case hash = 2
+        /// Members with their scores, as texts.
+        case sorted = 3
+        /// Elements under their places (`placeKey`).
+        case list = 4
+        /// Entries under their moments.
+        case stream = 5
+    }
+
+    /// Commands let no collection grow beyond about so many bytes; a join may.
+    package static let bytesMax = 32 << 20
+
+    package let kind: Kind
+    /// Members sorted by key, but for the `unsettled` ones.
+    private var tree = RankedTree<Member>()
+    /// The writes whose members are here or were removed, up to a counter for each node.
+    private(set) var seen = VersionVector()
+    /// Single such writes, in their order. What their nodes wrote before them may lie in a sibling that nobody has seen here.
+    private(set) var dots: [Dot] = []
+    /// Whether anything was changed since it was read.
+    package private(set) var isChanged = false
+    /// What was put, or with nil removed, since it was read from a journal; nil where it has to be written whole.
+    private(set) var changes: [ByteBuffer: Member?]?
+    /// The keys among them that the trees do not know yet: these are shared with what was read, and a change of them would copy a path.
+    private var unsettled: [ByteBuffer] = []
+    /// Whether one of those came or went, so that the tree has members at other places.
+    private var isShifted = false
+    /// How many members there are, those that have ended too.
+    private var size = 0
+    /// About how many bytes it is stored in.
+    package private(set) var bytes = 0
+    /// How many members have an end.
+    private var ending = 0
+    /// The order of scores, for a sorted set that is kept for long.
+    private var ranks: Ranking?
+
+    /// One without members.
+    package init(_ kind: Kind) { self.kind = kind }
+
+    init(_ kind: Kind, members: [Member], seen: VersionVector, dots: [Dot]) {
+        self.kind = kind
+        self.seen = seen
+        self.dots = dots
+        self.replaceAll(with: members)
+    }
+
+    package static func == (a: Collection, b: Collection) -> Bool {
+        a.kind == b.kind && a.seen == b.seen && a.dots == b.dots
+            && a.everyMember.elementsEqual(b.everyMember) {
+                ($0.key, $0.content, $0.end, $0.origin) == ($1.key, $1.content, $1.end, $1.origin)
+            }
+    }
+
+    /// From now on it notes what is changed, and keeps what would take long to find out for each command.
+    mutating func keepForLong() {
+        self.changes = [:]
+        if self.kind == .sorted { self.ranks = Ranking(self.members) }
+    }
+
+    // MARK: - Looking
+
+    package var isEmpty: Bool { self.size == 0 }
+
+    /// Sorted by key.
+    var members: RankedTree<Member> { self.unsettled.isEmpty ? self.tree : self.settled.tree }
+
+    private var settled: Collection {
+        var copy = self
+        copy.settleAll()
+        return copy
+    }
+
+    /// Makes looks by place and by score quick again after changes.
+    package mutating func settle() {
+        if self.isShifted || self.ranks != nil { self.settleAll() }
+    }
+
+    private mutating func settleAll() {
+        for key in self.unsettled { _ = self.store(self.changes?[key] ?? nil, under: key) }
+        (self.unsettled, self.isShifted) = ([], false)
+    }
+
+    /// What is shown at `now`, milliseconds since 1970, in the order of the keys' bytes; `body` answers false to end it.
+    package func forEach(at now: UInt64, _ body: (_ key: ByteBuffer, _ value: ByteBuffer) -> Bool) {
+        self.members.forEach(0..<self.size) { !$0.lives(at: now) || body($0.key, $0.value) }
+    }
+
+    /// The last key in order.
+    package var lastKey: ByteBuffer? { self.isEmpty ? nil : self[self.size - 1].key }
+
+    /// How many are shown.
+    package func count(at now: UInt64) -> Int {
+        guard self.ending > 0, now > 0 else { return self.size }
+        var count = 0
+        self.members.forEach(0..<self.size) { member in
+            if member.lives(at: now) { count += 1 }
+            return true
+        }
+        return count
+    }
+
+    /// The member at a place in the order of keys, where those count that have ended.
+    package subscript(place: Int) -> (key: ByteBuffer, value: ByteBuffer) {
+        var member = (self.isShifted ? self.members : self.tree)[place]
+        if !self.unsettled.isEmpty, case let changed?? = self.changes?[member.key] { member = changed }
+        return (member.key, member.value)
+    }
+
+    /// The place that a key has, or would have.
+    package func place(of key: ByteBuffer) -> Int {
+        (self.isShifted ? self.members : self.tree).rank(near: key.outline) { Self.order($0, key) < 0 }
+    }
+
+    /// A sorted set in the order of its scores.
+    package var ranking: Ranking { self.settled.ranks ?? Ranking(self.members) }
+
+    /// The value of a member; nil if it is not there.
+    package func value(of key: ByteBuffer, at now: UInt64) -> ByteBuffer? {
+        self.member(key).flatMap { $0.lives(at: now) ? $0.value : nil }
+    }
+
+    /// Whether a member is something that was added to.
+    package func isNumber(_ key: ByteBuffer) -> Bool {
+        if case .count = self.member(key)?.content { true } else { false }
+    }
+
+    /// When a member ends; nil for never, and for one that is not there.
+    package func end(of key: ByteBuffer) -> UInt64? { self.member(key)?.end }
+
+    private func member(_ key: ByteBuffer) -> Member? {
+        if !self.unsettled.isEmpty, let changed = self.changes?[key] { return changed }
+        return self.find(key).member
+    }
+
+    /// What the tree has under a key.
+    private func find(_ key: ByteBuffer) -> (place: Int, member: Member?) {
+        let place = self.tree.rank(near: key.outline) { Self.order($0, key) < 0 }
+        guard place < self.tree.count else { return (place, nil) }
+        let member = self.tree[place]
+        return (place, member.key == key ? member : nil)
+    }
+
+    // MARK: - Changing
+
+    /// Puts a member in place of all that is there under its key; true when none was shown at `now`.
+    @discardableResult
+    package mutating func put(
+        _ key: ByteBuffer, _ value: ByteBuffer = ByteBuffer(), until end: UInt64? = nil, at now: UInt64 = 0
+    ) -> Bool {
+        self.change(key, to: Member(key: key, content: .bytes(value), end: end))?.lives(at: now) != true
+    }
+
+    /// Adds to the number that a member is, and keeps its end; the caller has looked at it.
+    package mutating func add(_ change: Int64, to key: ByteBuffer, at now: UInt64) {
+        var member = Member(key: key, content: .count(Tally(), adding: change))
+        if let old = self.member(key), old.lives(at: now) {
+            member.end = old.end
+            switch (old.content, old.origin) {
+            case (.count, _):
+                let (tally, added) = old.sum
+                member.content = .count(tally, adding: added &+ change)
+            case (.bytes(let value), let origin?):
+                member.content = .count(Tally(value, origin.time, origin.dot), adding: change)
+            case (.bytes(let value), nil):
+                // Put by the same write: a value like any other.
+                member.content = .bytes(ByteBuffer(string: String((Tally.number(value) ?? 0) &+ change)))
+            }
+        }
+        _ = self.change(key, to: member)
+    }
+
+    /// Gives a member another end; nil for none.
+    package mutating func live(_ key: ByteBuffer, until end: UInt64?, at now: UInt64) {
+        guard let value = self.value(of: key, at: now) else { return }
+        self.put(key, value, until: end)
+    }
+
+    /// Removes a member; false if there was none.
+    @discardableResult
+    package mutating func remove(_ key: ByteBuffer, at now: UInt64) -> Bool {
+        self.change(key, to: nil)?.lives(at: now) ?? false
+    }
+
+    /// Removes all members.
+    package mutating func removeAll() {
+        self.isChanged = self.isChanged || !self.isEmpty
+        self.replaceAll(with: [])
+    }
+
+    /// Removes the members that had ended by then.
+    package mutating func removeEnded(by moment: UInt64) {
+        guard self.ending > 0 else { return }
+        self.replaceAll(with: self.members[0..<self.size].filter { $0.lives(at: moment) })
+    }
+
+    private mutating func change(_ key: ByteBuffer, to member: Member?) -> Member? {
+        let old = self.changes == nil ? self.store(member, under: key) : self.member(key)
+        guard old != nil || member != nil else { return nil }
+        self.count(member, inPlaceOf: old)
+        self.isChanged = true
+        if self.changes != nil {
+            self.changes?.updateValue(member, forKey: key)
+            self.unsettled.append(key)
+            if old == nil || member == nil { self.isShifted = true }
+        }
+        return old
+    }
+
+    /// Changes a collection that has no `changes`.
+    private mutating func set(_ key: ByteBuffer, to member: Member?) {
+        self.count(member, inPlaceOf: self.store(member, under: key))
+    }
+
+    /// Changes the trees; returns what they had.
+    private mutating func store(_ member: Member?, under key: ByteBuffer) -> Member? {
+        let (place, old) = self.find(key)
+        if let member {
+            if old == nil { self.tree.insert(member, at: place) } else { self.tree.replace(at: place, with: member) }
+        } else if old != nil {
+            self.tree.remove(at: place)
+        }
+        self.ranks?.replace(old.map(Scored.init), with: member.map(Scored.init))
+        return old
+    }
+
+    private mutating func count(_ member: Member?, inPlaceOf old: Member?) {
+        self.size += (member == nil ? 0 : 1) - (old == nil ? 0 : 1)
+        self.bytes += (member?.bytes ?? 0) - (old?.bytes ?? 0)
+        self.ending += (member?.end == nil ? 0 : 1) - (old?.end == nil ? 0 : 1)
+    }
+
+    private mutating func replaceAll(with members: [Member]) {
+        (self.tree, self.size, self.bytes, self.ending) = (RankedTree(members), members.count, 0, 0)
+        (self.changes, self.unsettled, self.isShifted, self.ranks) = (nil, [], false, nil)
+        for index in members.indices {
+            self.bytes += members[index].bytes
+            if members[index].end != nil { self.ending += 1 }
+        }
+    }
+
+    /// Does again what a write that had seen all of this has done; `dot` is nil for one that is being made.
+    mutating func apply(_ members: [Member], removed: [ByteBuffer], seen: VersionVector, by dot: Dot?) {
+        for member in members { self.set(member.key, to: member) }
+        for key in removed { self.set(key, to: nil) }
+        for earlier in self.dots { self.seen.record(earlier) }
+        self.seen.merge(seen)
+        self.dots = dot.map { [$0] } ?? []
+    }
+
+    /// Below zero when `a` comes before `b` in the order of their bytes.
+    package static func order(_ a: ByteBuffer, _ b: ByteBuffer) -> Int {
+        a.withUnsafeReadableBytes { a in b.withUnsafeReadableBytes { self.order(a, $0) } }
+    }
+
+    private static func order(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Int {
+        for index in 0..<min(a.count, b.count) where a[index] != b[index] { return a[index] < b[index] ? -1 : 1 }
+        return a.count - b.count
+    }
+
+    // MARK: - Joining
+
+    /// Members and their rivals, each by itself: sorted by key, those of one key by origin.
+    private var everyMember: [Member] {
+        var all: [Member] = []
+        all.reserveCapacity(self.size)
+        self.members.forEach(0..<self.size) { member in
+            var member = member
+            if let rivals = member.rivals.take() { all += rivals }
+            all.append(member)
+            return true
+        }
+        return all
+    }
+
+    /// Takes in what another one of the same kind knows.
+    package mutating func join(_ other: Collection) {
+        var (mine, theirs) = (self.everyMember[...], other.everyMember[...])
+        var joined: [Member] = []
+        joined.reserveCapacity(max(mine.count, theirs.count))
+        func add(_ member: Member, unlessSeenBy other: Collection) {
+            if member.origin.map({ !other.hasSeen($0.dot) }) ?? true { joined.gather(member) }
+        }
+        while let a = mine.first, let b = theirs.first {
+            if a.precedes(b) {
+                add(mine.removeFirst(), unlessSeenBy: other)
+            } else if b.precedes(a) {
+                add(theirs.removeFirst(), unlessSeenBy: self)
+            } else {
+                joined.gather(mine.removeFirst())
+                theirs.removeFirst()
+            }
+        }
+        for member in mine { add(member, unlessSeenBy: other) }
+        for member in theirs { add(member, unlessSeenBy: self) }
+        self.replaceAll(with: joined)
+        self.dots = Set(self.dots).union(other.dots).sorted()
+        self.see(other.seen)
+    }
+
+    /// Lets numbers that are being added to know what was added to them in `other`; false when there are none.
+    mutating func joinNumbers(of other: Collection) -> Bool {
+        var isChanged = false
+        for var member in self.members[0..<self.size] where member.origin == nil {
+            guard case .count(var tally, let added) = member.content, let known = other.member(member.key)
+            else { continue }
+            tally.join(known.sum.tally)
+            member.content = .count(tally, adding: added)
+            self.set(member.key, to: member)
+            isChanged = true
+        }
+        return isChanged
+    }
+
+    private func hasSeen(_ dot: Dot) -> Bool { self.seen.covers(dot) || self.dots.contains(dot) }
+
+    /// Notes the writes that whoever changes it was shown.
+    package mutating func see(_ context: VersionVector) {
+        self.seen.merge(context)
+        self.dots.removeAll { self.seen.covers($0) }
+    }
+
+    /// A copy for another key, where each member is new.
+    package var anew: Collection {
+        var copy = Collection(self.kind)
+        copy.replaceAll(
+            with: self.members[0..<self.size].map { member in
+                guard case .count = member.content else {
+                    return Member(key: member.key, content: member.content, end: member.end)
+                }
+                let (tally, added) = member.sum
+                return Member(key: member.key, content: .count(tally, adding: added), end: member.end)
+            })
+        copy.isChanged = true
+        return copy
+    }
+}
+
+// MARK: - Lists
+
+extension Collection {
+    /// The distance of two elements that were pushed one after the other: as many fit in between.
+    package static let placeStep: Int64 = 1 << 20
+
+    /// The key of an element at a place. Keys have the order of places; the mark, which is made by chance, keeps two elements apart that two
+    /// sides have put at the same one.
+    package static func placeKey(_ place: Int64, mark: UInt64) -> ByteBuffer {
+        var key = ByteBufferAllocator().buffer(capacity: 16)
+        key.writeInteger(UInt64(bitPattern: place) ^ 1 << 63)
+        key.writeInteger(mark)
+        return key
+    }
+
+    /// The place that a key stands for.
+    package static func place(_ key: ByteBuffer) -> Int64 {
+        let bits = key.getInteger(at: key.readerIndex, as: UInt64.self) ?? 0
+        return Int64(bitPattern: bits ^ 1 << 63)
+    }
+
+    /// Where the first element lies; nil for an empty list.
+    package var firstPlace: Int64? { self.isEmpty ? nil : Self.place(self[0].key) }
+    /// Where the last element lies.
+    package var lastPlace: Int64? { self.lastKey.map { Self.place($0) } }
+}

@@ -1,0 +1,183 @@
+/// What lies in a `RankedTree`, in the order of a key.
+protocol Keyed: Sendable {
+    associatedtype Key: Sendable
+    var key: Key { get }
+    /// Has the order of keys, where two differ in it. Lies in the element, so that a search follows no pointer to the bytes of a key.
+    var outline: UInt128 { get }
+}
+
+/// Elements in an order that the caller keeps, found by key or by rank. A B-tree of arrays: a change of a copy copies one path and shares the
+/// rest, so a command works on a copy of a large collection at the price of a small one.
+///
+/// Nodes that become small are not joined, since a collection is built anew whenever its journal is. Pure value.
+struct RankedTree<Element: Keyed>: Sendable {
+    private static var widthMax: Int { 16 }
+
+    /// A leaf has elements, and any other node children, none of them empty.
+    private var elements: [Element] = []
+    private var children: [RankedTree] = []
+    private var firstKey: Element.Key?
+    private var firstOutline: UInt128 = 0
+    private(set) var count = 0
+
+    /// Takes elements that are in order.
+    init(_ sorted: [Element] = []) {
+        guard sorted.count > Self.widthMax else {
+            (self.elements, self.count) = (sorted, sorted.count)
+            self.noteFirst()
+            return
+        }
+        var level = Self.runs(sorted).map { RankedTree($0) }
+        while level.count > 1 { level = Self.runs(level).map { RankedTree(children: $0) } }
+        self = level[0]
+    }
+
+    private init(children: [RankedTree]) {
+        self.children = children
+        self.noteFirst()
+        self.count = children.reduce(0) { $0 + $1.count }
+    }
+
+    private mutating func noteFirst() {
+        if !self.children.isEmpty {
+            (self.firstKey, self.firstOutline) = (self.children[0].firstKey, self.children[0].firstOutline)
+        } else if !self.elements.isEmpty {
+            (self.firstKey, self.firstOutline) = (self.elements[0].key, self.elements[0].outline)
+        }
+    }
+
+    private static func runs<Part>(_ all: [Part]) -> [[Part]] {
+        let width = self.widthMax * 3 / 4
+        return stride(from: 0, to: all.count, by: width).map { Array(all[$0..<min(all.count, $0 + width)]) }
+    }
+
+    /// How many elements at the front `isBefore` holds for; it holds for none behind them. With an `outline` it is asked only of those that have
+    /// the same.
+    func rank(near outline: UInt128? = nil, _ isBefore: (Element.Key) -> Bool) -> Int {
+        // By their arrays, since a copy of a node would touch the memory of its first key.
+        var (children, elements, before) = (self.children, self.elements, 0)
+        while !children.isEmpty {
+            let index =
+                Self.first(in: 1..<children.count) { index in
+                    if let outline, children[index].firstOutline != outline {
+                        return children[index].firstOutline > outline
+                    }
+                    return children[index].firstKey.map(isBefore) != true
+                } - 1
+            for earlier in 0..<index { before += children[earlier].count }
+            elements = children[index].elements
+            children = children[index].children
+        }
+        return before
+            + Self.first(in: elements.indices) { index in
+                if let outline, elements[index].outline != outline { return elements[index].outline > outline }
+                return !isBefore(elements[index].key)
+            }
+    }
+
+    @inline(__always)
+    private static func first(in range: Range<Int>, where isPast: (Int) -> Bool) -> Int {
+        var (low, high) = (range.lowerBound, range.upperBound)
+        while low < high {
+            let middle = (low + high) / 2
+            if isPast(middle) { high = middle } else { low = middle + 1 }
+        }
+        return low
+    }
+
+    subscript(rank: Int) -> Element {
+        var (children, elements, rank) = (self.children, self.elements, rank)
+        while !children.isEmpty {
+            let (index, rest) = Self.child(of: children, at: rank)
+            (elements, rank) = (children[index].elements, rest)
+            children = children[index].children
+        }
+        return elements[rank]
+    }
+
+    /// Shows those of some ranks in order, until `body` answers false; then this does too.
+    @discardableResult
+    func forEach(_ ranks: Range<Int>, _ body: (Element) -> Bool) -> Bool {
+        if self.children.isEmpty { return self.elements[ranks.clamped(to: self.elements.indices)].allSatisfy(body) }
+        var start = 0
+        for index in self.children.indices where start < ranks.upperBound {
+            let end = start + self.children[index].count
+            if end > ranks.lowerBound,
+                !self.children[index].forEach(ranks.lowerBound - start..<ranks.upperBound - start, body)
+            {
+                return false
+            }
+            start = end
+        }
+        return true
+    }
+
+    subscript(ranks: Range<Int>) -> [Element] {
+        var found: [Element] = []
+        found.reserveCapacity(min(ranks.count, self.count))
+        self.forEach(ranks) { element in
+            found.append(element)
+            return true
+        }
+        return found
+    }
+
+    /// Puts an element in the place of one with the same key.
+    mutating func replace(at rank: Int, with element: Element) {
+        guard !self.children.isEmpty else {
+            self.elements[rank] = element
+            return
+        }
+        let (index, rest) = Self.child(of: self.children, at: rank)
+        self.children[index].replace(at: rest, with: element)
+    }
+
+    mutating func insert(_ element: Element, at rank: Int) {
+        if let upper = self.insertBelow(element, at: rank) { self = RankedTree(children: [self, upper]) }
+    }
+
+    /// Returns the upper half of a node that has become too wide.
+    private mutating func insertBelow(_ element: Element, at rank: Int) -> RankedTree? {
+        self.count += 1
+        if rank == 0 { (self.firstKey, self.firstOutline) = (element.key, element.outline) }
+        let half = Self.widthMax / 2
+        let upper: RankedTree
+        if self.children.isEmpty {
+            self.elements.insert(element, at: rank)
+            guard self.elements.count > Self.widthMax else { return nil }
+            upper = RankedTree(Array(self.elements[half...]))
+            self.elements = Array(self.elements[..<half])
+        } else {
+            let (index, rest) = Self.child(of: self.children, at: rank)
+            guard let split = self.children[index].insertBelow(element, at: rest) else { return nil }
+            self.children.insert(split, at: index + 1)
+            guard self.children.count > Self.widthMax else { return nil }
+            upper = RankedTree(children: Array(self.children[half...]))
+            self.children = Array(self.children[..<half])
+        }
+        self.count -= upper.count
+        return upper
+    }
+
+    mutating func remove(at rank: Int) {
+        self.count -= 1
+        if self.children.isEmpty {
+            self.elements.remove(at: rank)
+        } else {
+            let (index, rest) = Self.child(of: self.children, at: rank)
+            self.children[index].remove(at: rest)
+            if self.children[index].count == 0 { self.children.remove(at: index) }
+        }
+        if rank == 0 { self.noteFirst() }
+    }
+
+    /// The child that has a rank, and the rank there; the last one for the end.
+    private static func child(of children: [RankedTree], at rank: Int) -> (index: Int, rank: Int) {
+        var (index, rest) = (0, rank)
+        while index < children.count - 1, rest >= children[index].count {
+            rest -= children[index].count
+            index += 1
+        }
+        return (index, rest)
+    }
+}

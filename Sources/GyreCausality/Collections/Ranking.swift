@@ -1,0 +1,68 @@
+package import NIOCore
+
+/// A member of a sorted set with its score; in the order of scores, and of bytes where those are equal.
+package struct Scored: Comparable, Keyed {
+    let outline: UInt128
+    package let member: ByteBuffer
+    package let score: Double
+
+    /// Joins the two.
+    package init(member: ByteBuffer, score: Double) {
+        // The bits of a positive number have its order, those of a negative one the opposite; the two zeros are equal.
+        let bits = score < 0 ? ~score.bitPattern : score.bitPattern | 1 << 63
+        (self.outline, self.member, self.score) = (UInt128(bits) << 64 | member.outline >> 64, member, score)
+    }
+
+    init(_ member: Collection.Member) { self.init(member: member.key, score: Double(text: member.value) ?? 0) }
+
+    var key: Scored { self }
+
+    package static func < (a: Scored, b: Scored) -> Bool {
+        a.score == b.score ? Collection.order(a.member, b.member) < 0 : a.score < b.score
+    }
+}
+
+/// The members of a sorted set in the order of their scores. Pure value.
+package struct Ranking: Sendable {
+    private var tree: RankedTree<Scored>
+
+    init(_ members: RankedTree<Collection.Member>) {
+        var all: [Scored] = []
+        all.reserveCapacity(members.count)
+        members.forEach(0..<members.count) { member in
+            all.append(Scored(member))
+            return true
+        }
+        // Members are in the order of their bytes already, so numbers alone are compared and moved.
+        let order = all.indices.map { (score: all[$0].score, place: $0) }.sorted { $0 < $1 }
+        self.tree = RankedTree(order.map { all[$0.place] })
+    }
+
+    /// How many there are.
+    package var count: Int { self.tree.count }
+
+    /// Those of some ranks.
+    package subscript(ranks: Range<Int>) -> [Scored] { self.tree[ranks] }
+
+    /// How many at the front `isBefore` holds for.
+    package func rank(_ isBefore: (Scored) -> Bool) -> Int { self.tree.rank(isBefore) }
+
+    mutating func replace(_ old: Scored?, with new: Scored?) {
+        if let old { self.tree.remove(at: self.tree.rank(near: old.outline) { $0 < old }) }
+        if let new { self.tree.insert(new, at: self.tree.rank(near: new.outline) { $0 < new }) }
+    }
+}
+
+extension Double {
+    /// The number that a text is; nil for what is none.
+    package init?(text: ByteBuffer) {
+        if let whole = Tally.number(text) {
+            self.init(whole)
+            return
+        }
+        guard (1...64).contains(text.readableBytes), let value = Double(String(buffer: text)), !value.isNaN else {
+            return nil
+        }
+        self = value
+    }
+}

@@ -1,0 +1,60 @@
+import GyreBase
+import GyreStorage
+import Synchronization
+
+/// Numbers that several threads read while one counts.
+final class EngineCounters: Sendable {
+    let keys = Atomic<UInt64>(0)
+    let tombstones = Atomic<UInt64>(0)
+    let corruptRecords = Atomic<UInt64>(0)
+    let commits = Atomic<UInt64>(0)
+    let committedWrites = Atomic<UInt64>(0)
+    let falsePositives = Atomic<UInt64>(0)
+    /// About what the records that stand take on the disk, and what records took that were replaced or removed since the start.
+    let liveBytes = Atomic<Int64>(0)
+    let garbageMade = Atomic<Int64>(0)
+    private let hints = Mutex(HintTotals())
+    private let groups = Mutex(CommitFigures())
+    private let lastDamage = Mutex<String?>(nil)
+
+    /// Counts a record that cannot be read, since LevelDB finds a file damaged.
+    func noteDamage(_ text: String) {
+        self.corruptRecords.wrappingAdd(1, ordering: .relaxed)
+        self.lastDamage.withLock { $0 = text }
+    }
+
+    /// The last text noted.
+    var damage: String? { self.lastDamage.withLock { $0 } }
+
+    /// Counts one group commit.
+    func noteCommit(nanoseconds: Int64, writes: Int) {
+        self.groups.withLock { figures in
+            figures.microseconds.record(UInt64(clamping: nanoseconds / 1_000))
+            figures.writes.record(UInt64(writes))
+            if nanoseconds >= CommitFigures.stallNanoseconds { figures.stalls &+= 1 }
+        }
+    }
+
+    /// What was counted of group commits.
+    var commitFigures: CommitFigures { self.groups.withLock { $0 } }
+
+    /// Publishes the totals of hints.
+    func set(_ totals: HintTotals) { self.hints.withLock { $0 = totals } }
+
+    /// The totals of hints last published.
+    var hintTotals: HintTotals { self.hints.withLock { $0 } }
+
+    /// Publishes the counts of objects.
+    func set(_ counts: ObjectCounts) {
+        self.keys.store(counts.keys, ordering: .relaxed)
+        self.tombstones.store(counts.tombstones, ordering: .relaxed)
+    }
+
+    /// The counts last published.
+    var objectCounts: ObjectCounts {
+        var counts = ObjectCounts()
+        counts.keys = self.keys.load(ordering: .relaxed)
+        counts.tombstones = self.tombstones.load(ordering: .relaxed)
+        return counts
+    }
+}

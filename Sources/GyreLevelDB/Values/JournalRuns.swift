@@ -1,0 +1,132 @@
+import GyreBase
+import GyreCausality
+import GyreStorage
+import NIOCore
+import Synchronization
+
+/// The record of a journal has only its last entries; those before lie in runs of their own (`StorageTable.journals`), which are written once.
+/// So a put that appends writes a few KiB, however long the journal is.
+extension LevelDBEngine {
+    /// What was `held`, with as much of its journal as a read wants.
+    func completed(_ held: HeldRecord, of name: ObjectName, for depth: ReadDepth) throws(StorageFailure) -> HeldRecord {
+        var held = held
+        while case .held(let record) = held, let start = record.startMissing(for: depth) {
+            if let longer = try self.completed(record, of: name, from: start) { return .held(longer) }
+            // The journal may have been replaced since its record was read.
+            var scratch = ByteBuffer()
+            held = try self.held(RecordPlace(name), scratch: &scratch)
+            if case .held(let latest) = held, latest.body == record.body {
+                self.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed)
+                return .corrupt
+            }
+        }
+        return held
+    }
+
+    /// A tail with the runs from `start` on; nil where they do not fit. Whoever wants less than all checks the entries by its own mark.
+    func completed(_ tail: ObjectRecord, of name: ObjectName, from start: Int) throws(StorageFailure) -> ObjectRecord? {
+        guard let journal = Siblings(journal: tail.body), let version = journal.versions.first else { return nil }
+        let missing = version.bytesMissing
+        var entries = ByteBufferAllocator().buffer(capacity: missing - start + version.value.readableBytes)
+        for run in try self.runs(of: name, from: start, to: missing) {
+            var bytes = run.value
+            if let place = ValuePlace(bytes) { bytes = try self.values.read(place) ?? ByteBuffer() }
+            let wanted = run.end - start - entries.readableBytes
+            guard bytes.readInteger(as: UInt8.self) == RecordFormat.version, wanted <= bytes.readableBytes else {
+                return nil
+            }
+            bytes.moveReaderIndex(to: bytes.writerIndex - wanted)
+            entries.writeImmutableBuffer(bytes)
+        }
+        guard entries.readableBytes == missing - start else { return nil }
+        entries.writeImmutableBuffer(version.value)
+        if start == 0, journal.with(entries: entries).versions.first?.entries(after: .start) == nil { return nil }
+        return tail.with(journal, entries: entries)
+    }
+
+    /// The runs of an object that end behind `start`, up to the one that reaches `end`.
+    func runs(of name: ObjectName, from start: Int, to end: Int) throws(StorageFailure) -> [(
+        end: Int, value: ByteBuffer
+    )] {
+        let first = StorageKey.run(of: name, end: start + 1)
+        let prefix = Array(first.readableBytesView.dropLast(4))
+        var runs: [(end: Int, value: ByteBuffer)] = []
+        try self.scan(from: first) { key, value in
+            guard key.count == prefix.count + 4, key.starts(with: prefix) else { return .end }
+            let own = Int(UInt32(bigEndian: key.loadUnaligned(fromByteOffset: prefix.count, as: UInt32.self)))
+            runs.append((own, ByteBuffer(bytes: value)))
+            return own < end ? .next : .end
+        }
+        return runs
+    }
+}
+
+extension CommitWriter {
+    /// From so many bytes on the entries of a record become a run.
+    private static let tailBytesMost = 2 << 10
+
+    /// What was appended last stays with the record up to so many bytes, since the next read asks for just that.
+    private static let keptBytesMost = 12 << 10
+
+    /// What the object keeps of `record`, which follows what was `held`: of a journal with many entries the earlier ones go into a run.
+    mutating func sealed(_ record: ObjectRecord, after held: HeldRecord, of name: ObjectName) throws(StorageFailure)
+        -> ObjectRecord
+    {
+        guard record.body.readableBytes > Self.tailBytesMost, let journal = Siblings(journal: record.body),
+            let version = journal.versions.first, let mark = version.journal
+        else { return record }
+        var new = 0
+        if case .held(let old) = held, let before = Siblings(journal: old.body)?.versions.first?.journal {
+            new = version.bytes(after: before)
+        }
+        var kept = version.value
+        guard let run = kept.readSlice(length: kept.readableBytes - (new > Self.keptBytesMost ? 0 : new)),
+            run.readableBytes > 0
+        else { return record }
+        var key = StorageKey.run(of: name, end: mark.length - kept.readableBytes)
+        let keyBytes = key.readableBytes
+        var writer = ByteWriter(taking: &key)
+        if run.readableBytes > self.engine.options.storeBytesMax {
+            let place = try self.values.append(ByteBuffer(integer: RecordFormat.version), run)
+            place.write(into: &writer)
+            self.batch.put(place.entry(of: name), keyBytes: ValuePlace.keyBytes)
+        } else {
+            writer.writeInteger(RecordFormat.version)
+            writer.writeImmutableBuffer(run)
+        }
+        self.batch.put(writer.finish(), keyBytes: keyBytes)
+        self.batchBytes += run.readableBytes
+        self.runsChanged.insert(name)
+        return record.with(journal, entries: kept)
+    }
+
+    /// Removes the runs of an object, which the commit under way has not changed.
+    mutating func removeRuns(of name: ObjectName) throws(StorageFailure) {
+        for run in try self.engine.runs(of: name, from: 0, to: .max) {
+            let key = StorageKey.run(of: name, end: run.end)
+            self.batch.delete(key)
+            self.batch.garbageBytes += key.readableBytes + run.value.readableBytes
+            self.runsChanged.insert(name)
+            guard let place = try self.engine.valuePlace(run.value, of: name) else { continue }
+            self.batch.garbageBytes += ValuePlace.entryBytes
+            self.batch.delete(place.key)
+            self.values.release(place)
+        }
+    }
+
+    /// What is `held` with all of its journal, whose runs the commit under way has not changed.
+    func whole(_ held: HeldRecord, of name: ObjectName) throws(StorageFailure) -> HeldRecord {
+        guard case .held(let record) = held, held.mayHaveRuns else { return held }
+        return try self.engine.completed(record, of: name, from: 0).map(HeldRecord.held) ?? .corrupt
+    }
+}
+
+extension HeldRecord {
+    var mayHaveRuns: Bool {
+        switch self {
+        case .absent: false
+        case .held(let record): Siblings.isTail(record.body)
+        case .corrupt: true
+        }
+    }
+}

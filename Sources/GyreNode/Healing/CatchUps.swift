@@ -1,0 +1,98 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// Owners that have missed entries of journals. A value inside the node.
+///
+/// A hint would be the whole journal at each write. So only the name is kept, in memory; what is forgotten here, anti-entropy finds.
+struct CatchUps {
+    struct Lag: Hashable {
+        let node: NodeID
+        let name: ObjectName
+    }
+
+    static let owedMax = 65_536
+    /// So many are read and sent at a time for which no client waits.
+    static let runningMax = 4
+
+    /// By owner, in the order in which they were missed, with when to try.
+    var lines: [(node: NodeID, names: CircularBuffer<(name: ObjectName, due: Instant)>)] = []
+    var owed: Set<Lag> = []
+    /// What is being sent, with the tag of the put that it is done for.
+    var running: [(lag: Lag, put: UInt64)] = []
+    /// The last of this node's own writes.
+    var last: RequestID
+}
+
+extension Node {
+    /// An owner cannot use the tail of a put: it gets all that it lacks from this node's disk, as part of the same put.
+    mutating func onBehind(_ node: NodeID, _ tag: UInt64, _ mark: JournalMark) {
+        guard let index = self.puts.index(of: tag), let place = self.puts[index].replicas.place(of: node),
+            self.puts[index].machine.waiting.contains(place), let stored = self.puts[index].stored
+        else { return }
+        let lag = CatchUps.Lag(node: node, name: self.puts[index].name)
+        self.forgetCatchUps()
+        if let running = self.catchUps.running.first(where: { $0.lag == lag }) {
+            // Writes go on meanwhile, and each would send it all once more.
+            if running.put != tag { self.onReplicated(from: node, tag, .overloaded) }
+            return
+        }
+        self.catchUps.running.append((lag, tag))
+        let isSame = Siblings(journal: stored.record)?.versions.first?.journal?.name == mark.name
+        self.readForCatchUp(lag, tag, after: isSame ? mark : nil)
+    }
+
+    private mutating func readForCatchUp(_ lag: CatchUps.Lag, _ tag: UInt64, after mark: JournalMark?) {
+        let work = self.diskTag(.catchUp(lag, put: tag, after: mark))
+        self.store(.read(work, lag.name, ReadWish(headOnly: false, journal: mark).depth))
+    }
+
+    /// The disk has what an owner lacks. The record may be a later one than that of the put, which it covers then.
+    mutating func onCatchUpRead(_ lag: CatchUps.Lag, _ tag: UInt64, after mark: JournalMark?, _ outcome: StorageOutcome)
+    {
+        guard case .record(let record) = self.fetchOutcome(outcome, lag.name) else {
+            return self.onReplicated(from: lag.node, tag, .corrupt)
+        }
+        guard ReadWish(headOnly: false, journal: mark).isMet(by: record) else {
+            return self.readForCatchUp(lag, tag, after: nil)
+        }
+        self.send(lag.node, .replicate(tag: tag, name: lag.name, record: record))
+    }
+
+    /// Notes that an owner has missed the tail of a journal.
+    mutating func owe(_ name: ObjectName, to node: NodeID) {
+        guard self.catchUps.owed.count < CatchUps.owedMax,
+            self.catchUps.owed.insert(CatchUps.Lag(node: node, name: name)).inserted
+        else { return }
+        let line = self.catchUps.lines.firstIndex { $0.node == node } ?? self.catchUps.lines.count
+        if line == self.catchUps.lines.count { self.catchUps.lines.append((node, CircularBuffer())) }
+        self.catchUps.lines[line].names.append((name, self.now.instant.advanced(by: .seconds(1))))
+    }
+
+    /// Lets owners that can be reached again catch up, by a write that changes nothing; wanted with every tick.
+    mutating func continueCatchUps() {
+        self.forgetCatchUps()
+        for line in self.catchUps.lines.indices where self.catchUps.running.count < CatchUps.runningMax {
+            let node = self.catchUps.lines[line].node
+            guard let (name, due) = self.catchUps.lines[line].names.first, due <= self.now.instant,
+                self.isReachable(node) || self.ringKeeper.isBanned(node)
+            else { continue }
+            self.catchUps.lines[line].names.removeFirst()
+            self.catchUps.owed.remove(CatchUps.Lag(node: node, name: name))
+            let id = RequestID(client: self.catchUps.last.client, sequence: self.catchUps.last.sequence + 1)
+            self.catchUps.last = id
+            self.onRequest(
+                .delete(DeleteRequest(id: id, name: name, seen: .blind, writes: .one)), .nobody, timeout: .seconds(5))
+        }
+        self.catchUps.lines.removeAll { $0.names.isEmpty }
+    }
+
+    private mutating func forgetCatchUps() {
+        for (index, running) in self.catchUps.running.enumerated().reversed()
+        where self.puts.index(of: running.put) == nil {
+            self.catchUps.running.remove(at: index)
+        }
+    }
+}

@@ -1,0 +1,69 @@
+import GyreBase
+package import GyreCausality
+package import NIOCore
+
+/// The rules for journals. What is held may be a tail as well, where the engine keeps earlier entries apart; then what is to be written is one
+/// too, and if it has siblings, the engine has to ask again with the whole.
+extension RecordRules {
+    /// The journal with a put as its next entry; nil unless it is all that is held, and just as its writer has read it.
+    static func append(_ put: Version, at mark: JournalMark, to siblings: Siblings, _ seen: Seen) -> Version? {
+        guard siblings.versions.count == 1, let held = siblings.versions.first, held.journal == mark,
+            seen.covers(held.dot), held.collectionKind == put.collectionKind
+        else { return nil }
+        return put.entry(after: mark)?.joined(behind: held)
+    }
+
+    /// Merges where one of the two sides is a tail; nil where none is.
+    static func mergeTails(_ held: HeldRecord, _ theirs: Siblings, name: ObjectName) -> RecordDecision? {
+        guard theirs.hasJournal else { return nil }
+        guard case .held(let record) = held, var mine = self.decoded(record.body) else {
+            return theirs.hasTail ? RecordDecision(.refused(.behind(.start))) : nil
+        }
+        guard theirs.hasTail || mine.hasTail else { return nil }
+        let only = mine.versions.count == 1 ? mine.versions.first : nil
+        var versions: [Version] = []
+        for version in theirs.versions {
+            if let same = mine.versions.first(where: { $0.dot == version.dot && $0.metadata == version.metadata }) {
+                versions.append(same)
+            } else if mine.context.covers(version.dot), !mine.versions.contains(where: { $0.dot == version.dot }) {
+                continue
+            } else if let only, let longer = version.joined(behind: only) {
+                versions.append(longer)
+            } else if version.bytesMissing == 0 {
+                versions.append(version)
+            } else {
+                return RecordDecision(.refused(.behind(only?.journal ?? .start)))
+            }
+        }
+        let result = mine.merge(Siblings(context: theirs.context, sorted: versions))
+        guard result.changed else { return RecordDecision(.merged(record.digest, clash: result.clashed, change: nil)) }
+        let merged = self.record(of: mine, name: name)
+        return RecordDecision(
+            .merged(merged.digest, clash: result.clashed, change: RecordChange(held, after: merged)), write: merged)
+    }
+}
+
+extension ObjectRecord {
+    /// The same journal with other entries of it.
+    package func with(_ journal: Siblings, entries: ByteBuffer) -> ObjectRecord {
+        ObjectRecord(
+            body: journal.with(entries: entries).encoded, digest: self.digest, versionCount: 1,
+            hasExpiry: self.hasExpiry)
+    }
+
+    /// From where on a read wants entries that lie before this tail; nil when it has all that is wanted.
+    package func startMissing(for depth: ReadDepth) -> Int? {
+        if case .digest = depth { return nil }
+        guard let version = Siblings(journal: self.body)?.versions.first else { return nil }
+        var start = 0
+        if case .tail(let mark) = depth { start = (version.journal?.length ?? 0) - version.bytes(after: mark) }
+        return start < version.bytesMissing ? start : nil
+    }
+
+    func tail(after mark: JournalMark) -> ByteBuffer {
+        guard let journal = Siblings(journal: self.body), let version = journal.versions.first,
+            let entries = version.last(version.bytes(after: mark))
+        else { return self.body }
+        return journal.with(entries: entries).encoded
+    }
+}

@@ -1,0 +1,87 @@
+import GyreBase
+import GyreCausality
+import GyreStorage
+import NIOCore
+import Testing
+
+@testable import GyreLevelDB
+
+/// LevelDB keeps a journal in runs, and the engine in memory whole: nobody can tell.
+struct JournalRunTests {
+    private static func put(_ counter: UInt64, bytes: Int, after mark: JournalMark, seen: Seen = .overwrite) -> Update {
+        let version = Version(
+            dot: Dot(node: Sample.a, counter: counter), time: HybridTime(rawValue: counter), expiry: nil,
+            metadata: Collection.Kind.list.metadata.appending(to: mark),
+            value: ByteBuffer(repeating: UInt8(truncatingIfNeeded: counter), count: bytes))
+        return .put(version, seen: seen, ifAbsent: false)
+    }
+
+    @Test(arguments: [EngineKind.levelDB, .valueFiles], 0..<4)
+    func coordinatorAndReplicaAgreeWithTheEngineInMemory(kind: EngineKind, seed: UInt64) throws {
+        var random = SeededRandom(seed: seed)
+        let (twin, store, replica, name) = (try Store(.memory), try Store(kind), try Store(kind), try Sample.name("q"))
+        var (counter, marks, wasBehind) = (UInt64(0), [JournalMark.start], false)
+        for round in 0..<60 {
+            var (requests, outcomes) = ([StorageRequest](), [StorageOutcome]())
+            for _ in 0...random.below(6) {
+                counter += 1
+                let bytes = [10, 10, 700, 700, 3_000, 20_000][Int(random.below(6))]
+                let update: Update =
+                    switch random.below(30) {
+                    case 0: .delete(seen: .overwrite)
+                    case 1: Self.put(counter, bytes: bytes, after: .start)
+                    case 2: Self.put(counter, bytes: bytes, after: .start, seen: .blind)
+                    case 3: Self.put(counter, bytes: bytes, after: marks[marks.count / 2])
+                    default: Self.put(counter, bytes: bytes, after: marks[marks.count - 1])
+                    }
+                requests.append(.update(store.tag(), name, update))
+                outcomes += try twin.commit(requests.suffix(1))
+                let versions = try twin.siblings(name)?.versions ?? []
+                marks.append(versions.count == 1 ? versions[0].journal ?? .start : .start)
+            }
+            #expect(try store.commit(requests).map(\.facts) == outcomes.map(\.facts))
+            if round % 16 == 0 { try store.reopen() }
+            let reads = ([ReadDepth.record] + marks.suffix(8).map { .tail(after: $0) }).map {
+                StorageRequest.read(store.tag(), name, $0)
+            }
+            #expect(try store.commit(reads).map(\.facts) == twin.commit(reads).map(\.facts))
+            // The replica misses some, but not the last, and gets others twice.
+            var told: [ByteBuffer] = []
+            for case .updated(let record, _, _, _) in outcomes { told.append(record) }
+            let merges = (told.filter { _ in random.chance(7, in: 8) } + told.suffix(1)).map {
+                StorageRequest.merge(store.tag(), name, record: $0)
+            }
+            if case .behind = try replica.commit(merges).last?.refusal, let all = try twin.siblings(name) {
+                wasBehind = true
+                _ = try replica.merge(name, all.encoded)
+            }
+            #expect(try replica.read(name).facts == twin.read(name).facts)
+        }
+        #expect(wasBehind)
+        _ = try store.delete(name, .overwrite)
+        #expect(try store.engine?.runs(of: name, from: 0, to: .max).count == 0)
+        for file in 1...UInt64(6) where kind == .levelDB { #expect(try store.engine?.places(inFile: file) == []) }
+    }
+
+    @Test(arguments: [false, true])
+    func aSpoiltRunIsCorruptUntilItIsHealedOrRemoved(heals: Bool) throws {
+        let (store, name) = (try Store(.levelDB), try Sample.name("apple"))
+        _ = try store.commit([.update(store.tag(), name, Self.put(1, bytes: 5_000, after: .start))])
+        let sound = try #require(try store.siblings(name))
+        let key = StorageKey.run(of: name, end: sound.versions[0].value.readableBytes)
+        #expect(
+            key.readableBytesView.map { hexadecimal(UInt64($0)).suffix(2) }.joined()
+                == "0600053f91eb67a490d6520563617274736170706c650000139b", "the bytes are frozen")
+        store.close()
+        try RawStore.change(store.path) { raw in
+            var value = try required(raw.get(key))
+            value.setInteger(7 as UInt8, at: 100)
+            raw.put(key, value)
+        }
+        try store.reopen()
+        #expect(try store.read(name).refusal == .corrupt)
+        _ = try heals ? [store.heal(name, sound.encoded)] : store.commit([.remove(store.tag(), [(name, nil)])])
+        #expect(try store.siblings(name) == (heals ? sound : nil))
+        #expect(try store.engine?.runs(of: name, from: 0, to: .max).count == (heals ? 1 : 0))
+    }
+}
