@@ -1,0 +1,145 @@
+"""Libraries that keep their things in collections, as the documentation of each shows it, with a node in the place of Redis.
+
+usage: structures.py PORT [--list | NAME …]
+"""
+
+import asyncio
+import sys
+
+from redis import Redis
+
+port = int(sys.argv[1])
+url = f"redis://127.0.0.1:{port}"
+
+
+def channels():
+    from channels_redis.core import RedisChannelLayer
+
+    async def use():
+        layer = RedisChannelLayer(hosts=[url])
+        names = [await layer.new_channel() for _ in range(3)]
+        for name in names:
+            await layer.group_add("chat", name)
+        await layer.group_send("chat", {"type": "hello"})
+        assert [await layer.receive(name) for name in names] == [{"type": "hello"}] * 3
+
+    asyncio.run(use())
+
+
+def cacheops():
+    import django
+    from django.conf import settings
+    from django.core.management import call_command
+
+    settings.configure(
+        INSTALLED_APPS=["django.contrib.contenttypes", "django.contrib.auth", "cacheops"],
+        DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
+        CACHEOPS_REDIS=url,
+        CACHEOPS={"auth.group": {"ops": "all", "timeout": 100}},
+    )
+    django.setup()
+    call_command("migrate", verbosity=0)
+    from django.contrib.auth.models import Group
+
+    group = Group.objects.create(name="first")
+    assert Group.objects.get(pk=group.pk).name == "first"
+    Group.objects.update(name="behind the cache")
+    assert Group.objects.get(pk=group.pk).name == "first"
+    group.name = "second"
+    group.save()
+    assert Group.objects.get(pk=group.pk).name == "second"
+
+
+def flask_session_and_caching():
+    from flask import Flask, session
+    from flask_caching import Cache
+    from flask_session import Session
+
+    app = Flask("shop")
+    app.config.update(SESSION_TYPE="redis", SESSION_REDIS=Redis(port=port), CACHE_TYPE="RedisCache", CACHE_REDIS_URL=url)
+    Session(app)
+    cache = Cache(app)
+
+    @app.get("/")
+    def visit():
+        session["visits"] = session.get("visits", 0) + 1
+        cache.add("first", session["visits"])
+        return [session["visits"], cache.get("first")]
+
+    client = app.test_client()
+    assert [client.get("/").json for _ in range(3)] == [[1, 1], [2, 1], [3, 1]]
+
+
+def limits():
+    from limits import parse, storage, strategies
+
+    for kind in (strategies.MovingWindowRateLimiter, strategies.SlidingWindowCounterRateLimiter):
+        limiter = kind(storage.storage_from_string(url))
+        assert [limiter.hit(parse("3/day"), kind.__name__) for _ in range(4)] == [True, True, True, False]
+
+
+def redis_lock():
+    from redis_lock import Lock
+
+    connection = Redis(port=port)
+    with Lock(connection, "door", expire=20):
+        assert not Lock(connection, "door").acquire(timeout=1)
+    assert Lock(connection, "door").acquire(blocking=False)
+
+
+def walrus():
+    from walrus import Database, IntegerField, Model, TextField
+
+    class Person(Model):
+        __database__ = Database(port=port)
+        name = TextField(primary_key=True)
+        age = IntegerField(index=True)
+
+    for name, age in (("ada", 36), ("bob", 20), ("eve", 50)):
+        Person.create(name=name, age=age)
+    assert sorted(person.name for person in Person.query(Person.age > 30)) == ["ada", "eve"]
+
+
+def saq():
+    from saq import Queue, Worker
+
+    async def double(_, *, number):
+        return number * 2
+
+    async def use():
+        queue = Queue.from_url(url)
+        job = await queue.enqueue("double", number=21)
+        await Worker(queue, functions=[("double", double)]).process()
+        await job.refresh()
+        assert job.result == 42
+
+    asyncio.run(use())
+
+
+def taskiq():
+    from taskiq.api import run_receiver_task
+    from taskiq_redis import ListQueueBroker, RedisAsyncResultBackend
+
+    broker = ListQueueBroker(url).with_result_backend(RedisAsyncResultBackend(url))
+
+    @broker.task
+    async def double(number):
+        return number * 2
+
+    async def use():
+        await broker.startup()
+        worker = asyncio.create_task(run_receiver_task(broker))
+        assert (await (await double.kiq(21)).wait_result(timeout=20)).return_value == 42
+        worker.cancel()
+
+    asyncio.run(use())
+
+
+ALL = [channels, cacheops, flask_session_and_caching, limits, redis_lock, walrus, saq, taskiq]
+if sys.argv[2:] == ["--list"]:
+    print(*(one.__name__ for one in ALL), sep="\n")
+    sys.exit()
+for one in ALL:
+    if not sys.argv[2:] or one.__name__ in sys.argv[2:]:
+        one()
+        print(f"ok: {one.__name__}")
