@@ -1,0 +1,111 @@
+"""Rates of Redis commands on one node, with redis-benchmark: 64 clients with a connection each; medians of rounds in turn.
+
+usage: commands.py kinds GYRE [ROUNDS] [OTHER]   counters, scripts and collections beside SET and GET, of another program too
+       commands.py sizes GYRE [ROUNDS]           changing one member of 10 and of 100,000
+       commands.py queue PORT [SECONDS]          a running node: pops from a queue of 100,000 jobs, new and after it was worked on
+"""
+
+import contextlib
+import re
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+
+ANY = "__rand_int__"
+VALUE = "x" * 100
+SCRIPT = "redis.call('GET', KEYS[1]) return redis.call('SET', KEYS[1], ARGV[1])"
+KINDS = {
+    "SET": ["SET", f"k{ANY}", VALUE],
+    "GET": ["GET", f"k{ANY}"],
+    "INCR": ["INCR", f"c{ANY}"],
+    "INCR of one key": ["INCR", "one"],
+    "script": ["EVAL", SCRIPT, "1", f"k{ANY}", VALUE],
+    "HSET": ["HSET", f"h{ANY}", "f", VALUE],
+    "SADD": ["SADD", f"s{ANY}", "member"],
+    "ZADD": ["ZADD", f"z{ANY}", ANY, "member"],
+    "LPUSH": ["LPUSH", f"l{ANY}", VALUE],
+    "HGETALL of 10 fields": ["HGETALL", "ten"],
+}
+# What fills a collection, and what changes one member of it.
+SIZES = {
+    "HSET": (f"HSET KEY {ANY} {VALUE[:20]}",) * 2,
+    "SADD": (f"SADD KEY {ANY}",) * 2,
+    "ZADD": (f"ZADD KEY {ANY} {ANY}",) * 2,
+    "LSET": (f"RPUSH KEY {VALUE[:20]}", f"LSET KEY {ANY} {VALUE[:20]}"),
+}
+
+
+@contextlib.contextmanager
+def node(gyre: str) -> Iterator[int]:
+    with tempfile.TemporaryDirectory() as home:
+        flags = ["--name=n1", "--replicas=1", f"--data={home}/n1", "--listen=127.0.0.1:0", "--http=127.0.0.1:0", "--resp=127.0.0.1:0"]
+        with subprocess.Popen([gyre, "serve", *flags], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:
+            try:
+                yield int(re.search(r"^ready .*resp=127.0.0.1:(\d+)", process.stdout.readline())[1])
+            finally:
+                process.terminate()
+
+
+def rate(port: int, words: list[str], count: int = 60_000, keys: int = 100_000) -> float:
+    command = ["redis-benchmark", "-h", "127.0.0.1", "-p", str(port), "-c", "64", "-n", str(count), "-r", str(keys), "--csv"]
+    last = subprocess.run(command + words, stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()[-1]
+    return float(last.split(",")[-7].strip('"'))
+
+
+def fill(port: int, command: str, count: int) -> None:
+    lines = "".join(command.replace(ANY, f"{number:012}") + "\r\n" for number in range(count))
+    subprocess.run(["redis-cli", "-p", str(port), "--pipe"], input=lines, text=True, stdout=subprocess.DEVNULL, check=True)
+
+
+def medians(rounds: int, runs: list[tuple]) -> list[float]:
+    return [statistics.median(rates) for rates in zip(*([rate(*run) for run in runs] for _ in range(rounds)))]
+
+
+def kinds(gyre: str, rounds: str = "3", other: str = "") -> None:
+    """Each kind has a new node, where its keys are there already."""
+    with node(other or gyre) as beside:
+        fill(beside, " ".join(KINDS["SET"]), 100_000)
+        for name, words in KINDS.items():
+            base = "GET" if "GET" in name else "SET"
+            with node(gyre) as port:
+                fill(port, f"HSET ten {ANY} 1", 10)
+                fill(port, " ".join(KINDS["SET"] if name in ("GET", "script") else words), 100_000)
+                own, theirs = medians(int(rounds), [(port, words), (beside, KINDS[base])])
+            print(f"{name:22} {own:7.0f} a second, {own / theirs:.2f} x {base} ({theirs:.0f})", flush=True)
+
+
+def sizes(gyre: str, rounds: str = "3") -> None:
+    for name, (filling, change) in SIZES.items():
+        with node(gyre) as port:
+            runs = []
+            for size in (10, 100_000):
+                fill(port, filling.replace("KEY", str(size)), size)
+                # So many that the journal is begun anew in between.
+                runs.append((port, change.replace("KEY", str(size)).split(), 150_000, size))
+            small, large = medians(int(rounds), runs)
+        print(f"{name}: {small:.0f} a second into 10, {large:.0f} into 100,000, {large / small:.2f} x", flush=True)
+
+
+def queue(port: str, seconds: str = "60") -> None:
+    def pops(key: str) -> float:
+        rate(int(port), ["RPUSH", key, VALUE], 20_000)
+        return rate(int(port), ["LPOP", key], 20_000)
+
+    fill(int(port), f"RPUSH queue:old {VALUE}", 100_000)
+    end, jobs = time.monotonic() + float(seconds), 0
+    while time.monotonic() < end:
+        pops("queue:old")
+        jobs += 20_000
+    fill(int(port), f"RPUSH queue:new {VALUE}", 100_000)
+    old, new = map(statistics.median, zip(*((pops("queue:old"), pops("queue:new")) for _ in range(5))))
+    began = time.monotonic()
+    fill(int(port), "DEL queue:old queue:new", 1)
+    print(f"{old:.0f} pops a second after {jobs} jobs, {new:.0f} when new, {old / new:.2f} x; DEL of both {time.monotonic() - began:.3f} s")
+
+
+if len(sys.argv) < 3 or sys.argv[1] not in ("kinds", "sizes", "queue"):
+    sys.exit(__doc__)
+{"kinds": kinds, "sizes": sizes, "queue": queue}[sys.argv[1]](*sys.argv[2:])
