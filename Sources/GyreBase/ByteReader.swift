@@ -56,12 +56,12 @@ package struct ByteReader {
             let byte = self.bytes[self.offset]
             self.offset += 1
             if shift == 63, byte > 1 { throw .malformedInteger }
-            value |= UInt64(byte & 0x7F) << shift
+            value |= UInt64(byte & 0x7F) &<< shift
             if byte < 0x80 {
                 if byte == 0, shift > 0 { throw .malformedInteger }
                 return value
             }
-            shift += 7
+            shift &+= 7
         }
     }
 
@@ -74,9 +74,24 @@ package struct ByteReader {
 
     /// Reads what `writeCounted` wrote, as a slice that shares storage; refuses more than `bytesMax` bytes.
     package mutating func readCounted(bytesMax: Int) throws(DecodeError) -> ByteBuffer {
+        let count = try self.skipCounted(bytesMax: bytesMax)
+        return self.slice(ofLast: count)
+    }
+
+    /// Passes over what `writeCounted` wrote and says how many bytes it counts; refuses more than `bytesMax`.
+    package mutating func skipCounted(bytesMax: Int) throws(DecodeError) -> Int {
         let length = try self.readVarint()
         guard length <= UInt64(bytesMax) else { throw .tooLong(bytes: length, bytesMax: UInt64(bytesMax)) }
-        guard let slice = self.readSlice(length: Int(length)) else { throw .truncated }
+        guard length <= self.readableBytes else { throw .truncated }
+        self.offset += Int(length)
+        return Int(length)
+    }
+
+    /// The last `count` bytes that were read, as a slice.
+    package func slice(ofLast count: Int) -> ByteBuffer {
+        guard let slice = self.source.getSlice(at: self.source.readerIndex + self.offset - count, length: count) else {
+            preconditionFailure("more than was read")
+        }
         return slice
     }
 

@@ -36,6 +36,7 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
         case 3: "985fed9"
         case 4: "0d0a198"
         case 5, 6: "9dc2900"
+        case 7: "da8d741"
         default: nil
         }
     }

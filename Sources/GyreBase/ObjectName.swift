@@ -11,16 +11,25 @@ package enum ObjectNameError: Error, Equatable, Sendable {
 /// What a client calls an object, `(bucket, key)`, with the token both hash to.
 ///
 /// Both parts are opaque bytes, never empty. Pure value; safe from any thread; slices share their storage.
-package struct ObjectName: Hashable, Comparable, Sendable {
+package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConvertible {
     /// A bucket's name is 1 to this many bytes long (its length is one byte in a storage key).
     package static let bucketBytesMax = 255
     /// A key is 1 to this many bytes long.
     package static let keyBytesMax = 4_096
 
+    /// In a box, since a request copies its name dozens of times and seldom looks at more than the token.
+    private final class Parts: Sendable {
+        let bucket: ByteBuffer
+        let key: ByteBuffer
+
+        init(_ bucket: ByteBuffer, _ key: ByteBuffer) { (self.bucket, self.key) = (bucket, key) }
+    }
+
+    private let parts: Parts
     /// The bucket's bytes.
-    package let bucket: ByteBuffer
+    package var bucket: ByteBuffer { self.parts.bucket }
     /// The key's bytes.
-    package let key: ByteBuffer
+    package var key: ByteBuffer { self.parts.key }
     /// Where the object lies in the token space; derived from the other two.
     package let token: Token
 
@@ -32,17 +41,19 @@ package struct ObjectName: Hashable, Comparable, Sendable {
         guard (1...Self.keyBytesMax).contains(key.readableBytes) else {
             throw .key(bytes: key.readableBytes, bytesMax: Self.keyBytesMax)
         }
-        self.bucket = bucket
-        self.key = key
+        self.parts = Parts(bucket, key)
         self.token = Token(bucket: bucket, key: key)
     }
+
+    /// For reports of tests and the simulator.
+    package var debugDescription: String { "\([self.bucket, self.key].map { String(buffer: $0) })" }
 
     /// Equal names have equal tokens, so the token alone is hashed.
     package func hash(into hasher: inout Hasher) { hasher.combine(self.token) }
 
     /// Equal bucket and equal key.
     package static func == (a: Self, b: Self) -> Bool {
-        a.token == b.token && a.key == b.key && a.bucket == b.bucket
+        a.token == b.token && (a.parts === b.parts || a.key == b.key && a.bucket == b.bucket)
     }
 
     /// Storage order: token, then the bucket's length, the bucket's bytes, the key's bytes.
@@ -69,8 +80,7 @@ package struct ObjectName: Hashable, Comparable, Sendable {
         let seed = reader.xxh3(ofLast: bucket.readableBytes)
         let key = try reader.readCounted(bytesMax: Self.keyBytesMax)
         guard bucket.readableBytes > 0, key.readableBytes > 0 else { throw .invalid(field: "object name") }
-        self.bucket = bucket
-        self.key = key
+        self.parts = Parts(bucket, key)
         self.token = Token(rawValue: reader.xxh3(ofLast: key.readableBytes, seed: seed))
     }
 }

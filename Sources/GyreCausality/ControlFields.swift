@@ -1,10 +1,11 @@
+import GyreBase
 import NIOCore
 
 /// The name of a field of the metadata that is the store's own. It begins with a zero, and is shown to nobody.
 struct ControlField {
-    let name: ByteBuffer
+    let name: StaticString
 
-    private init(_ name: StaticString) { self.name = ByteBuffer(staticString: name) }
+    private init(_ name: StaticString) { self.name = name }
 
     /// Carries a tally.
     static let tally = ControlField("\0tally")
@@ -34,30 +35,49 @@ extension VersionMetadata {
     package var isEnding: Bool { self.control(.end) != nil }
 
     /// Whether there are fields of the store's own.
-    var hasControls: Bool { !self.fields.isEmpty && Self.isControl(self.fields[self.fields.count - 1]) }
-
-    @inline(__always)
-    func control(_ field: @autoclosure () -> ControlField) -> ByteBuffer? {
-        self.fields.isEmpty ? nil : self.value(of: field())
+    var hasControls: Bool {
+        self.walk { walk in
+            var isControl = false
+            while let (name, _) = walk.next() { isControl = walk[name].first == 0 }
+            return isControl
+        } ?? false
     }
 
-    private func value(of field: ControlField) -> ByteBuffer? {
-        for index in self.fields.indices.reversed()
-        where self.fields[index].name.readableBytes == field.name.readableBytes && self.fields[index].name == field.name
-        {
-            return self.hasControls ? self.fields[index].value : nil
-        }
-        return nil
+    func control(_ field: ControlField) -> ByteBuffer? {
+        self.walk { walk in
+            var (found, isControl): (Range<Int>?, Bool) = (nil, false)
+            while let (name, value) = walk.next() {
+                isControl = walk[name].first == 0
+                if walk.has(field.name, at: name) { found = value }
+            }
+            return isControl ? found : nil
+        }.map(self.slice)
     }
 
     /// The same with these fields of the store's own, behind those of the client, and no others.
     func with(_ controls: [(ControlField, ByteBuffer)]) -> VersionMetadata {
-        var fields = controls.map { MetadataField(name: $0.0.name, value: $0.1) }
-        if !self.fields.allSatisfy(Self.isControl) {
-            fields = self.shownFields.prefix(Self.fieldsMax - fields.count) + fields
-        }
         // A field of a tally is far below its limit: 64 coordinators at most have 45 bytes each.
-        return (try? VersionMetadata(contentType: self.contentType, fields: fields)) ?? self
+        guard controls.allSatisfy({ $0.name.utf8CodeUnitCount + $1.readableBytes <= Self.fieldBytesMax }) else {
+            return self
+        }
+        let hasShown = self.walk { walk -> Bool? in
+            while let (name, _) = walk.next() { if walk[name].first != 0 { return true } }
+            return nil
+        }
+        let shown = hasShown == nil ? [] : Array(self.shownFields.prefix(Self.fieldsMax - controls.count))
+        var writer = ByteWriter(capacity: 128)
+        writer.writeCounted(self.contentType)
+        writer.writeVarint(UInt64(shown.count + controls.count))
+        for field in shown {
+            writer.writeCounted(field.name)
+            writer.writeCounted(field.value)
+        }
+        for (field, value) in controls {
+            writer.writeVarint(UInt64(field.name.utf8CodeUnitCount))
+            writer.writeBytes(UnsafeRawBufferPointer(start: field.name.utf8Start, count: field.name.utf8CodeUnitCount))
+            writer.writeCounted(value)
+        }
+        return VersionMetadata(encoded: writer.finish())
     }
 }
 

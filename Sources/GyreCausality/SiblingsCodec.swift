@@ -60,11 +60,7 @@ extension Siblings {
         buffer.writeInteger(flags)
         buffer.writeVarint(UInt64(self.versions.count))
         self.context.encode(into: &buffer)
-        for version in self.versions {
-            buffer.writeVarint(UInt64(self.context.position(of: version.dot.node)))
-            buffer.writeVarint(version.dot.counter)
-            version.encodeContent(into: &buffer)
-        }
+        for version in self.versions { version.encode(within: self.context, into: &buffer) }
     }
 
     /// What `encode` appends, alone.
@@ -115,6 +111,29 @@ extension Siblings {
         return try VersionVector(decoding: &reader)
     }
 
+    /// The usual put, without a look at the value that it replaces: what is left of `record`, and its context. Nil unless that has one version,
+    /// which is earlier and was seen, and neither has metadata.
+    package static func replacing(_ record: ByteBuffer, by version: Version, seen: Seen) -> (ByteBuffer, VersionVector)?
+    {
+        guard version.metadata.isEmpty else { return nil }
+        var reader = ByteReader(record)
+        guard (try? self.readSummary(from: &reader))?.versionCount == 1,
+            var context = try? VersionVector(decoding: &reader),
+            let dot = try? self.readDot(from: &reader, within: context), seen.covers(dot), !context.covers(version.dot),
+            let time = try? reader.readFixed(as: UInt64.self), time < version.time.rawValue,
+            let flags = try? reader.readFixed(as: UInt8.self), flags & ~Format.expiry == 0
+        else { return nil }
+        if case .given(let given) = seen { context.merge(given) }
+        context.reset(to: version.dot)
+        guard context.entries.count <= VersionVector.actorsMax else { return nil }
+        var writer = ByteWriter(capacity: 2 + context.encodedBytesMax + version.encodedBytesMax)
+        writer.writeInteger(Format.version | (version.expiry == nil ? 0 : Format.someExpiry))
+        writer.writeVarint(1)
+        context.encode(into: &writer)
+        version.encode(within: context, into: &writer)
+        return (writer.finish(), context)
+    }
+
     /// Reads only the first bytes of what `encode` wrote: constant time, no allocation. The rest may still be malformed.
     package static func peek(_ buffer: ByteBuffer) throws(DecodeError) -> SiblingsSummary {
         var reader = ByteReader(buffer)
@@ -124,7 +143,8 @@ extension Siblings {
     /// Whether the first bytes say that there is one version, a journal.
     package static func isJournal(_ record: ByteBuffer) -> Bool { record.withUnsafeReadableBytes(self.isJournal) }
 
-    private static func isJournal(_ bytes: UnsafeRawBufferPointer) -> Bool {
+    /// The same for plain bytes.
+    package static func isJournal(_ bytes: UnsafeRawBufferPointer) -> Bool {
         bytes.count > 1 && bytes[0] & Format.someJournal != 0 && bytes[1] == 1
     }
 
@@ -224,6 +244,12 @@ extension Version {
     /// The most bytes one version takes, its dot included.
     var encodedBytesMax: Int {
         49 + (self.metadata.isEmpty ? 0 : self.metadata.encodedBytesMax) + self.value.readableBytes
+    }
+
+    fileprivate func encode(within context: VersionVector, into buffer: inout ByteWriter) {
+        buffer.writeVarint(UInt64(context.position(of: self.dot.node)))
+        buffer.writeVarint(self.dot.counter)
+        self.encodeContent(into: &buffer)
     }
 
     /// Appends all but the dot: time (8 bytes), flags, then expiry and metadata if the flags say so, then the value.

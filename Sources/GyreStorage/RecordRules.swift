@@ -40,6 +40,17 @@ package enum RecordRules {
     /// Refused over a corrupt record, since a coordinator that forgot what it stored would name a new value with a context
     /// that is too narrow. The sibling limit binds only a put that makes matters worse.
     package static func update(_ held: HeldRecord, _ update: Update, name: ObjectName) -> RecordDecision {
+        guard case .put(let version, let seen, ifAbsent: false, _, _, _) = update, case .held(let old) = held,
+            let (body, context) = Siblings.replacing(old.body, by: version, seen: seen)
+        else { return self.updateDecoded(held, update, name: name) }
+        let record = ObjectRecord(
+            body: body, digest: RecordDigest(of: body, name: name), versionCount: 1, hasExpiry: version.expiry != nil)
+        return RecordDecision(
+            .updated(body, record.digest, context: context, change: RecordChange(held, after: record)), write: record)
+    }
+
+    /// The same without the short way for the usual put.
+    package static func updateDecoded(_ held: HeldRecord, _ update: Update, name: ObjectName) -> RecordDecision {
         var siblings: Siblings
         switch held {
         case .absent: siblings = Siblings()

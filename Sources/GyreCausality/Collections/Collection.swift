@@ -146,10 +146,14 @@ package struct Collection: Equatable, Sendable {
 
     /// What the tree has under a key.
     private func find(_ key: ByteBuffer) -> (place: Int, member: Member?) {
-        let place = self.tree.rank(near: key.outline) { Self.order($0, key) < 0 }
+        // The outline of a short key is all of it, so no bytes of another need be fetched.
+        let (outline, length) = (key.outline, key.readableBytes)
+        let isShort = length <= MemoryLayout<UInt128>.size
+        let place = self.tree.rank(near: outline) { isShort ? $0.readableBytes < length : Self.order($0, key) < 0 }
         guard place < self.tree.count else { return (place, nil) }
         let member = self.tree[place]
-        return (place, member.key == key ? member : nil)
+        let isSame = member.outline == outline && (isShort ? member.key.readableBytes == length : member.key == key)
+        return (place, isSame ? member : nil)
     }
 
     // MARK: - Changing
@@ -191,6 +195,14 @@ package struct Collection: Equatable, Sendable {
     @discardableResult
     package mutating func remove(_ key: ByteBuffer, at now: UInt64) -> Bool {
         self.change(key, to: nil)?.lives(at: now) ?? false
+    }
+
+    /// Removes a member unless somebody has put it whose write `context` does not cover.
+    package mutating func remove(_ key: ByteBuffer, seenBy context: VersionVector) {
+        guard let member = self.member(key),
+            ([member] + (member.rivals ?? [])).allSatisfy({ $0.origin.map { context.covers($0.dot) } ?? true })
+        else { return }
+        _ = self.change(key, to: nil)
     }
 
     /// Removes all members.
@@ -368,8 +380,13 @@ extension Collection {
         return Int64(bitPattern: bits ^ 1 << 63)
     }
 
-    /// Where the first element lies; nil for an empty list.
-    package var firstPlace: Int64? { self.isEmpty ? nil : Self.place(self[0].key) }
-    /// Where the last element lies.
-    package var lastPlace: Int64? { self.lastKey.map { Self.place($0) } }
+    /// Adds elements one after the other at an end, each with a `mark`.
+    package mutating func push(_ values: [ByteBuffer], isFront: Bool, mark: () -> UInt64) {
+        let step = isFront ? -Self.placeStep : Self.placeStep
+        var place = self.isEmpty ? -step : Self.place(self[isFront ? 0 : self.size - 1].key)
+        for value in values {
+            place &+= step
+            self.put(Self.placeKey(place, mark: mark()), value)
+        }
+    }
 }

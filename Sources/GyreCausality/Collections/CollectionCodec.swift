@@ -16,11 +16,11 @@ extension Collection.Kind {
 
     /// The kind that a version with this metadata is.
     package init?(_ metadata: VersionMetadata) {
-        let type = metadata.contentType
-        guard type.readableBytes > 18, let place = Self.metadata.firstIndex(where: { $0.contentType == type }) else {
-            return nil
+        let found = metadata.walk { walk in
+            walk.type.isEmpty ? nil : Self.allCases.first { walk.has($0.contentType, at: walk.type) }
         }
-        self.init(rawValue: UInt8(place + 1))
+        guard let found else { return nil }
+        self = found
     }
 
     private static let metadata = Self.allCases.map {

@@ -54,25 +54,38 @@ struct RankedTree<Element: Keyed>: Sendable {
     /// How many elements at the front `isBefore` holds for; it holds for none behind them. With an `outline` it is asked only of those that have
     /// the same.
     func rank(near outline: UInt128? = nil, _ isBefore: (Element.Key) -> Bool) -> Int {
-        // By their arrays, since a copy of a node would touch the memory of its first key.
-        var (children, elements, before) = (self.children, self.elements, 0)
-        while !children.isEmpty {
-            let index =
-                Self.first(in: 1..<children.count) { index in
-                    if let outline, children[index].firstOutline != outline {
-                        return children[index].firstOutline > outline
-                    }
-                    return children[index].firstKey.map(isBefore) != true
-                } - 1
-            for earlier in 0..<index { before += children[earlier].count }
-            elements = children[index].elements
-            children = children[index].children
-        }
-        return before
-            + Self.first(in: elements.indices) { index in
-                if let outline, elements[index].outline != outline { return elements[index].outline > outline }
-                return !isBefore(elements[index].key)
+        withUnsafePointer(to: self) { Self.rank(in: $0, near: outline, isBefore) }
+    }
+
+    // Searches go by pointers, since a copy of a node would touch the memory of its first key. They count outlines instead of halving: the
+    // processor then fetches all of a node at once, where each step of halving would wait for memory by itself.
+    private static func rank(
+        in node: UnsafePointer<RankedTree>, near outline: UInt128?, _ isBefore: (Element.Key) -> Bool
+    ) -> Int {
+        node.pointee.children.withUnsafeBufferPointer { children in
+            guard !children.isEmpty, let base = children.baseAddress else {
+                return node.pointee.elements.withUnsafeBufferPointer { elements in
+                    let ties = Self.ties(with: outline, in: elements.indices) { elements[$0].outline }
+                    return Self.first(in: ties) { !isBefore(elements[$0].key) }
+                }
             }
+            let ties = Self.ties(with: outline, in: 1..<children.count) { base[$0].firstOutline }
+            let index = Self.first(in: ties) { base[$0].firstKey.map(isBefore) != true } - 1
+            var before = 0
+            for earlier in 0..<index { before &+= base[earlier].count }
+            return before + Self.rank(in: base + index, near: outline, isBefore)
+        }
+    }
+
+    /// The places that `outline` does not tell apart.
+    @inline(__always)
+    private static func ties(with outline: UInt128?, in range: Range<Int>, _ at: (Int) -> UInt128) -> Range<Int> {
+        guard let outline else { return range }
+        var low = range.lowerBound
+        for index in range { low &+= at(index) < outline ? 1 : 0 }
+        var high = low
+        while high < range.upperBound, at(high) == outline { high += 1 }
+        return low..<high
     }
 
     @inline(__always)
@@ -85,14 +98,14 @@ struct RankedTree<Element: Keyed>: Sendable {
         return low
     }
 
-    subscript(rank: Int) -> Element {
-        var (children, elements, rank) = (self.children, self.elements, rank)
-        while !children.isEmpty {
+    subscript(rank: Int) -> Element { withUnsafePointer(to: self) { Self.element(of: $0, at: rank) } }
+
+    private static func element(of node: UnsafePointer<RankedTree>, at rank: Int) -> Element {
+        node.pointee.children.withUnsafeBufferPointer { children in
+            guard !children.isEmpty, let base = children.baseAddress else { return node.pointee.elements[rank] }
             let (index, rest) = Self.child(of: children, at: rank)
-            (elements, rank) = (children[index].elements, rest)
-            children = children[index].children
+            return Self.element(of: base + index, at: rest)
         }
-        return elements[rank]
     }
 
     /// Shows those of some ranks in order, until `body` answers false; then this does too.
@@ -173,10 +186,14 @@ struct RankedTree<Element: Keyed>: Sendable {
 
     /// The child that has a rank, and the rank there; the last one for the end.
     private static func child(of children: [RankedTree], at rank: Int) -> (index: Int, rank: Int) {
+        children.withUnsafeBufferPointer { self.child(of: $0, at: rank) }
+    }
+
+    private static func child(of children: UnsafeBufferPointer<RankedTree>, at rank: Int) -> (index: Int, rank: Int) {
         var (index, rest) = (0, rank)
         while index < children.count - 1, rest >= children[index].count {
-            rest -= children[index].count
-            index += 1
+            rest &-= children[index].count
+            index &+= 1
         }
         return (index, rest)
     }

@@ -155,7 +155,7 @@ extension SimWorld {
             let added = self.collections.members[place].count
             self.collections.members[place].append(SimCollections.Member())
             let text = ByteBuffer(string: "\(added)")
-            let end = kind == .list ? (all.lastPlace ?? 0) + Collection.placeStep : nil
+            let end = kind == .list ? (all.lastKey.map { Collection.place($0) } ?? 0) + Collection.placeStep : nil
             all.put(end.map { Collection.placeKey($0, mark: UInt64(added)) } ?? text, text)
             self.collections.steps[number].change = .add(added)
         }

@@ -70,12 +70,7 @@ extension RespAction {
     @discardableResult
     static func push(_ values: [ByteBuffer], isFront: Bool, to cell: inout RespCell) -> Int {
         cell.change(.list) { list in
-            let end = isFront ? list.firstPlace : list.lastPlace
-            var place = end.map { isFront ? $0 - Collection.placeStep : $0 + Collection.placeStep } ?? 0
-            for value in values {
-                list.put(Collection.placeKey(place, mark: Self.nextMark()), value)
-                place += isFront ? -Collection.placeStep : Collection.placeStep
-            }
+            list.push(values, isFront: isFront, mark: Self.nextMark)
             return list.count(at: 0)
         }
     }

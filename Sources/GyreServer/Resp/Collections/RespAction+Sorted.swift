@@ -137,10 +137,11 @@ extension RespAction {
             let (added, changed) = cell.change(.sorted) { set in
                 var counts: (added: Int64, changed: Int64) = (0, 0)
                 for (score, member) in pairs {
-                    let old = set.value(of: member, at: now).flatMap(Double.init(text:))
+                    // Without options the old score is of no interest.
+                    let old = options.first == 2 ? nil : set.value(of: member, at: now).flatMap(Double.init(text:))
                     guard options.allows(score, insteadOf: old) else { continue }
-                    set.put(member, ByteBuffer(string: RespAnswer.decimal(score)))
-                    if old == nil { counts.added += 1 } else if old != score { counts.changed += 1 }
+                    let isNew = set.put(member, ByteBuffer(string: RespAnswer.decimal(score)), at: now)
+                    if isNew { counts.added += 1 } else if old != score { counts.changed += 1 }
                 }
                 return counts
             }
