@@ -17,14 +17,16 @@ struct LaneTests {
             isPatient: isPatient)
     }
 
-    private func take(holdsLarge: Bool = false) -> [UInt64] {
+    /// What the writer gets, with the next piece of large writes or while that is still being prepared.
+    private func take(withLarge: Bool = true) -> [UInt64] {
+        if withLarge, let piece = self.mailbox.takeLarge() { self.mailbox.handBack(piece.requests, [:]) }
         var requests: [StorageRequest] = []
-        _ = self.mailbox.take(into: &requests, holdsLarge: holdsLarge, until: nil)
+        _ = self.mailbox.take(into: &requests, until: 0)
         return requests.map(\.tag.rawValue)
     }
 
     @Test func smallWritesPassLargeOnesButNoneToTheSameObject() throws {
-        let large = StorageRequest.largePieceBytes
+        let large = CommitWriter.commitBytesMax
         _ = try self.mailbox.append(
             [
                 self.write(1, "a", bytes: large), self.write(2, "b", bytes: large), self.write(3, "b"),
@@ -36,27 +38,43 @@ struct LaneTests {
         #expect(self.take() == [5, 2])
         #expect(self.take() == [3, 6])
         _ = try self.mailbox.append([self.write(7, "b")], reads: false)
-        #expect(self.take() == [7])
+        #expect(self.take(withLarge: false) == [7])
     }
 
-    @Test func largeOnesGiveWayWhileTablesAreBusy() throws {
-        let large = StorageRequest.largePieceBytes
-        _ = try self.mailbox.append([self.write(1, "a", bytes: large), self.write(2, "b")], reads: false)
-        #expect(self.take() == [2, 1])
-        _ = try self.mailbox.append([self.write(3, "a", bytes: large), self.write(4, "b")], reads: false)
-        #expect(self.take(holdsLarge: true) == [4])
-        #expect(self.take(holdsLarge: true) == [])
-        #expect(self.take() == [3])
+    @Test func whileOneIsPreparedOnlyThoseWaitThatMustFollowIt() throws {
+        _ = try self.mailbox.append([self.write(1, "a", bytes: StorageRequest.largeBytes)], reads: false)
+        let piece = try #require(self.mailbox.takeLarge())
+        _ = try self.mailbox.append([self.write(2, "a"), self.write(3, "b")], reads: false)
+        _ = try self.mailbox.append([self.write(4, "c", isPatient: true)], reads: false)
+        self.mailbox.close()
+        #expect(self.take(withLarge: false) == [3])
+        var none: [StorageRequest] = []
+        #expect(self.mailbox.take(into: &none, until: 0) == .deadline)
+        self.mailbox.handBack(piece.requests, [:])
+        #expect(self.take(withLarge: false) == [1])
+        #expect(self.take() == [2, 4])
+        #expect(self.mailbox.take(into: &none, until: 0) == .closed)
+    }
+
+    @Test func afterAFailureNeitherThreadWaitsForTheOther() throws {
+        _ = try self.mailbox.append([self.write(1, "a", bytes: StorageRequest.largeBytes)], reads: false)
+        _ = self.mailbox.takeLarge()
+        self.mailbox.close(abandoned: true)
+        var none: [StorageRequest] = []
+        #expect(self.mailbox.take(into: &none, until: 0) == .closed)
+        #expect(self.mailbox.awaitServed() == nil)
     }
 
     @Test func aloneTheyTakeWhatTheDiskGives() throws {
+        _ = self.mailbox.append([.lease(StorageTag(rawValue: 9), ceiling: 1)], reads: false)
+        #expect(self.take(withLarge: false) == [9])
         _ = try self.mailbox.append(
             (1...4).map { try self.write($0, "k\($0)", bytes: StorageRequest.largePieceBytes) }, reads: false)
-        #expect(self.take(holdsLarge: true) == [1, 2, 3, 4])
+        #expect(self.take() == [1, 2, 3, 4])
     }
 
     @Test func aPatientRequestComesAfterAllThatWasThereBeforeIt() throws {
-        let large = StorageRequest.largePieceBytes
+        let large = CommitWriter.commitBytesMax
         _ = try self.mailbox.append(
             [
                 self.write(1, "a", bytes: large), self.write(2, "b", bytes: large), self.write(3, "c", isPatient: true),

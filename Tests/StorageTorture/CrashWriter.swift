@@ -40,7 +40,9 @@ enum CrashWriter {
             var batch: [StorageRequest] = []
             for _ in 0...random.below(40) {
                 next += 1
-                let value = ByteBuffer(repeating: UInt8(truncatingIfNeeded: next), count: Int(random.below(3_000)))
+                // Some are so large that another thread prepares them.
+                let bytes = Int(random.below(3_000)) + (next % 16 == 0 ? StorageRequest.largeBytes : 0)
+                let value = ByteBuffer(repeating: UInt8(truncatingIfNeeded: next), count: bytes)
                 let version = Objects.version(next, node: data.identity.node, value: value)
                 let update = Update.put(version, seen: .overwrite, ifAbsent: false)
                 batch.append(.update(StorageTag(rawValue: next), try Objects.name(next), update))

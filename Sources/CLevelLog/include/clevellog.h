@@ -56,6 +56,10 @@ uint32_t gyre_crc32c(uint32_t crc, const void *bytes, size_t count);
 /// holes.
 int gyre_punch_hole(int descriptor, uint64_t offset, uint64_t count);
 
+/// Hands the disk what was written to a file, and perhaps `waits` for it, which makes nothing durable. Does nothing where the system does not allow it. An
+/// error counts as that of a sync, since the system tells each one once.
+int gyre_write_out(int descriptor, bool waits);
+
 /// Whether a write for which the disk has no room, and a file for which the process has no descriptor, waits until there is one instead of
 /// failing, which LevelDB never forgets. Not before the database is open, and no longer when it is to be closed. Any thread.
 void gyre_log_env_set_waits(leveldb_env_t *env, bool waits);

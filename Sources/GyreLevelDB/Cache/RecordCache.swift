@@ -1,5 +1,7 @@
 import GyreBase
+import GyreCausality
 import GyreStorage
+import NIOCore
 import Synchronization
 
 /// Reads that asked the cache of records since the store was opened.
@@ -97,6 +99,17 @@ final class RecordCache: Sendable {
     /// The answer to a read of what is committed under `name`; nil when it must be looked for with `look`.
     func outcome(_ name: ObjectName, _ depth: ReadDepth) -> StorageOutcome? {
         self.state.withLock { $0.outcome(name, depth) }
+    }
+
+    /// Puts the whole record that is committed under `name` in the place of what `buffer` holds; false when that is not known.
+    func copy(_ name: ObjectName, into buffer: inout ByteBuffer) -> Bool {
+        buffer.clear()
+        return self.state.withLock { state in
+            guard let body = state.slab.committedBody(name), !Siblings.isJournal(body) else { return false }
+            buffer.writeBytes(body)
+            state.figures.hits &+= 1
+            return true
+        }
     }
 
     /// The answer, or leave to add what LevelDB says. Called before LevelDB is asked.

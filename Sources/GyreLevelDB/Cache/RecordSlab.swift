@@ -86,13 +86,22 @@ struct RecordSlab: ~Copyable {
         guard let offset = self.found(name, isCommitted: isCommitted) else { return nil }
         let head = self.entry(offset)
         var body = ByteBufferAllocator().buffer(capacity: Int(head.bodyBytes))
-        body.writeBytes(
-            UnsafeRawBufferPointer(
-                start: self.memory + offset + Self.headBytes + Int(head.bucketBytes) + Int(head.keyBytes),
-                count: Int(head.bodyBytes)))
+        body.writeBytes(self.body(offset))
         return ObjectRecord(
             body: body, digest: RecordDigest(rawValue: head.digest), versionCount: Int(head.versionCount),
             hasExpiry: head.flags & Head.expires != 0)
+    }
+
+    /// The bytes of what is in the store under `name`, if that is known; good until the next change.
+    mutating func committedBody(_ name: ObjectName) -> UnsafeRawBufferPointer? {
+        self.found(name, isCommitted: true).map { self.body($0) }
+    }
+
+    private func body(_ offset: Int) -> UnsafeRawBufferPointer {
+        let head = self.entry(offset)
+        return UnsafeRawBufferPointer(
+            start: self.memory + offset + Self.headBytes + Int(head.bucketBytes) + Int(head.keyBytes),
+            count: Int(head.bodyBytes))
     }
 
     /// The digest of what is in the store under `name`, if that is known.
@@ -120,13 +129,14 @@ struct RecordSlab: ~Copyable {
     /// Keeps what is written to the store under `name`, by the commit under way or before it. False when it is not kept; then
     /// nothing is known of `name`.
     mutating func keep(_ name: ObjectName, _ record: ObjectRecord, isCommitted: Bool) -> Bool {
-        let nameBytes = name.bucket.readableBytes + name.key.readableBytes
+        let (bucket, key) = (name.bucket, name.key)
+        let nameBytes = bucket.readableBytes + key.readableBytes
         let needed = Self.headBytes + nameBytes + record.body.readableBytes
         var head = Head(
             bytes: 0, bodyBytes: UInt32(clamping: record.body.readableBytes), token: name.token.rawValue,
             digest: record.digest.rawValue, versionCount: UInt32(clamping: record.versionCount),
-            commit: isCommitted ? self.commit &- 1 : self.commit, keyBytes: UInt16(clamping: name.key.readableBytes),
-            bucketBytes: UInt8(clamping: name.bucket.readableBytes),
+            commit: isCommitted ? self.commit &- 1 : self.commit, keyBytes: UInt16(clamping: key.readableBytes),
+            bucketBytes: UInt8(clamping: bucket.readableBytes),
             flags: record.hasExpiry ? Head.live | Head.expires : Head.live)
         if let place = self.place(of: name) {
             let offset = self.offset(self.table[place])
@@ -146,8 +156,8 @@ struct RecordSlab: ~Copyable {
         else { return false }
         head.bytes = UInt32(bytes)
         self.setEntry(offset, head)
-        self.copy(name.bucket, to: offset + Self.headBytes)
-        self.copy(name.key, to: offset + Self.headBytes + name.bucket.readableBytes)
+        self.copy(bucket, to: offset + Self.headBytes)
+        self.copy(key, to: offset + Self.headBytes + bucket.readableBytes)
         self.copy(record.body, to: offset + Self.headBytes + nameBytes)
         self.enter(name.token.rawValue, offset)
         return true
@@ -282,12 +292,12 @@ struct RecordSlab: ~Copyable {
     }
 
     private func isEntry(_ offset: Int, of name: ObjectName) -> Bool {
-        let head = self.entry(offset)
-        guard head.token == name.token.rawValue, Int(head.bucketBytes) == name.bucket.readableBytes,
-            Int(head.keyBytes) == name.key.readableBytes
+        let (head, bucket, key) = (self.entry(offset), name.bucket, name.key)
+        guard head.token == name.token.rawValue, Int(head.bucketBytes) == bucket.readableBytes,
+            Int(head.keyBytes) == key.readableBytes
         else { return false }
         let start = offset + Self.headBytes
-        return self.isEqual(start, name.bucket) && self.isEqual(start + Int(head.bucketBytes), name.key)
+        return self.isEqual(start, bucket) && self.isEqual(start + Int(head.bucketBytes), key)
     }
 
     private func isEqual(_ offset: Int, _ bytes: ByteBuffer) -> Bool {

@@ -13,6 +13,9 @@ struct Lane {
     /// How many were ever appended.
     var appended: Int { self.taken + self.count }
 
+    /// Whether one may be taken when `passed` have left the other lane.
+    func hasPiece(passed: Int) -> Bool { self.next < self.waiting.count && self.waiting[self.next].after <= passed }
+
     /// Appends a request; it is not taken before another lane has let `after` go.
     mutating func append(_ request: StorageRequest, after: Int = 0) { self.waiting.append((request, after)) }
 
@@ -21,7 +24,7 @@ struct Lane {
         into requests: inout [StorageRequest], weightMax: Int, passed: Int = 0, weight: (StorageRequest) -> Int
     ) {
         var sum = 0
-        while self.next < self.waiting.count, self.waiting[self.next].after <= passed {
+        while self.hasPiece(passed: passed) {
             let request = self.waiting[self.next].request
             let own = weight(request)
             guard sum == 0 || sum + own <= weightMax else { break }

@@ -102,6 +102,11 @@ package final class LevelDBEngine: Sendable {
         self.cache.outcome(name, depth)
     }
 
+    /// The same for a whole record, without new memory; false when it has to be asked for.
+    package func copyCached(_ name: ObjectName, into buffer: inout ByteBuffer) -> Bool {
+        self.cache.copy(name, into: &buffer)
+    }
+
     /// As `read`, through the cache.
     func readThrough(
         _ name: ObjectName, _ depth: ReadDepth, scratch: inout ByteBuffer

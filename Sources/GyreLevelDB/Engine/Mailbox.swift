@@ -2,11 +2,11 @@ import Glibc
 import GyreBase
 import GyreStorage
 
-/// Requests on their way to a storage thread: a queue with one lock and one condition.
+/// Requests on their way to a storage thread: a queue with one lock.
 ///
 /// Two kinds wait apart and come in pieces, behind all that else is queued. Patient requests: a comparison brings hundreds of records at
-/// once, and a client's write should wait for three milliseconds of them and not for twenty. And large writes: a small one should wait
-/// for one of them and not for all. What is written to one object keeps its order, and a patient request comes after all writes that were
+/// once, and a client's write should wait for three milliseconds of them and not for twenty. And large writes: another thread
+/// takes them first, and hands them back prepared. What is written to one object keeps its order, and a patient request comes after all writes that were
 /// there before it.
 ///
 /// `@unchecked Sendable`: everything below the pointers is touched only with the mutex held.
@@ -23,60 +23,61 @@ final class Mailbox: @unchecked Sendable {
 
     private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
     private let condition = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
+    /// What the thread for large writes waits on.
+    private let largeCondition = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
     private var waiting: [StorageRequest] = []
     private var patient = Lane()
     private var large = Lane()
-    /// The objects that `large` writes to, each with how often.
+    /// The objects that large writes go to until `take` has them, each with how often.
     private var largeNames: [ObjectName: Int] = [:]
-    /// When the last piece of `large` was taken, and the last request that was neither large nor patient.
-    private var largeMoved: Int64 = 0
+    /// The piece of large writes that was handed back, and what was prepared for them.
+    private var piece: [StorageRequest] = []
+    private var prepared: [Int: PreparedWrite] = [:]
+    /// How many large writes `take` has given out, and with how many of them the taker is done.
+    private var largePassed = 0
+    private var largeServed = 0
+    /// How many small ones it has given out, and when the last.
+    private var smallCount = 0
     private var smallMoved: Int64 = 0
     /// Large writes give way while small ones came within so many nanoseconds; alone they take what the disk gives.
     private static let sharedFor: Int64 = 100_000_000
-    /// After a piece of large writes each small one keeps the next piece away for `restEach`, but for at most so many times as long as the last took.
-    private let restFactor: Int64
-    private static let restEach: Int64 = 1_000_000
-    private static let restMax: Int64 = 200_000_000
-    /// When the taker came back from the last piece, and how many small writes it has taken since while large ones waited.
-    private var largeEnded: Int64 = 0
-    private var smallSince: Int64 = 0
-    /// Large writes are held back for no longer than this, in nanoseconds: whatever is wrong with the tables, a write finds out.
-    private static let holdMax: Int64 = 4_000_000_000
-    /// How long to wait when there is nothing but what is held back.
-    private static let holdStep: Int64 = 2_000_000
+    private var isAbandoned = false
     private var isClosed = false
     /// How many requests must be there before the taker is woken; nil while it is awake.
     private var wakesAt: Int?
 
-    init(restFactor: Int64 = 0) {
-        self.restFactor = restFactor
+    init() {
         var attributes = pthread_condattr_t()
         pthread_condattr_init(&attributes)
         pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC)
         pthread_mutex_init(self.mutex, nil)
         pthread_cond_init(self.condition, &attributes)
+        pthread_cond_init(self.largeCondition, &attributes)
         pthread_condattr_destroy(&attributes)
     }
 
     deinit {
         pthread_cond_destroy(self.condition)
+        pthread_cond_destroy(self.largeCondition)
         pthread_mutex_destroy(self.mutex)
         self.condition.deallocate()
+        self.largeCondition.deallocate()
         self.mutex.deallocate()
     }
 
     /// Appends those of `requests` that are reads, or those that are not. False when closed.
     func append(_ requests: [StorageRequest], reads: Bool) -> Bool {
+        let isPlain = requests.allSatisfy {
+            $0.isRead == reads && !$0.isPatient && $0.writtenBytes < StorageRequest.largeBytes
+        }
         pthread_mutex_lock(self.mutex)
         if self.isClosed {
             pthread_mutex_unlock(self.mutex)
             return false
         }
-        if self.waiting.isEmpty, self.large.isEmpty,
-            requests.allSatisfy({ $0.isRead == reads && !$0.isPatient && $0.writtenBytes < StorageRequest.largeBytes })
-        {
-            // As a rule all are of one kind, and nothing waits: then none need be copied.
-            self.waiting = requests
+        if isPlain, self.largeNames.isEmpty {
+            // As a rule nothing waits: then none need be copied.
+            if self.waiting.isEmpty { self.waiting = requests } else { self.waiting += requests }
         } else {
             for request in requests where request.isRead == reads { self.sort(request) }
         }
@@ -90,56 +91,82 @@ final class Mailbox: @unchecked Sendable {
 
     /// Moves everything queued into `requests`, which must be empty, of the patient ones a piece; waits for it until `deadline`
     /// (monotonic nanoseconds), or for ever. What is there before `earliest` waits for what else comes: until then, or until `enough`
-    /// are there, patient ones counted as one. With `holdsLarge` those give way to small ones, and there may be nothing.
+    /// are there, patient ones counted as one. `onPrepared` gets what was prepared, by places in `requests`.
     func take(
         into requests: inout [StorageRequest], notBefore earliest: Int64 = 0, unless enough: Int = .max,
-        holdsLarge: Bool = false, until deadline: Int64?
+        until deadline: Int64?, onPrepared: ([Int: PreparedWrite]) -> Void = { _ in }
     ) -> Wake {
         precondition(requests.isEmpty, "\(requests.count) requests not served yet")
         pthread_mutex_lock(self.mutex)
         defer { pthread_mutex_unlock(self.mutex) }
-        if self.largeEnded < self.largeMoved { (self.largeEnded, self.smallSince) = (Self.clock, 0) }
-        let rest = min(Self.restMax, (self.largeEnded - self.largeMoved) * self.restFactor)
-        while self.count == 0 {
-            if self.isClosed { return .closed }
-            guard let deadline else {
-                self.wait(for: 1)
-                continue
-            }
-            if self.wait(for: 1, until: deadline), self.count == 0 { return self.isClosed ? .closed : .deadline }
+        if self.largeServed < self.largePassed {
+            self.largeServed = self.largePassed
+            pthread_cond_signal(self.largeCondition)
         }
-        while self.count < enough, Self.clock < earliest { self.wait(for: enough, until: earliest) }
+        var isLate = false
+        while self.count == 0 {
+            if self.isClosed, self.largeNames.isEmpty || self.isAbandoned { return .closed }
+            if isLate { return .deadline }
+            isLate = self.wait(for: 1, until: deadline)
+        }
+        while self.count < enough, self.piece.isEmpty, Self.clock < earliest { self.wait(for: enough, until: earliest) }
         swap(&self.waiting, &requests)
-        if !self.large.isEmpty {
-            let now = Self.clock
-            let small = requests.count { $0.written != nil }
-            if small > 0 { (self.smallMoved, self.smallSince) = (now, self.smallSince + Int64(small)) }
-            let isShared = now - self.smallMoved < Self.sharedFor
-            // Those that went with the last piece have just been answered, and their next ones are on the way.
-            let isResting = now - self.largeEnded < min(rest, (self.smallSince + 4) * Self.restEach)
-            if !isShared || !holdsLarge && !isResting || now - self.largeMoved > Self.holdMax {
-                self.moveLarge(into: &requests, bytesMax: isShared ? StorageRequest.largePieceBytes : .max)
-                self.largeMoved = now
-            }
+        // The node's own requests come every moment, and no client waits for them.
+        if requests.contains(where: { $0.written != nil }) {
+            (self.smallMoved, self.smallCount) = (Self.clock, self.smallCount &+ requests.count)
+        }
+        if !self.piece.isEmpty {
+            let first = requests.count
+            onPrepared(Dictionary(uniqueKeysWithValues: self.prepared.map { (first + $0, $1) }))
+            self.movePiece(into: &requests)
         }
         if !self.patient.isEmpty {
-            self.patient.movePiece(into: &requests, weightMax: StorageRequest.pieceMax, passed: self.large.taken) {
+            self.patient.movePiece(into: &requests, weightMax: StorageRequest.pieceMax, passed: self.largePassed) {
                 $0.weight
             }
         }
-        if requests.isEmpty { self.wait(for: 1, until: Self.clock + Self.holdStep) }
         return .requests
     }
 
-    /// Whether large writes wait.
-    var hasLarge: Bool {
-        pthread_mutex_lock(self.mutex)
-        defer { pthread_mutex_unlock(self.mutex) }
-        return !self.large.isEmpty
+    /// What can be taken; patient requests count as one, of which the next `take` takes a piece. With the mutex held.
+    private var count: Int {
+        self.waiting.count + self.piece.count + (self.patient.hasPiece(passed: self.largePassed) ? 1 : 0)
     }
 
-    /// What is queued; patient requests count as one, of which the next `take` takes a piece. With the mutex held.
-    private var count: Int { self.waiting.count + (self.patient.isEmpty ? 0 : 1) + self.large.count }
+    // MARK: - Large writes
+
+    /// Waits for the next piece of large writes, which is small where it `isShared` with other writes; nil when there will be none.
+    func takeLarge() -> (requests: [StorageRequest], isShared: Bool)? {
+        pthread_mutex_lock(self.mutex)
+        defer { pthread_mutex_unlock(self.mutex) }
+        while self.large.isEmpty, !self.isClosed { pthread_cond_wait(self.largeCondition, self.mutex) }
+        guard !self.large.isEmpty, !self.isAbandoned else { return nil }
+        let isShared = Self.clock - self.smallMoved < Self.sharedFor
+        var requests: [StorageRequest] = []
+        self.large.movePiece(
+            into: &requests, weightMax: isShared ? StorageRequest.largePieceBytes : CommitWriter.commitBytesMax
+        ) { $0.writtenBytes }
+        self.smallCount = 0
+        return (requests, isShared)
+    }
+
+    /// Lets `take` have the piece that was taken last.
+    func handBack(_ requests: [StorageRequest], _ prepared: [Int: PreparedWrite]) {
+        pthread_mutex_lock(self.mutex)
+        (self.piece, self.prepared) = (requests, prepared)
+        pthread_mutex_unlock(self.mutex)
+        pthread_cond_signal(self.condition)
+    }
+
+    /// Waits until whoever took that piece comes back for more. Returns how many small writes went by since `takeLarge`; nil if nobody will come.
+    func awaitServed() -> Int? {
+        pthread_mutex_lock(self.mutex)
+        defer { pthread_mutex_unlock(self.mutex) }
+        while self.largeServed < self.large.taken, !self.isAbandoned {
+            pthread_cond_wait(self.largeCondition, self.mutex)
+        }
+        return self.isAbandoned ? nil : self.smallCount
+    }
 
     private func sort(_ request: StorageRequest) {
         if request.isPatient { return self.patient.append(request, after: self.large.appended) }
@@ -148,16 +175,20 @@ final class Mailbox: @unchecked Sendable {
         guard let name, isLarge || self.largeNames[name] != nil else { return self.waiting.append(request) }
         self.largeNames[name, default: 0] += 1
         self.large.append(request)
+        pthread_cond_signal(self.largeCondition)
     }
 
-    private func moveLarge(into requests: inout [StorageRequest], bytesMax: Int) {
-        let first = requests.count
-        self.large.movePiece(into: &requests, weightMax: bytesMax) { $0.writtenBytes }
-        for request in requests[first...] {
+    private func movePiece(into requests: inout [StorageRequest]) {
+        for request in self.piece {
             guard let name = request.written, let count = self.largeNames[name] else { continue }
             self.largeNames[name] = count > 1 ? count - 1 : nil
         }
+        requests += self.piece
+        self.largePassed += self.piece.count
+        (self.piece, self.prepared) = ([], [:])
     }
+
+    // MARK: - Waiting
 
     /// Lets the mutex go until there are `count` requests, the mailbox was closed or `moment` has come, which is then true; or for no
     /// reason, as conditions do.
@@ -173,12 +204,14 @@ final class Mailbox: @unchecked Sendable {
         return pthread_cond_timedwait(self.condition, self.mutex, &time) == ETIMEDOUT
     }
 
-    /// Refuses further requests; what is queued can still be taken.
-    func close() {
+    /// Refuses further requests; what is queued can still be taken. After a failure it is `abandoned`: neither thread waits for the other any more.
+    func close(abandoned: Bool = false) {
         pthread_mutex_lock(self.mutex)
         self.isClosed = true
+        if abandoned { self.isAbandoned = true }
         pthread_mutex_unlock(self.mutex)
         pthread_cond_signal(self.condition)
+        pthread_cond_signal(self.largeCondition)
     }
 
     /// The monotonic clock in nanoseconds, on which deadlines are measured.

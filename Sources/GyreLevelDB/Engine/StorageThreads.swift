@@ -3,7 +3,7 @@ package import GyreStorage
 import NIOCore
 import Synchronization
 
-/// Serves a store on threads of its own: one commits writes in groups, one looks up, one gives the disk back what is garbage.
+/// Serves a store on threads of its own: one commits writes in groups, one prepares large ones, one looks up, one gives the disk back what is garbage.
 ///
 /// `submit` is cheap and meant for an event loop: once a tick, with all requests of the tick. Replies come back on the
 /// storage threads, a whole group in one call; whoever needs them on a loop hops. Sendable: the queues lock, the rest is
@@ -30,7 +30,7 @@ package final class StorageThreads: Sendable {
 
     /// The store; its reads and scans may be called from any thread.
     package let engine: LevelDBEngine
-    private let writes = Mailbox(restFactor: 8)
+    private let writes = Mailbox()
     private let reads = Mailbox()
     /// Nothing is put in; closing it ends the thread that keeps space.
     private let space = Mailbox()
@@ -42,7 +42,7 @@ package final class StorageThreads: Sendable {
 
     /// A group of lookups is answered after this many, or so many bytes, so that the first need not wait for the last.
     private static let readsPerCallMax = 256
-    private static let readBytesPerCall = 4 << 20
+    private static let readBytesPerCall = 256 << 10
     private let isClosing = Atomic<Bool>(false)
     private let mayRead: @Sendable (Int) -> Bool
 
@@ -60,12 +60,14 @@ package final class StorageThreads: Sendable {
         self.mayRead = mayRead
         self.onReplies = onReplies
         self.onFailure = onFailure
-        let first = try Self.start("gyre-writer") { self.serveWrites() }
-        self.threads.withLock { $0.append(first) }
-        let second = try Self.start("gyre-reader") { self.serveReads() }
-        self.threads.withLock { $0.append(second) }
-        let third = try Self.start("gyre-space") { self.keepSpace() }
-        self.threads.withLock { $0.append(third) }
+        let bodies: [(String, @Sendable () -> Void)] = [
+            ("gyre-writer", self.serveWrites), ("gyre-large", self.prepareWrites), ("gyre-reader", self.serveReads),
+            ("gyre-space", self.keepSpace),
+        ]
+        for (name, body) in bodies {
+            let thread = try Self.start(name, body)
+            self.threads.withLock { $0.append(thread) }
+        }
     }
 
     /// Hands `requests` over, or as many of the first ones as there is room for: whoever had to hand over all at once could gather
@@ -127,9 +129,8 @@ package final class StorageThreads: Sendable {
             while true {
                 let wake = self.writes.take(
                     into: &requests, notBefore: isPaced ? pace.earliest : 0, unless: pace.enough,
-                    holdsLarge: self.writes.hasLarge && !self.engine.keepsValueFiles
-                        && self.engine.database.isBusyWithTables,
-                    until: syncDeadline)
+                    until: syncDeadline
+                ) { writer.prepared = $0 }
                 if self.hasFailed.load(ordering: .relaxed) { return }
                 try self.commit(&requests, &writer, &pace)
                 if let interval {
@@ -159,6 +160,34 @@ package final class StorageThreads: Sendable {
             self.answer(replies)
         }
         requests.removeAll(keepingCapacity: true)
+    }
+
+    // MARK: - On the thread for large writes
+
+    /// After a piece each small write that went by keeps the next away for `restEach` nanoseconds, but for at most so many times as long as it took.
+    private static let restFactor: Int64 = 3
+    private static let restEach: Int64 = 1_000_000
+    private static let restMax: Int64 = 150_000_000
+    /// Large writes wait no longer for tables: whatever is wrong with those, a write finds out.
+    private static let holdMax: Int64 = 4_000_000_000
+
+    private func prepareWrites() {
+        // On Linux of this thread alone.
+        _ = nice(10)
+        var preparer = WritePreparer(self.engine)
+        do throws(StorageFailure) {
+            while let (requests, isShared) = self.writes.takeLarge() {
+                let began = Mailbox.clock
+                while isShared, !self.engine.keepsValueFiles, self.engine.database.isBusyWithTables,
+                    Mailbox.clock - began < Self.holdMax
+                { usleep(2_000) }
+                self.writes.handBack(requests, try preparer.prepare(requests, isSteady: isShared))
+                guard let small = self.writes.awaitServed() else { return }
+                preparer.end()
+                let rest = min(Self.restMax, (Mailbox.clock - began) * Self.restFactor, Int64(small) * Self.restEach)
+                if rest > 0 { usleep(UInt32(rest / 1_000)) }
+            }
+        } catch { self.fail(error) }
     }
 
     // MARK: - On the reader's thread
@@ -235,6 +264,7 @@ package final class StorageThreads: Sendable {
 
     private func fail(_ failure: StorageFailure) {
         if self.hasFailed.exchange(true, ordering: .acquiringAndReleasing) { return }
+        self.writes.close(abandoned: true)
         self.onFailure(failure)
     }
 

@@ -12,6 +12,10 @@ package struct CommitWriter: ~Copyable {
     var batch: WriteBatch
     /// Large records, which lie in files of their own.
     var values: ValueWriter
+    /// What was prepared for the requests that are committed next, by their places among them.
+    var prepared: [Int: PreparedWrite] = [:]
+    /// That of the request under way, until its record is taken.
+    private var offer: PreparedWrite?
     /// Journals whose runs the commit under way has changed, so that LevelDB does not know them yet.
     var runsChanged: Set<ObjectName> = []
     /// What is dead or will be, by when.
@@ -48,7 +52,7 @@ package struct CommitWriter: ~Copyable {
     package init(_ engine: LevelDBEngine) throws(StorageFailure) {
         self.engine = engine
         self.batch = try WriteBatch()
-        self.values = ValueWriter(engine.values)
+        self.values = ValueWriter(engine.values, as: .writer)
         self.tablePace = TablePace(bufferBytes: engine.options.writeBufferBytes)
         self.counts = engine.counters.objectCounts
         self.ceiling = engine.recovered.counterFloor
@@ -79,7 +83,10 @@ package struct CommitWriter: ~Copyable {
             // begin a commit.
             let request = requests[index]
             if request.seesDiskOnly, self.batch.count > 0 { break }
-            guard let outcome = try self.outcome(of: request) else { break }
+            if !self.prepared.isEmpty { self.offer = self.prepared.removeValue(forKey: index) }
+            let outcome = try self.outcome(of: request)
+            self.declineOffer()
+            guard let outcome else { break }
             replies.append(StorageReply(tag: request.tag, outcome: outcome))
             index += 1
         }
@@ -87,7 +94,10 @@ package struct CommitWriter: ~Copyable {
         if self.counts != countsBefore { self.put(.counts, self.counts.body) }
         if self.ceiling != ceilingBefore { self.put(.lease, ByteBuffer(integer: self.ceiling)) }
         if self.hints != hintsBefore { self.put(.hintTotals, self.hints.body) }
-        guard self.batch.count > 0 else { return index }
+        guard self.batch.count > 0 else {
+            self.values.end()
+            return index
+        }
         self.noteLiveBytes(after: Self.liveBytesStep)
         // The node's own documents and its lease are few, and others act on what they say.
         let isSynced = self.engine.options.durability == .always || self.mustSync || self.ceiling != ceilingBefore
@@ -280,7 +290,17 @@ package struct CommitWriter: ~Copyable {
             if !self.ahead.isEmpty, let held = self.ahead[place.name] { return held }
             if let held = try self.walked(place.name) { return held }
         }
+        if let offer = self.offer {
+            place.setKey(&self.keyScratch)
+            if try self.engine.stored(self.keyScratch) == offer.stored { return offer.held }
+        }
         return try self.engine.held(place, scratch: &self.keyScratch)
+    }
+
+    private mutating func declineOffer() {
+        guard let place = self.offer?.place else { return }
+        self.offer = nil
+        self.values.release(place)
     }
 
     /// Decides over what stands at `place` and puts what is to stand there into the batch.
@@ -288,7 +308,8 @@ package struct CommitWriter: ~Copyable {
         _ place: RecordPlace, at wall: WallTime = WallTime(milliseconds: 0), _ decide: (HeldRecord) -> RecordDecision
     ) throws(StorageFailure) -> StorageOutcome? {
         let current = try self.current(place)
-        var decision = decide(current)
+        if self.offer?.follows(current) == false { self.declineOffer() }
+        var decision = self.offer?.decision ?? decide(current)
         if place.target == nil, current.mayHaveRuns, let next = decision.write, !HeldRecord.held(next).mayHaveRuns {
             // Something takes the place of a journal, or becomes its sibling.
             if self.runsChanged.contains(place.name) { return nil }
@@ -333,7 +354,13 @@ package struct CommitWriter: ~Copyable {
 
     /// Puts the record into a file of large ones, and where it lies there behind the key in `entryScratch`.
     private mutating func putApart(_ record: ObjectRecord, at place: RecordPlace) throws(StorageFailure) {
-        let found = try self.values.append(record, at: place)
+        let found: ValuePlace
+        if let offer = self.offer.take() {
+            found = offer.place
+            self.values.adopt(found, at: place)
+        } else {
+            found = try self.values.append(record, at: place)
+        }
         var writer = ByteWriter(taking: &self.entryScratch)
         found.write(into: &writer)
         self.entryScratch = writer.finish()

@@ -17,9 +17,22 @@ struct ValueFile {
 
 /// The files of large records, beside LevelDB's own (docs/internals/storage.md says why).
 ///
-/// The writer appends, anybody reads, and `gyre-space` gives back what was replaced. LevelDB knows what lies where. Sendable: one lock, held for
+/// Authors append, anybody reads, and `gyre-space` gives back what was replaced. LevelDB knows what lies where. Sendable: one lock, held for
 /// no system call.
 final class ValueFiles: Sendable {
+    /// Who appends; each has a file of its own.
+    enum Author { case writer, preparer }
+
+    /// How what is appended goes to the disk ahead of the sync.
+    enum Pace {
+        /// The disk works while more is written.
+        case early
+        /// Step by step, so that others wait for the disk no longer than one step takes.
+        case steady
+
+        fileprivate var stepBytes: Int { self == .steady ? 128 << 10 : 512 << 10 }
+    }
+
     /// The next file is begun where one has so many bytes.
     private static let fileBytesMost: UInt64 = 64 << 20
     /// So much garbage in a file is given back at once; less of it when no more comes.
@@ -37,10 +50,10 @@ final class ValueFiles: Sendable {
     private struct State {
         /// The number of the latest file.
         var last: UInt64 = 0
-        /// The file that the next record goes to, while the writer does not have it.
-        var idle: ValueFile?
-        /// The one that the writer has.
-        var lent: UInt64?
+        /// The files that the next records go to, while their authors do not have them.
+        var idle: [Author: ValueFile] = [:]
+        /// Those that they have.
+        var lent: [Author: UInt64] = [:]
         var garbage: [UInt64: Garbage] = [:]
     }
 
@@ -62,7 +75,7 @@ final class ValueFiles: Sendable {
     }
 
     deinit {
-        if let idle = self.state.withLock({ $0.idle }) { close(idle.descriptor) }
+        for idle in self.state.withLock({ $0.idle }).values { close(idle.descriptor) }
     }
 
     /// Whether there ever was one.
@@ -92,17 +105,16 @@ final class ValueFiles: Sendable {
         StorageFailure("a large value cannot be written: \(SystemError(call, self.name(number)))")
     }
 
-    // MARK: - The writer
+    // MARK: - Authors
 
-    /// Lends the writer the file that its next records go to.
-    func lend() throws(StorageFailure) -> ValueFile {
+    /// Lends an author the file that its next records go to.
+    func lend(to author: Author) throws(StorageFailure) -> ValueFile {
         let (idle, next) = self.state.withLock { state -> (ValueFile?, UInt64) in
-            let idle = state.idle
-            state.idle = nil
-            let isFull = idle.map { $0.end >= Self.fileBytesMost } ?? true
-            if isFull { state.last += 1 }
-            state.lent = state.last
-            return (idle, state.last)
+            let idle = state.idle.removeValue(forKey: author)
+            let next = idle.flatMap { $0.end < Self.fileBytesMost ? $0.number : nil } ?? state.last + 1
+            state.last = max(state.last, next)
+            state.lent[author] = next
+            return (idle, next)
         }
         if let idle {
             if idle.number == next { return idle }
@@ -115,9 +127,9 @@ final class ValueFiles: Sendable {
     }
 
     /// Takes back what was lent, once LevelDB knows what was written, and notes which places it does not name any more.
-    func takeBack(_ file: ValueFile?, garbage: [ValuePlace]) {
+    func takeBack(_ file: ValueFile?, from author: Author, garbage: [ValuePlace]) {
         self.state.withLock { state in
-            if let file { (state.idle, state.lent) = (file, nil) }
+            if let file { (state.idle[author], state.lent[author]) = (file, nil) }
             for place in garbage {
                 state.garbage[place.file, default: Garbage()].bytes += place.end - place.offset
                 state.garbage[place.file]?.isOld = false
@@ -126,18 +138,24 @@ final class ValueFiles: Sendable {
     }
 
     /// Appends `bytes` to a file that was lent.
-    func write(_ bytes: ByteBuffer, to file: inout ValueFile) throws(StorageFailure) {
+    func write(_ bytes: ByteBuffer, to file: inout ValueFile, pace: Pace?) throws(StorageFailure) {
+        let step = pace?.stepBytes ?? .max
         var written = 0
         while written < bytes.readableBytes {
             let count = bytes.withUnsafeReadableBytes { bytes in
                 self.call {
                     pwrite(
-                        file.descriptor, bytes.baseAddress?.advanced(by: written), bytes.count - written,
+                        file.descriptor, bytes.baseAddress?.advanced(by: written),
+                        min(bytes.count - written, step),
                         off_t(file.end) + off_t(written))
                 }
             }
             guard count >= 0 else { throw self.failure("write", file.number) }
             written += count
+            let end = Int(file.end) + written
+            if end / step != (end - count) / step, gyre_write_out(file.descriptor, pace == .steady) != 0 {
+                throw self.failure("sync_file_range", file.number)
+            }
         }
         file.end += UInt64(written)
     }
@@ -183,26 +201,28 @@ final class ValueFiles: Sendable {
 
     /// Files to look through now, which nothing is written to any more.
     func due() -> [UInt64] {
-        let (due, ended) = self.state.withLock { state -> ([UInt64], ValueFile?) in
+        let (due, ended) = self.state.withLock { state -> ([UInt64], [ValueFile]) in
             var due: [UInt64] = []
-            var ended: ValueFile?
-            for (number, garbage) in state.garbage where due.count < Self.filesPerSweep && number != state.lent {
+            var ended: [ValueFile] = []
+            for (number, garbage) in state.garbage
+            where due.count < Self.filesPerSweep && !state.lent.values.contains(number) {
                 state.garbage[number]?.isOld = true
                 guard garbage.isOld || garbage.bytes >= Self.garbageMost else { continue }
-                if let idle = state.idle, idle.number == number {
+                if let (author, idle) = state.idle.first(where: { $0.value.number == number }) {
                     // It is ended for that only where it is worth a file.
                     guard garbage.bytes >= min(Self.garbageMost, idle.end / 2) else { continue }
-                    (ended, state.idle) = (idle, nil)
+                    ended.append(idle)
+                    state.idle[author] = nil
                 }
                 state.garbage[number] = nil
                 due.append(number)
             }
             return (due, ended)
         }
-        if let ended {
+        for file in ended {
             // Whoever does not sync each commit has promised no more.
-            fdatasync(ended.descriptor)
-            close(ended.descriptor)
+            fdatasync(file.descriptor)
+            close(file.descriptor)
         }
         return due
     }

@@ -2,9 +2,12 @@ import GyreBase
 import GyreStorage
 import NIOCore
 
-/// The large records of one commit on their way into a file, and what goes with it of earlier ones. Confined to the writer.
+/// The large records of one commit on their way into a file, and what goes with it of earlier ones. Confined to its author.
 struct ValueWriter: ~Copyable {
     private let files: ValueFiles
+    private let author: ValueFiles.Author
+    /// Nil leaves it to the system and the sync.
+    var pace: ValueFiles.Pace?
     private var file: ValueFile?
     /// Where the commit under way has put what: LevelDB does not know yet.
     private var places: [RecordPlace: ValuePlace] = [:]
@@ -13,7 +16,16 @@ struct ValueWriter: ~Copyable {
     /// Bytes that the commit under way puts into files.
     private(set) var bytes = 0
 
-    init(_ files: ValueFiles) { self.files = files }
+    init(_ files: ValueFiles, as author: ValueFiles.Author) {
+        self.files = files
+        self.author = author
+    }
+
+    /// Takes a record into the commit that another author has written and synced.
+    mutating func adopt(_ found: ValuePlace, at place: RecordPlace) {
+        self.places[place] = found
+        self.bytes += Int(found.length)
+    }
 
     /// Writes a record and says where it lies.
     mutating func append(_ record: ObjectRecord, at place: RecordPlace) throws(StorageFailure) -> ValuePlace {
@@ -27,11 +39,11 @@ struct ValueWriter: ~Copyable {
     /// Writes the two, one behind the other, and says where they lie.
     mutating func append(_ head: ByteBuffer, _ body: ByteBuffer) throws(StorageFailure) -> ValuePlace {
         var file: ValueFile
-        if let lent = self.file { file = lent } else { file = try self.files.lend() }
+        if let lent = self.file { file = lent } else { file = try self.files.lend(to: self.author) }
         let found = ValuePlace(
             file: file.number, offset: file.end, length: UInt32(clamping: head.readableBytes + body.readableBytes))
-        try self.files.write(head, to: &file)
-        try self.files.write(body, to: &file)
+        try self.files.write(head, to: &file, pace: self.pace)
+        try self.files.write(body, to: &file, pace: self.pace)
         file.end = found.end
         self.file = file
         self.bytes += body.readableBytes
@@ -56,8 +68,8 @@ struct ValueWriter: ~Copyable {
 
     /// The commit is in LevelDB.
     mutating func end() {
-        guard self.file != nil || !self.garbage.isEmpty else { return }
-        self.files.takeBack(self.file, garbage: self.garbage)
+        guard self.file != nil || self.bytes > 0 || !self.garbage.isEmpty else { return }
+        self.files.takeBack(self.file, from: self.author, garbage: self.garbage)
         self.file = nil
         self.garbage.removeAll()
         self.places.removeAll()
@@ -67,9 +79,9 @@ struct ValueWriter: ~Copyable {
     /// Makes durable what was written without.
     mutating func sync() throws(StorageFailure) {
         guard self.needsSync else { return }
-        let file = try self.files.lend()
+        let file = try self.files.lend(to: self.author)
         try self.files.sync(file)
-        self.files.takeBack(file, garbage: [])
+        self.files.takeBack(file, from: self.author, garbage: [])
         self.needsSync = false
     }
 }

@@ -1,0 +1,90 @@
+import GyreBase
+import GyreCausality
+import GyreStorage
+import NIOCore
+
+/// What a large write comes to if its object stays as it was found, with the record on the disk already.
+///
+/// It only saves the writer work: where that finds something else, it decides anew, and the record is garbage.
+struct PreparedWrite {
+    /// What LevelDB had; nil where `held` is what an earlier write of the same piece leaves.
+    let stored: LevelDBEngine.StoredValue?
+    let held: HeldRecord
+    let decision: RecordDecision
+    let place: ValuePlace
+
+    /// Whether it was decided over this.
+    func follows(_ current: HeldRecord) -> Bool {
+        switch (self.held, current) {
+        case (.absent, .absent): true
+        case (.held(let one), .held(let other)):
+            one.digest == other.digest && one.body.readableBytes == other.body.readableBytes
+        default: false
+        }
+    }
+}
+
+/// Does ahead of the writer what takes long about large writes: reading, copying, hashing, and the way to the disk. Confined to its thread.
+struct WritePreparer: ~Copyable {
+    /// What the writes of a piece replace stays in memory until its commit; from so many bytes on the writer does the rest.
+    private static let heldBytesMost = 32 << 20
+
+    private let engine: LevelDBEngine
+    private var values: ValueWriter
+
+    init(_ engine: LevelDBEngine) {
+        self.engine = engine
+        self.values = ValueWriter(engine.values, as: .preparer)
+    }
+
+    /// By their places among `requests`, those that could be prepared. `isSteady` where syncs of the log must not wait behind them.
+    mutating func prepare(_ requests: [StorageRequest], isSteady: Bool) throws(StorageFailure) -> [Int: PreparedWrite] {
+        guard self.engine.keepsValueFiles else { return [:] }
+        // Without a sync the writer is done with smaller ones at once, and here they would wait for one.
+        let least =
+            self.engine.options.durability == .always ? StorageRequest.largeBytes : StorageRequest.largePieceBytes
+        var prepared: [Int: PreparedWrite] = [:]
+        var latest: [RecordPlace: HeldRecord] = [:]
+        var heldBytes = 0
+        self.values.pace = isSteady ? .steady : .early
+        for (index, request) in requests.enumerated()
+        where request.writtenBytes >= least && heldBytes < Self.heldBytesMost {
+            guard let (place, decide) = Self.rule(of: request) else { continue }
+            var (stored, held): (LevelDBEngine.StoredValue?, HeldRecord) = (nil, .absent)
+            if let earlier = latest[place] { held = earlier } else { (stored, held) = try self.find(place) }
+            guard !held.mayHaveRuns else { continue }
+            let decision = decide(held)
+            guard let record = decision.write, record.body.readableBytes > self.engine.options.storeBytesMax,
+                !Siblings.isJournal(record.body)
+            else { continue }
+            if case .held(let old) = held { heldBytes += old.body.readableBytes }
+            latest[place] = .held(record)
+            prepared[index] = PreparedWrite(
+                stored: stored, held: held, decision: decision, place: try self.values.append(record, at: place))
+        }
+        try self.values.flush(isSynced: true)
+        return prepared
+    }
+
+    /// The piece is committed. Until then its file is not looked through, since LevelDB does not know what lives in it.
+    mutating func end() { self.values.end() }
+
+    private func find(_ place: RecordPlace) throws(StorageFailure) -> (LevelDBEngine.StoredValue?, HeldRecord) {
+        var key = ByteBuffer()
+        place.setKey(&key)
+        let stored = try self.engine.stored(key)
+        guard case .value(let value) = stored else { return (stored, stored == .absent ? .absent : .corrupt) }
+        return (stored, try self.engine.record(value, of: place.name, at: key))
+    }
+
+    private static func rule(of request: StorageRequest) -> (RecordPlace, (HeldRecord) -> RecordDecision)? {
+        switch request {
+        case .update(_, let name, let update): (RecordPlace(name), { RecordRules.update($0, update, name: name) })
+        case .merge(_, let name, let record, _):
+            (RecordPlace(name), { RecordRules.merge($0, record, name: name, heals: false) })
+        case .hint(_, .keep(let target, let name, let record, _)):
+            (RecordPlace(name, hintFor: target), { RecordRules.merge($0, record, name: name, heals: false) })
+        default: nil
+        }
+    }
+}
