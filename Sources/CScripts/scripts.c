@@ -12,6 +12,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "packing.h"
+
 int luaopen_cjson(lua_State *state);
 int luaopen_bit(lua_State *state);
 
@@ -26,11 +28,11 @@ struct text {
 struct run {
     gyre_script_call call;
     void *caller;
-    size_t memory, memory_max;
+    size_t memory, memory_max, returned;
     int64_t deadline;
     int was_stopped, version;
     // What the last command has answered, and what the script does. Here, since an error of Lua skips whatever would free it.
-    struct text answer, out, items[DEPTH_MAX + 1];
+    struct text answer, out;
 };
 
 static int64_t now_milliseconds(void) {
@@ -230,7 +232,8 @@ static int open_clock(lua_State *state) {
 // What most scripts do not use, and what takes long to set up, comes into being when a script asks for it.
 static int missing_global(lua_State *state) {
     static const luaL_Reg later[] = {{LUA_TABLIBNAME, luaopen_table}, {LUA_MATHLIBNAME, luaopen_math}, {LUA_OSLIBNAME, open_clock},
-                                     {"cjson", luaopen_cjson}, {"bit", luaopen_bit}, {NULL, NULL}};
+                                     {"cjson", luaopen_cjson}, {"bit", luaopen_bit}, {"cmsgpack", gyre_open_cmsgpack},
+                                     {"struct", gyre_open_struct}, {NULL, NULL}};
     const char *name = lua_tostring(state, 2);
     for (const luaL_Reg *one = later; name && one->name; one++) {
         if (strcmp(name, one->name)) continue;
@@ -294,12 +297,21 @@ static void append_nothing(struct run *run, struct text *out) {
     else append_line(out, '$', -1);
 }
 
+// A table may hold the same text or table any number of times, so its answer can be far larger than the script's memory.
+static void count_returned(lua_State *state, struct run *run) {
+    run->returned += 16 + (lua_type(state, -1) == LUA_TSTRING ? lua_objlen(state, -1) : 0);
+    if (run->returned <= run->memory_max) return;
+    run->was_stopped = 1;
+    luaL_error(state, "the answer is too long");
+}
+
 // What a script returns, as an answer: takes the value at the top away.
 static void append_value(lua_State *state, struct run *run, struct text *out, int depth) {
     size_t count;
     const char *bytes;
     if (depth >= DEPTH_MAX) luaL_error(state, "reached lua stack limit");
     luaL_checkstack(state, 4, "reached lua stack limit");
+    count_returned(state, run);
     switch (lua_type(state, -1)) {
     case LUA_TNUMBER: append_line(out, ':', (long long)lua_tonumber(state, -1)); break;
     case LUA_TBOOLEAN: lua_toboolean(state, -1) ? append_line(out, ':', 1) : append_nothing(run, out); break;
@@ -315,6 +327,7 @@ static void append_value(lua_State *state, struct run *run, struct text *out, in
             lua_pushstring(state, fields[index]);
             lua_rawget(state, -2);
             if (lua_type(state, -1) == LUA_TSTRING) {
+                count_returned(state, run);
                 bytes = lua_tolstring(state, -1, &count);
                 append_words(out, index ? '+' : '-', bytes, count);
                 lua_pop(state, 2);
@@ -323,18 +336,14 @@ static void append_value(lua_State *state, struct run *run, struct text *out, in
             lua_pop(state, 1);
         }
         // Redis shows an array up to its first gap.
-        struct text *items = &run->items[depth];
-        items->count = 0;
-        long long length = 0;
-        while (1) {
-            lua_rawgeti(state, -1, (int)length + 1);
-            if (lua_isnil(state, -1)) break;
-            append_value(state, run, items, depth + 1);
-            length++;
-        }
+        int length = 0;
+        for (lua_rawgeti(state, -1, 1); !lua_isnil(state, -1); lua_rawgeti(state, -1, ++length + 1)) lua_pop(state, 1);
         lua_pop(state, 1);
         append_line(out, '*', length);
-        if (items->count) append(out, items->bytes, items->count);
+        for (int index = 1; index <= length; index++) {
+            lua_rawgeti(state, -1, index);
+            append_value(state, run, out, depth + 1);
+        }
         break;
     }
     default: append_nothing(run, out);
@@ -404,7 +413,6 @@ struct gyre_script_text gyre_script_run(
         lua_close(state);
     }
     free(run.answer.bytes);
-    for (int depth = 0; depth <= DEPTH_MAX; depth++) free(run.items[depth].bytes);
     *was_stopped = run.was_stopped;
     return (struct gyre_script_text){run.out.bytes, run.out.count};
 }

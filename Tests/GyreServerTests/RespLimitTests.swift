@@ -85,6 +85,21 @@ struct RespLimitTests {
         }
     }
 
+    @Test(
+        "by a script is stopped, and has changed nothing",
+        arguments: ["while true do end", "return t", "return cmsgpack.pack(t)", "return string.rep('x', 1e8)"])
+    func scripts(_ end: String) async throws {
+        try await TestServer.withResp { test in
+            let socket = try RespSocket(port: test.resp)
+            let start = "redis.call('SET', KEYS[1], 1) local t = string.rep('x', 1e5) for i = 1, 11 do t = {t, t} end "
+            let isStopped =
+                try socket.ask("EVAL", start + end, "1", "k")
+                == .error("ERR the script took too long or too much memory and was stopped; it has changed nothing")
+            #expect(isStopped)
+            #expect(try socket.ask("GET", "k") == .null)
+        }
+    }
+
     @Test("by a long pattern is told so")
     func longPatterns() async throws {
         try await TestServer.withResp { test in

@@ -33,7 +33,15 @@ extension RespSession {
 
     /// `RENAME`, `RENAMENX` and `COPY`: both keys are held.
     mutating func carry(_ words: RespParser, _ command: RespCommand) throws(RespRefusal) -> RespStep {
-        var bucket = self.bucket
+        let (names, run) = try Self.carrying(words, command, in: self.bucket)
+        return try self.hold(names, then: run)
+    }
+
+    /// The two keys of such a command, and what it does with them.
+    static func carrying(_ words: RespParser, _ command: RespCommand, in own: ByteBuffer) throws(RespRefusal)
+        -> (names: [ObjectName], run: (inout RespCells) -> RespAnswer)
+    {
+        var bucket = own
         var mayReplace = command == .rename
         var index = 3
         while index < words.count {
@@ -49,13 +57,13 @@ extension RespSession {
             }
             index += 1
         }
-        let from = try self.name(words, 1)
+        let from = try Self.name(own, words.argument(1))
         let to = try Self.name(bucket, words.argument(2))
         let missing = command == .copy ? RespAnswer.integer(0) : .error("ERR no such key")
         guard from != to || command != .copy else {
             throw RespRefusal("ERR source and destination objects are the same")
         }
-        return try self.hold([from, to]) { cells in
+        let run = { (cells: inout RespCells) -> RespAnswer in
             guard let source = cells.change(from, { $0 }), source.value != nil else { return missing }
             if from == to { return command == .rename ? .simple("OK") : .integer(0) }
             let isStored = cells.change(to) { cell in
@@ -67,6 +75,7 @@ extension RespSession {
             if command != .copy { cells.change(from) { $0.remove() } }
             return command == .rename ? .simple("OK") : .integer(1)
         }
+        return ([from, to], run)
     }
 
     /// Does something with several keys as one step.

@@ -173,6 +173,17 @@ final class ScriptHost: @unchecked Sendable {
             guard texts.count % 2 == 1 else { throw .arity("mset") }
             let answers = each("set", stride(from: 1, to: texts.count, by: 2).map { [texts[$0], texts[$0 + 1]] })
             return RespJob.firstError(of: answers) ?? .simple("OK")
+        case .msetnx:
+            guard texts.count % 2 == 1 else { throw .arity("msetnx") }
+            let taken = RespJob.sum(each("exists", stride(from: 1, to: texts.count, by: 2).map { [texts[$0]] }))
+            guard taken == .integer(0) else { return RespJob.firstError(of: [taken]) ?? .integer(0) }
+            return RespJob.firstError(of: [try self.answerSeveral(.mset, texts)]) ?? .integer(1)
+        case .rename, .renamenx, .copy:
+            let (names, run) = try RespSession.carrying(RespParser(words: texts), command, in: self.script.bucket)
+            // Its user's permissions were checked for one database.
+            guard names.allSatisfy({ $0.bucket == self.script.bucket }) else { throw Self.notAllowed }
+            for name in names { try self.hold(name) }
+            return run(&self.cells)
         case .del, .unlink, .exists, .touch:
             return RespJob.sum(each(command.rawValue, texts.dropFirst().map { [$0] }))
         case .ping: return texts.count == 1 ? .simple("PONG") : .bulk(texts[1])
