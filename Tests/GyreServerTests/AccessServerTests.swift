@@ -155,6 +155,25 @@ import Testing
         }
     }
 
+    @Test func noCommandReachesIntoADatabaseThatIsNotItsUsers() async throws {
+        try await self.withUsers { test, owner, secret in
+            try await self.change(owner, "shop", [try self.grant("read,write:redis")])
+            let socket = try RespSocket(port: try #require(test.server.resp).port)
+            #expect(try self.ask(socket, "AUTH", "shop", secret) == "OK")
+            #expect(try self.ask(socket, "SET", "k", "v") == "OK")
+            #expect(try self.ask(socket, "COPY", "k", "l", "DB", "0") == "1")
+            #expect(try self.ask(socket, "COPY", "k", "k", "REPLACE", "DB", "1").hasPrefix("NOPERM"))
+            #expect(try self.ask(socket, "EVAL", "return redis.call('COPY', 'k', 'k', 'DB', 1)", "0").hasPrefix("ERR"))
+            #expect(try self.ask(socket, "MULTI") == "OK")
+            for database in ["1", "99"] {
+                #expect(try self.ask(socket, "SELECT", database) == "QUEUED")
+                #expect(try self.ask(socket, "GET", "k").hasPrefix("NOPERM"))
+            }
+            #expect(try self.ask(socket, "EXEC").hasPrefix("EXECABORT"))
+            #expect(try self.ask(socket, "GET", "k") == "v")
+        }
+    }
+
     @Test func everyCommandNeedsSomethingButThoseThatSayWhoAsks() throws {
         var parser = RespParser()
         for command in RespCommand.allCases {

@@ -12,10 +12,11 @@ extension RespConnection {
 
     /// Why the command that the parser holds is refused; nil if it is not. Notes it where that is wanted.
     func refusal(of command: RespCommand) -> RespAnswer? {
-        let need = command.need(self.parser, database: self.session.bucket)
-        if self.shell.audit == nil, command != .flushall, self.access.allows(need) { return nil }
-        let buckets = command == .flushall ? (0..<RespSession.databases).map(RespSession.bucket(of:)) : []
-        let needs = buckets.isEmpty ? [need] : buckets.map { .bucket([.write, .list], $0) }
+        let database = self.session.queue?.bucket ?? self.session.bucket
+        let need = command.need(self.parser, database: database)
+        let others = command.needsElsewhere(self.parser, database: database)
+        if self.shell.audit == nil, others.isEmpty, self.access.allows(need) { return nil }
+        let needs = [need] + others
         for need in needs where self.shell.access.mode != .off {
             guard let reason = self.access.objection(to: need) else { continue }
             let isRefused = self.shell.access.mode == .on
@@ -24,7 +25,7 @@ extension RespConnection {
             guard isRefused else { break }
             return .error(self.access.requester == .unknown ? "NOAUTH Authentication required." : "NOPERM \(reason)")
         }
-        self.noteUse(of: command, need)
+        for need in needs { self.noteUse(of: command, need) }
         return nil
     }
 

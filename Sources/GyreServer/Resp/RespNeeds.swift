@@ -1,3 +1,4 @@
+import GyreBase
 import GyreMessages
 import GyreWire
 import NIOCore
@@ -38,6 +39,17 @@ extension RespCommand {
         switch self {
         case .auth, .hello, .quit, .reset: true
         default: false
+        }
+    }
+
+    /// What these words need in other databases than the one that is chosen.
+    func needsElsewhere(_ words: RespParser, database: ByteBuffer) -> [AccessNeed] {
+        switch self {
+        case .flushall: return (0..<RespSession.databases).map { .bucket([.write, .list], RespSession.bucket(of: $0)) }
+        case .copy where words.count > 3:
+            let names = (try? RespSession.carrying(words, self, in: database))?.names ?? []
+            return names.filter { $0.bucket != database }.map { .bucket(.write, $0.bucket) }
+        default: return []
         }
     }
 

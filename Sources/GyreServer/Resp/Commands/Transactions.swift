@@ -15,6 +15,8 @@ struct RespQueue {
     var bytes = 0
     /// Whether one of them was refused; then `EXEC` does nothing.
     var isBroken = false
+    /// The database that a `SELECT` among them goes to: what follows needs its permissions there.
+    var bucket: ByteBuffer?
 }
 
 /// What was there under the keys that a client watches. Filled in by the reads that `WATCH` causes, while its session goes on.
@@ -63,14 +65,19 @@ extension RespSession {
     /// Keeps a command for `EXEC`.
     mutating func keep(_ words: RespParser, _ command: RespCommand) throws(RespRefusal) -> RespAnswer {
         let bytes = words.commandBytes
-        guard let queue = self.queue, queue.commands.count < RespQueue.countMax,
-            queue.bytes + bytes <= RespQueue.bytesMax
+        // Without a copy of the queue, beside which each further command would copy all before it.
+        guard let count = self.queue?.commands.count, let held = self.queue?.bytes, count < RespQueue.countMax,
+            held + bytes <= RespQueue.bytesMax
         else { throw RespRefusal("TOOLARGE a transaction has at most \(RespQueue.countMax) commands and 64 MiB") }
         guard command.mayBeQueued else {
             throw RespRefusal("ERR \(command.rawValue.uppercased()) inside MULTI is not allowed")
         }
         self.queue?.commands.append(RespParser(words: (0..<words.count).map { words.argument($0) }))
         self.queue?.bytes += bytes
+        if command == .select {
+            var later = self
+            if (try? later.select(words)) != nil { self.queue?.bucket = later.bucket }
+        }
         return .simple("QUEUED")
     }
 
