@@ -142,7 +142,7 @@ package struct Node: ~Copyable {
     package var isServing: Bool { self.dots.isLeased }
 
     /// Whether clients' reads and writes are taken: the ring is known and founded, and this node has a part in it.
-    package var servesClients: Bool { !self.isNoMember }
+    package var servesClients: Bool { mutating get { !self.isNoMember } }
 
     /// Operations in flight.
     package var inFlight: Int {
@@ -151,6 +151,9 @@ package struct Node: ~Copyable {
                 + self.diskWork.count + self.healing.heals.count + self.lists.count + self.holds.count
         }
     }
+
+    /// The same with its limit, for who asks at each request and would have the node copied for it.
+    package mutating func load() -> (inFlight: Int, most: Int) { (self.inFlight, self.options.inFlightMax) }
 
     /// Whether a put, get or forward has that tag.
     private func isInFlight(_ tag: UInt64) -> Bool {
@@ -365,7 +368,7 @@ package struct Node: ~Copyable {
     }
 
     /// What the cluster's clocks show when this node's own ones show `now`.
-    package func clusterTime(at now: Now) -> WallTime { self.clocks.cluster.corrected(now).wall }
+    package mutating func clusterTime(at now: Now) -> WallTime { self.clocks.cluster.corrected(now).wall }
 
     /// Says something to a peer.
     @inline(__always)

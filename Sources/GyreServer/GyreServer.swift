@@ -347,6 +347,7 @@ extension GyreServer {
             log: log, tracer: tracer, security: security, memory: memory,
             submit: { storage.submit($0).taken(of: $0.count) },
             lookUp: engine.cachedOutcome)
+        shell.copyCached = { engine.copyCached($0, into: &$1) }
         shell.storageFigures = { EngineSample(engine) }
         shell.diskRoom = { DiskRoom(engine) }
         shell.notes = DirectoryNotes(

@@ -27,17 +27,20 @@ final class NodeShell {
 
     private var node: Node
     private var random: SeededRandom
-    private var clock: ShellClock
+    var clock: ShellClock
     private var effects: [NodeEffect] = []
     private var isStepping = false
-    private var inputsWaiting = CircularBuffer<NodeInput>()
-    private var hasInputsWaiting = false
+    private var inputsWaiting: [NodeInput] = []
 
     private let submit: ([StorageRequest]) -> Int
     private let lookUp: (ObjectName, ReadDepth) -> StorageOutcome?
-    private var storageBatch: [StorageRequest] = []
+    /// Copies a record that is in memory, and says whether it was; `cached` is the buffer for that.
+    var copyCached: (ObjectName, inout ByteBuffer) -> Bool = { _, _ in false }
+    private var cached = ByteBuffer()
+    private var shedding = Shedding()
+    private(set) var storageBatch: [StorageRequest] = []
     /// So many requests go to the disk before the turn ends.
-    private static let longBatch = 64
+    private static let longBatch = 16
     private(set) var storageInFlight = 0
 
     var connections = ConnectionTable()
@@ -65,12 +68,12 @@ final class NodeShell {
     private var dirtyLinks: [PeerLink] = []
     private var flushIsScheduled = false
 
-    private var tickTask: RepeatedTask?
-    private var sampleTask: RepeatedTask?
+    private(set) var tickTask: RepeatedTask?
+    private(set) var sampleTask: RepeatedTask?
     /// Names the writes of Redis clients together with a count; drawn anew in every life.
     let clientNumber: UInt64
     var respConnections: UInt64 = 0
-    private var stop: StopState?
+    var stop: StopState?
     private var metrics = ServerMetrics()
     let startedAt: WallTime
     let processNumber: UInt64
@@ -109,22 +112,12 @@ final class NodeShell {
     let spans: PeerSpans?
     private var tickIsDue: Instant?
     private var longestDelay = TimeSpan.zero
-    private let ended: EventLoopPromise<Void>
-    private let serving: EventLoopPromise<Void>
+    let ended: EventLoopPromise<Void>
+    let serving: EventLoopPromise<Void>
     /// Whether the first dots were leased, or the end was reached.
-    private(set) var isServing = false
+    var isServing = false
     /// Whether `serving` was told.
-    private var isReady = false
-
-    private struct StopState {
-        let deadline: Instant
-        /// When the node refuses what is new, whoever still waits for an answer.
-        let drainAt: Instant
-        var isDraining = false
-        var drainedAt: Instant?
-        var isAtRest = false
-        var isComplete = false
-    }
+    var isReady = false
 
     /// A shell that does nothing until `start`.
     ///
@@ -173,8 +166,22 @@ final class NodeShell {
     /// Whether clients' reads and writes are taken.
     var servesClients: Bool { self.node.servesClients }
 
-    /// Whether the node would refuse one more request.
-    var isFull: Bool { self.node.inFlight >= self.node.options.inFlightMax }
+    /// Operations of the node that are under way.
+    var inFlight: Int { self.node.inFlight }
+
+    /// Whether there is no room for a Redis command behind `waiting` others of its connection.
+    func sheds(behind waiting: Int) -> Bool {
+        let (inFlight, most) = self.node.load()
+        return self.shedding.refuses(inFlight: inFlight, of: most, waiting: waiting, at: self.now.instant)
+    }
+
+    /// Whether `readAlone` is worth a try.
+    func readsOne(in bucket: ByteBuffer) -> Bool { !self.isStepping && self.node.readsOne(in: bucket) }
+
+    /// The answer to a get with R = 1 that needs neither another node nor the disk.
+    func readAlone(_ name: ObjectName) -> ClientResponse? {
+        self.node.readAlone(name, at: self.clock.now) { self.copyCached(name, &self.cached) ? self.cached : nil }
+    }
 
     /// The users that the node knows.
     var accessTable: AccessTable { self.node.accessTable }
@@ -223,10 +230,9 @@ final class NodeShell {
     func readClock() { self.clock = self.clock.reading() }
 
     /// Lets the node take one input in and carries its effects out. Safe to call from within an effect: the input waits.
-    func deliver(_ input: NodeInput) {
+    func deliver(_ input: consuming NodeInput) {
         guard !self.isStepping else {
             self.inputsWaiting.append(input)
-            self.hasInputsWaiting = true
             return
         }
         self.isStepping = true
@@ -313,9 +319,16 @@ final class NodeShell {
     /// Carries out what a step led to, and takes in what was delivered meanwhile.
     private func endTurn(_ effects: inout [NodeEffect]) {
         self.carryOut(&effects)
-        while self.hasInputsWaiting {
-            let input = self.inputsWaiting.removeFirst()
-            self.hasInputsWaiting = !self.inputsWaiting.isEmpty
+        var next = 0
+        while next < self.inputsWaiting.count {
+            // Moved out, which is cheaper than a copy.
+            var input = NodeInput.tick
+            swap(&input, &self.inputsWaiting[next])
+            next += 1
+            if next * 2 >= self.inputsWaiting.count {
+                self.inputsWaiting.removeFirst(next)
+                next = 0
+            }
             self.step(input, into: &effects)
             self.carryOut(&effects)
         }
@@ -397,7 +410,7 @@ final class NodeShell {
         self.loop.assumeIsolated().execute { self.flush() }
     }
 
-    private func flush() {
+    func flush() {
         self.flushIsScheduled = false
         self.submitBatch()
         // What becomes dirty while writing waits for the next turn.
@@ -421,80 +434,5 @@ final class NodeShell {
         next.reserveCapacity(taken)
         next += self.storageBatch[taken...]
         self.storageBatch = next
-    }
-
-    // MARK: - Stop
-
-    /// Answers Redis clients what they have asked and closes their connections; then refuses what is new, finishes what is in flight,
-    /// and ends. Again asked, it goes on with the first stop.
-    ///
-    /// A Redis client knows no other node, so a refusal would be an error to whoever uses it, while it deals with a lost connection by
-    /// itself. Clients that speak Gyre's own protocol take a refusal elsewhere.
-    func beginStop() {
-        self.loop.preconditionInEventLoop()
-        guard self.stop == nil else { return }
-        self.clock = self.clock.synchronized()
-        let patience = self.limits.drainTimeout / 2
-        self.stop = StopState(
-            deadline: self.now.instant.advanced(by: self.limits.drainTimeout),
-            drainAt: self.now.instant.advanced(by: patience))
-        self.log.info("stopping", metadata: ["in_flight": "\(self.node.inFlight)"])
-        for case .resp(let connection) in self.connections.all { connection.finish() }
-        self.continueStop()
-    }
-
-    /// The node has answered everybody, and takes nothing more.
-    func noteDrained() {
-        self.stop?.drainedAt = self.now.instant
-        for case .native(let connection) in self.connections.all { connection.sayGoodbye() }
-    }
-
-    private func continueStop() {
-        guard let stop = self.stop, !stop.isComplete else { return }
-        let now = self.now.instant
-        guard stop.isDraining else {
-            let isAwaited = self.connections.all.contains { caller in
-                if case .resp(let connection) = caller {
-                    !connection.isClosing || !connection.isAnswered
-                } else {
-                    false
-                }
-            }
-            if isAwaited, now < stop.drainAt { return }
-            self.stop?.isDraining = true
-            return self.deliver(.drain)
-        }
-        let isQuiet = self.storageInFlight == 0 && self.storageBatch.isEmpty
-        let farewellIsOver = stop.drainedAt.map { now >= $0.advanced(by: self.limits.farewell) } ?? false
-        guard (farewellIsOver && isQuiet) || now >= stop.deadline else { return }
-        if farewellIsOver, !stop.isAtRest, now < stop.deadline {
-            // The last thing written: what would be costly to find out at the next start.
-            self.stop?.isAtRest = true
-            return self.deliver(.rest)
-        }
-        if stop.drainedAt == nil {
-            self.log.warning("stopping with requests unanswered", metadata: ["in_flight": "\(self.node.inFlight)"])
-        }
-        self.finish(.success(()))
-    }
-
-    /// Ends the node at once, and says why to whoever waits for the end.
-    func finish(_ result: Result<Void, any Error>) {
-        if self.stop == nil { self.stop = StopState(deadline: self.now.instant, drainAt: self.now.instant) }
-        guard self.stop?.isComplete == false else { return }
-        self.stop?.isComplete = true
-        self.isServing = true
-        self.isReady = true
-        // Says nothing more to whoever was told that it serves.
-        if case .failure(let error) = result { self.serving.fail(error) }
-        self.serving.fail(ServerError.storage("the node was stopped before it was ready"))
-        self.tickTask?.cancel()
-        self.sampleTask?.cancel()
-        self.flush()
-        for caller in self.connections.all { caller.close() }
-        self.spans?.close()
-        for link in self.links.all { link.close() }
-        for link in self.linksByAddress.values { link.close() }
-        self.ended.completeWith(result)
     }
 }

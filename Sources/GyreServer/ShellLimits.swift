@@ -13,7 +13,7 @@ package struct ShellLimits: Sendable {
     /// Values of one client connection's puts in flight, in bytes; beyond, its bytes are left in the socket.
     package var requestBytesPause = 32 << 20
     /// Values of all clients' puts in flight, in bytes; beyond, puts are answered with `overloaded`.
-    package var requestBytesMax = 256 << 20
+    package var requestBytesMax = 512 << 20
     /// All that clients make the node keep, in bytes: requests, answers, and what is collected for them (`MemoryBudget`).
     package var memoryMax = SystemMemory.share
     /// How long a client whose answers wait may take none of them; then the connection is closed. Long, since a client that is busy

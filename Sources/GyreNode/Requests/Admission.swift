@@ -254,9 +254,11 @@ extension Node {
     }
 
     /// Whether this node does nothing for clients: it does not know the ring yet, or is on its way out and gets no more answers.
-    @inline(__always)
     var isNoMember: Bool {
-        self.draining || self.ring.members.isEmpty || !self.isFormed || self.isBanned || self.ringKeeper.isClosed
+        mutating get {
+            self.draining || self.ring.members.isEmpty || self.ringKeeper.state.version == 0 && !self.isFormed
+                || self.isBanned || self.ringKeeper.isClosed
+        }
     }
 
     /// Why `request` cannot be admitted at all, if so.
@@ -327,7 +329,7 @@ extension Node {
         return self.size(writes, standard: self.options.quorum.writes) ?? self.options.quorum.writes
     }
 
-    private mutating func sizes(
+    mutating func sizes(
         _ wanted: QuorumSize, _ wantedPrimaries: QuorumSize, _ ofBucket: QuorumSize?, _ primariesOfBucket: QuorumSize?,
         standard: Int
     ) -> (all: Int, primaries: Int)? {

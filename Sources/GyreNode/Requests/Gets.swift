@@ -180,10 +180,10 @@ extension Node {
     ) -> ClientResponse {
         guard record.readableBytes > 0 else { return .notFound(context: VersionVector()) }
         guard let summary = try? Siblings.peek(record) else { return .failed(.corrupt) }
-        let bucket = name.bucket
         let latestOnly =
             summary.versionCount > 1
-            && self.buckets.table.properties(of: bucket)?.siblings ?? SiblingRule.standard(of: bucket) == .lastWriteWins
+            && self.buckets.table.properties(of: name.bucket)?.siblings ?? SiblingRule.standard(of: name.bucket)
+                == .lastWriteWins
         let hidesJournals = summary.hasJournal && (!wish.knowsJournals || summary.versionCount > 1)
         if !wish.headOnly, summary.versionCount > 0, !latestOnly, !hidesJournals,
             !summary.hasExpiry || Siblings.earliestExpiry(of: record).map({ $0 > wall }) ?? false

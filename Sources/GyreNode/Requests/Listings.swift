@@ -28,7 +28,7 @@ extension Node {
         self.nextRound(operation)
     }
 
-    private func refusal(of request: ListRequest) -> Failure? {
+    private mutating func refusal(of request: ListRequest) -> Failure? {
         if self.isNoMember { return .notMember }
         if self.lists.count >= ListOperation.countMax || self.inFlight >= self.options.inFlightMax {
             return .overloaded

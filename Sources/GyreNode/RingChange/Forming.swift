@@ -111,7 +111,10 @@ extension Node {
     /// Lets a request wait until the cluster has formed; false when it can be looked at now. One that another node hands on waits as
     /// well: that one knows already that the cluster has formed, and this one is about to.
     mutating func waits(_ request: ClientRequest, _ target: ReplyTarget, timeout: TimeSpan) -> Bool {
-        guard self.isForming, self.early.count < EarlyRequest.countMax else { return false }
+        // The version first: a call of `isForming` copies the node.
+        guard self.ringKeeper.staged.version == 0, self.isForming, self.early.count < EarlyRequest.countMax else {
+            return false
+        }
         let span = min(max(timeout, .milliseconds(1)), self.options.timeoutMost)
         let patience = span / 10 * 9
         self.early.append(

@@ -30,6 +30,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         let bytes: Int
         let started: Instant
         let operation: OperationLabel
+        let news: [RespNews]
 
         /// Whether the answer is likely to carry values.
         var isRead: Bool { self.operation == .get || self.operation == .other }
@@ -208,13 +209,15 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     private func onRequest(_ tag: UInt64, timeout: TimeSpan, _ request: ClientRequest) {
         let bytes = request.valueBytes
         let entry = InFlight(
-            tag: tag, bytes: bytes, started: self.shell.now.instant, operation: OperationLabel.of(request))
+            tag: tag, bytes: bytes, started: self.shell.now.instant, operation: OperationLabel.of(request),
+            news: request.news)
+        let hasRoom = self.shell.hasRoom(forRequest: bytes)
         self.inFlightCount += 1
         if entry.isRead { self.readsInFlight += 1 }
         self.requestBytes += bytes
         self.shell.requestBytes += bytes
         let address = ReplyAddress(connection: self.id, request: self.inFlight.insert(entry))
-        guard self.shell.requestBytes <= self.shell.limits.requestBytesMax else {
+        guard hasRoom else {
             return self.reply(.failed(.overloaded), to: address.request)
         }
         let isPlain = !self.shell.watchesAccess || self.shell.audit == nil && self.access.allows(request.accessNeed)
@@ -273,6 +276,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         self.shell.requestBytes -= entry.bytes
         let span = self.shell.now.instant.since(entry.started)
         self.shell.counters.record(entry.operation, response, valueBytes: entry.bytes, took: span)
+        if !entry.news.isEmpty, case .stored = response { self.shell.tell(entry.news) }
         let bytes: Int
         if case .status(let report) = response {
             bytes = self.write(.status(self.shell.completed(report)), tag: entry.tag)

@@ -107,7 +107,7 @@ final class LocalCaller {
         let isFull =
             self.inFlightCount >= self.limits.requestsInFlightMax
             || self.requestBytes + bytes > self.limits.requestBytesMax
-            || self.shell.requestBytes + bytes > self.shell.limits.requestBytesMax
+            || !self.shell.hasRoom(forRequest: bytes)
         guard !isFull else {
             self.shell.counters.record(operation, .overloaded, took: .zero)
             return promise.succeed(.failed(.overloaded))

@@ -12,6 +12,12 @@ extension NodeShell {
     /// Whether an answer of so many bytes may be kept for its client.
     func hasRoom(for bytes: Int) -> Bool { bytes <= MemoryBudget.shortAnswerBytes || bytes <= self.memory.left }
 
+    /// Whether a request of so many bytes may be taken in. Short ones have some more room, so that long ones cannot keep them out.
+    func hasRoom(forRequest bytes: Int) -> Bool {
+        let most = self.limits.requestBytesMax
+        return self.requestBytes + bytes <= most + (bytes <= MemoryBudget.shortAnswerBytes ? most / 16 : 0)
+    }
+
     /// The most bytes of messages that wait for one peer. They count in the budget, and a few slow peers must leave room for clients.
     var peerOutputMost: Int { min(self.limits.peerOutputBytesMax, max(8 << 20, self.memory.most / 8)) }
 

@@ -57,6 +57,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     var outputWatch: StallWatch?
 
     static let idleOutputBytesMax = 4 << 10
+    private static let get = RespParser.packed("GET")
 
     init(id: UInt64, number: UInt64, shell: NodeShell) {
         self.id = id
@@ -191,7 +192,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
                     return self.isInputClosed ? self.endAfterAnswers() : self.watchCommand()
                 }
                 self.session.beginCommand()
-                if self.shell.isFull, RespCommand(self.parser)?.permissions != nil {
+                if self.shell.sheds(behind: self.pipeline.count), RespCommand(self.parser)?.permissions != nil {
                     self.parser.consume()
                     self.refuseAtOnce()
                     continue
@@ -199,6 +200,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
                 let refusal =
                     self.shell.watchesAccess ? RespCommand(self.parser).flatMap(self.refusal) : nil
                 if refusal != nil { self.session.queue?.isBroken = true }
+                if refusal == nil, self.readAlone() { continue }
                 let step =
                     refusal.map { .answer($0) } ?? (self.topics.isEmpty ? nil : self.answerListener(self.parser))
                     ?? self.session.step(self.parser, at: now)
@@ -211,9 +213,24 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
         }
     }
 
+    /// Answers a `GET` for which nothing has to be waited for; false for any other command.
+    private func readAlone() -> Bool {
+        guard self.pipeline.isEmpty, self.parser.count == 2, self.parser.packedName == Self.get,
+            self.session.queue == nil,
+            !self.session.isSilent, self.topics.isEmpty, self.shell.readsOne(in: self.session.bucket),
+            let name = try? ObjectName(bucket: self.session.bucket, key: self.parser.argument(1)),
+            let response = self.shell.readAlone(name)
+        else { return false }
+        self.parser.consume()
+        self.pace.note(response)
+        self.shell.counters.record(.get, response, valueBytes: 0, took: .zero)
+        self.note(self.output.append(.answered(response), .value, self.session.version))
+        return true
+    }
+
     /// Begins a command, or lets it wait for an earlier one.
     func enter(_ slot: RespSlot, _ step: RespStep) {
-        guard self.shell.requestBytes + slot.bytes <= self.shell.limits.requestBytesMax else {
+        guard self.shell.hasRoom(forRequest: slot.bytes) else {
             return self.answer(.error(RespFailure.text(.overloaded)))
         }
         let number = self.append(slot)
@@ -338,7 +355,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
             return
         }
         // It waits for the earlier ones. A client can have anything sent back to it, so this is charged like a value.
-        let isTooMuch = self.shell.requestBytes + answer.bytesExpected > self.shell.limits.requestBytesMax
+        let isTooMuch = !self.shell.hasRoom(forRequest: answer.bytesExpected)
         let state = RespSlot.State.done(isTooMuch ? .error(RespFailure.text(.overloaded)) : answer)
         let slot = RespSlot(
             shape: .value, access: .none, operation: .other, version: self.session.version, bytes: state.bytes,
@@ -439,6 +456,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     /// node would do nothing else.
     private func refuseAtOnce() {
         self.shell.counters.record(.other, .overloaded, took: .zero)
+        self.session.queue?.isBroken = true
         guard !self.session.isSilent else { return }
         guard !self.pipeline.isEmpty else { return self.note(self.output.append(Self.overloaded, times: 1)) }
         self.pipeline.noteRefused()

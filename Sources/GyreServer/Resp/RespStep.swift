@@ -107,12 +107,6 @@ extension RespParser {
         return value
     }
 
-    /// An argument in upper case, packed; zero for a long one.
-    func word(_ index: Int) -> UInt64 { Self.packed(self.argument(index).readableBytesView) }
-
-    /// Words as `word` packs them.
-    static func packed(_ text: StaticString) -> UInt64 { text.withUTF8Buffer { Self.packed($0) } }
-
     /// The beginning of an argument, for an error.
     func shown(_ index: Int, _ bytesMax: Int) -> String {
         String(decoding: self.argument(index).readableBytesView.prefix(bytesMax), as: UTF8.self)

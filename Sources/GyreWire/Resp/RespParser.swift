@@ -103,6 +103,11 @@ package struct RespParser {
                 throw RespError("the command is too long")
             }
             guard self.position + count + 2 <= self.buffer.readableBytes else {
+                // Room for all at once, since growing copies megabytes; but not for who only says that much will come.
+                let missing = self.position + count + 2 - self.buffer.readableBytes
+                if missing / 16 < self.buffer.readableBytes {
+                    self.buffer.reserveCapacity(minimumWritableBytes: missing)
+                }
                 self.position = header
                 return false
             }
@@ -134,13 +139,19 @@ package struct RespParser {
     }
 
     /// The name in upper case, packed into a word, first letter highest; zero for one that has no or more than 8 bytes.
-    package var packedName: UInt64 {
-        if !self.inline.isEmpty { return Self.packed(self.inline[0].readableBytesView) }
-        let place = self.places[0]
+    package var packedName: UInt64 { self.word(0) }
+
+    /// The same of any argument.
+    package func word(_ index: Int) -> UInt64 {
+        if !self.inline.isEmpty { return Self.packed(self.inline[index].readableBytesView) }
+        let place = self.places[index]
         return self.buffer.withUnsafeReadableBytes { bytes in
             Self.packed(bytes[place.start..<place.start + place.count])
         }
     }
+
+    /// A text as `word` packs it.
+    package static func packed(_ text: StaticString) -> UInt64 { text.withUTF8Buffer { Self.packed($0) } }
 
     /// Letters in upper case, packed into a word, first letter highest; zero for none or more than 8 bytes.
     package static func packed(_ bytes: some Collection<UInt8>) -> UInt64 {
@@ -158,7 +169,7 @@ package struct RespParser {
         self.skip(self.position)
         self.expected = 0
         self.places.removeAll(keepingCapacity: self.places.count <= 64)
-        self.inline.removeAll()
+        if !self.inline.isEmpty { self.inline = [] }
     }
 
     private mutating func skip(_ count: Int) {

@@ -59,13 +59,15 @@ final class KeySteps {
             case .success(var cell):
                 for part in line.running { line.answers.append(part.run(&cell)) }
                 line.news = cell.news(line.name)
-                self.cells.write(cell, line.name, id) { self.end(line, id, $0) }
+                // A put that is done lets go of the key by itself.
+                let puts = cell.isChanged && cell.value != nil
+                self.cells.write(cell, line.name, id) { self.end(line, puts && $0 == nil ? nil : id, $0) }
             }
         }
     }
 
-    private func end(_ line: Line, _ id: RequestID, _ failure: RespAnswer?) {
-        self.shell.deliver(.release(id))
+    private func end(_ line: Line, _ held: RequestID?, _ failure: RespAnswer?) {
+        if let held { self.shell.deliver(.release(held)) }
         if let news = line.news.take(), failure == nil { self.shell.tell([news]) }
         for (place, part) in line.running.enumerated() { part.done(failure ?? line.answers[place]) }
         (line.running, line.answers) = ([], [])

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 import GyreNode
 import NIOCore
@@ -99,5 +100,15 @@ final class Waiters {
             let left = all.filter { now.since($0.heardAt) < Waiter.interval * 2 }
             return left.isEmpty ? nil : left
         }
+    }
+}
+
+extension ClientRequest {
+    /// What Redis clients that wait have to hear of a request of another client, once it is done.
+    var news: [RespNews] {
+        guard case .write(.put(let put)) = self, let kind = Collection.Kind(put.metadata),
+            kind == .list || kind == .sorted
+        else { return [] }
+        return [.filled(put.name)]
     }
 }

@@ -1,0 +1,24 @@
+package import GyreBase
+package import GyreMessages
+import GyreRing
+package import NIOCore
+
+/// A get that asks one replica, this one, needs no operation where the record is in memory: nobody is waited for, and nothing repaired.
+extension Node {
+    /// Whether a get in that bucket asks one replica unless it says otherwise.
+    package mutating func readsOne(in bucket: ByteBuffer) -> Bool {
+        guard let properties = self.buckets.table.properties(of: bucket) else { return self.options.quorum.reads == 1 }
+        return self.sizes(
+            .standard, .standard, properties.reads, properties.primaryReads, standard: self.options.quorum.reads)?.all
+            == 1
+    }
+
+    /// What `step` would answer to a get with R = 1; nil where it has to be asked. `record` gives what the own store holds, if that is at hand.
+    package mutating func readAlone(_ name: ObjectName, at now: Now, record: () -> ByteBuffer?) -> ClientResponse? {
+        guard !self.isNoMember, !self.healing.mustRebuild,
+            self.ring.owners(of: self.ring.partition(of: name.token)).slot(of: self.me) != nil, let record = record()
+        else { return nil }
+        self.counters.readsAnswered += 1
+        return self.found(record, name, ReadWish(headOnly: false), self.clocks.cluster.read(now).wall)
+    }
+}
