@@ -282,7 +282,7 @@ let package = Package(
             [
                 "TestSocket",
                 "GyreBase", "GyreCausality", "GyreClient", "GyreMembership", "GyreMessages", "GyreServer",
-                "GyreReports", "GyreMetrics", "GyreHTTP", nioCore, coreMetrics, lifecycle, logging,
+                "GyreReports", "GyreMetrics", "GyreHTTP", nioCore, httpTypes, coreMetrics, lifecycle, logging,
             ]
         ),
         tests("GyreBackupTests", ["GyreBase", "GyreBackup", nioCore]),

@@ -1,4 +1,9 @@
+import GyreMessages
+import HTTPTypes
+import NIOCore
 import Testing
+
+@testable import GyreHTTP
 
 @Suite("Sets and maps over HTTP", .serialized)
 struct CollectionTests {
@@ -15,7 +20,8 @@ struct CollectionTests {
             }
             let rest = (12..<40).map { "\"\($0)\"" }.joined(separator: ",")
             let change = #"{"remove_all":["10","11","none"],"add_all":["12","9"]}"#
-            let answer = try await listener.ask("POST", path + "?returnbody=true", body: change.utf8)
+            let answer = try await listener.ask(
+                "POST", path + "?returnbody=true&include_context=false", body: change.utf8)
             #expect(answer.text == #"{"type":"set","value":["# + rest + #","9"]}"# + "\n")
             for wrong in ["x", "{}", #"{"update":{"a_register":"b"}}"#, #"{"add":5}"#] {
                 #expect(try await listener.ask("POST", path, body: wrong.utf8).status == 400, "\(wrong)")
@@ -24,10 +30,19 @@ struct CollectionTests {
         }
     }
 
+    @Test("are shown after a change only to who may read")
+    func needs() throws {
+        let route = try Route(path: "/types/sets/buckets/b/datatypes/k")
+        for (returnsBody, wanted) in [(false, Permissions.write), (true, [.read, .write])] {
+            let need = HTTPUse(route, .post, listsKeys: false, returnsBody: returnsBody).need
+            #expect(need == .bucket(wanted, ByteBuffer(string: "b")))
+        }
+    }
+
     @Test("have registers and counters")
     func maps() async throws {
         try await ListenerFixture.with { listener in
-            let path = "/types/maps/buckets/b/datatypes/k"
+            let path = "/types/maps/buckets/b/datatypes/k?include_context=false"
             for change in [
                 #"{"update":{"name_register":"Joe","visits_counter":1}}"#,
                 #"{"update":{"visits_counter":{"increment":4},"town_register":"Rome"}}"#,
@@ -37,6 +52,10 @@ struct CollectionTests {
             #expect(try await listener.ask("GET", path).text == wanted)
             for wrong in [
                 #"{"update":{"name_counter":1}}"#, #"{"update":{"name_register":1}}"#, #"{"update":{"tags_set":"a"}}"#,
+                #"{"update":{"a_flag":"yes"}}"#, #"{"update":{"a\u0000_flag":"enable"}}"#,
+                #"{"remove":"name_register","context":"none"}"#,
+                String(repeating: #"{"update":{"a_map":"#, count: 17) + #"{"update":{"a_counter":1}}"#
+                    + String(repeating: "}}", count: 17),
             ] { #expect(try await listener.ask("POST", path, body: wrong.utf8).status == 400, "\(wrong)") }
             #expect(try await listener.ask("GET", path).text == wanted)
             _ = try await listener.ask("POST", path, body: #"{"remove":["name_register","visits_counter"]}"#.utf8)

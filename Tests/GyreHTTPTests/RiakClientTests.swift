@@ -20,7 +20,7 @@ struct RiakClientTests {
                     try await listener.ask("GET", "/", ["Accept: \(accept)"]).text.hasPrefix("<!doctype"), "\(accept)")
             }
             let stats = try JSONSerialization.jsonObject(with: Data(try await listener.ask("GET", "/stats").body))
-            #expect((stats as? [String: Any])?["riak_kv_version"] as? String == "1.4.12")
+            #expect((stats as? [String: Any])?["riak_kv_version"] as? String == "2.0.0")
         }
     }
 

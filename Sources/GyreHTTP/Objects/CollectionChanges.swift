@@ -1,108 +1,160 @@
 import FoundationEssentials
+import GyreBase
 import GyreCausality
+import GyreMessages
 import NIOCore
 
 /// What a document of Riak's clients changes in a set or a map. Pure value.
 struct CollectionChanges {
-    /// How names of a map's fields end, by what the fields are. The field itself is the name without it.
-    static let register = "_register"
-    static let counter = "_counter"
-
-    private enum Value: Decodable {
-        case text(String)
-        case number(Int64)
-
-        init(from decoder: any Decoder) throws {
-            struct Change: Decodable {
-                var increment: Int64?
-                var decrement: Int64?
-            }
-            if let text = try? decoder.singleValueContainer().decode(String.self) {
-                self = .text(text)
-            } else if let number = try? decoder.singleValueContainer().decode(Int64.self) {
-                self = .number(number)
-            } else {
-                let change = try Change(from: decoder)
-                guard let number = change.increment ?? change.decrement.map({ 0 &- $0 }) else {
-                    throw DecodingError.dataCorrupted(
-                        DecodingError.Context(codingPath: decoder.codingPath, debugDescription: "no change"))
-                }
-                self = .number(number)
-            }
-        }
-    }
-
-    /// One name, or several.
-    private struct Names: Decodable {
-        var all: [String]
-
-        init(from decoder: any Decoder) throws {
-            let container = try decoder.singleValueContainer()
-            self.all = (try? container.decode(String.self)).map { [$0] } ?? []
-            if self.all.isEmpty { self.all = try container.decode([String].self) }
-        }
-    }
-
+    /// The whole document, or what it says of one field.
     private struct Document: Decodable {
-        var add: Names?
-        var addAll: Names?
-        var remove: Names?
-        var removeAll: Names?
-        var update: [String: Value]?
+        var text: String?
+        var number: Int64?
+        var added: [String] = []
+        var removed: [String] = []
+        var updated: [String: Document] = [:]
+        var context: String?
 
         enum CodingKeys: String, CodingKey {
-            case add, remove, update
+            case add, remove, update, assign, increment, decrement, context
             case addAll = "add_all"
             case removeAll = "remove_all"
         }
+
+        init(from decoder: any Decoder) throws {
+            guard decoder.codingPath.count <= 2 * MapField.depthMax,
+                let fields = try? decoder.container(keyedBy: CodingKeys.self)
+            else {
+                let value = try decoder.singleValueContainer()
+                self.text = try? value.decode(String.self)
+                if self.text == nil { self.number = try value.decode(Int64.self) }
+                return
+            }
+            // One name, or several.
+            func names(_ key: CodingKeys) throws -> [String] {
+                guard fields.contains(key) else { return [] }
+                return try (try? fields.decode(String.self, forKey: key)).map { [$0] }
+                    ?? fields.decodeIfPresent([String].self, forKey: key) ?? []
+            }
+            self.text = try fields.decodeIfPresent(String.self, forKey: .assign)
+            self.number =
+                try fields.decodeIfPresent(Int64.self, forKey: .increment)
+                ?? fields.decodeIfPresent(Int64.self, forKey: .decrement).map { 0 &- $0 }
+            self.added = try names(.add) + names(.addAll)
+            self.removed = try names(.remove) + names(.removeAll)
+            self.updated = try fields.decodeIfPresent([String: Document].self, forKey: .update) ?? [:]
+            self.context = try fields.decodeIfPresent(String.self, forKey: .context)
+        }
     }
 
-    private let kind: Collection.Kind
-    private let added: [String]
-    private let removed: [String]
-    private let updated: [String: Value]
+    private enum Step {
+        case put(String)
+        case add(Int64)
+        case remove
+        /// All members whose names begin so.
+        case removeAll
+    }
 
-    init(_ kind: Collection.Kind, _ body: ByteBuffer) throws(Refusal) {
+    /// Removals come first, as in Riak.
+    private var steps: [(key: ByteBuffer, step: Step)] = []
+    private var bytes = 0
+    /// What the client had seen, and so removes at most; nil for all that is there.
+    private let seen: VersionVector?
+
+    init(_ type: DataType, _ body: ByteBuffer, of name: ObjectName) throws(Refusal) {
         let help =
-            kind == .set
+            type == .sets
             ? "{\"add\":\"a\"}, {\"add_all\":[\"a\",\"b\"]}, \"remove\" or \"remove_all\""
-            : "{\"update\":{\"name_register\":\"text\",\"name_counter\":1},\"remove\":[\"name_register\"]}"
+            : "{\"update\":{\"name_register\":\"text\",\"name_counter\":1},\"remove\":[\"name_register\"]}, "
+                + "with maps at most \(MapField.depthMax) deep"
         guard let document = try? JSONDecoder().decode(Document.self, from: Data(body.readableBytesView)) else {
             throw .badRequest("the body must be a document such as \(help)")
         }
-        self.kind = kind
-        self.added = kind == .set ? (document.add?.all ?? []) + (document.addAll?.all ?? []) : []
-        self.removed = (document.remove?.all ?? []) + (document.removeAll?.all ?? [])
-        self.updated = kind == .set ? [:] : document.update ?? [:]
-        guard !self.added.isEmpty || !self.removed.isEmpty || !self.updated.isEmpty else {
-            throw .badRequest("the document changes nothing; it must be such as \(help)")
-        }
+        self.seen = try ObjectRequest.seen(document.context, of: name, in: "context")
+        if type == .sets { try self.changeSet(document, at: "") } else { try self.changeMap(document, at: "") }
+        guard !self.steps.isEmpty else { throw .badRequest("the document changes nothing; it must be such as \(help)") }
     }
 
-    /// Carries them out: removals first, as in Riak.
-    func apply(to all: inout Collection, at now: UInt64) throws(Refusal) {
-        for name in self.removed { all.remove(try self.key(name), at: now) }
-        for name in self.added { all.put(try self.key(name)) }
-        for (name, value) in self.updated.sorted(by: { $0.key < $1.key }) {
-            let key = try self.key(name)
-            switch value {
-            case .text(let text) where name.hasSuffix(Self.register): all.put(key, ByteBuffer(string: text))
-            case .number(let change) where name.hasSuffix(Self.counter):
-                guard let before = all.value(of: key, at: now).map(Tally.number) ?? 0,
-                    !before.addingReportingOverflow(change).overflow
-                else { throw .badRequest("'\(name.prefix(100))' is no number that this can be added to") }
-                all.add(change, to: key, at: now)
+    private mutating func note(_ step: Step, _ key: String) throws(Refusal) {
+        // Paths make more of a document than it has.
+        self.bytes += key.utf8.count + 16
+        guard self.bytes <= Collection.bytesMax else { throw Refusal(.tooLarge(limit: UInt64(Collection.bytesMax))) }
+        self.steps.append((ByteBuffer(string: key), step))
+    }
+
+    private mutating func changeSet(_ document: Document, at path: String) throws(Refusal) {
+        for name in document.removed { try self.note(.remove, path + name) }
+        for name in document.added { try self.note(.put(""), path + name) }
+    }
+
+    private mutating func changeMap(_ document: Document, at path: String) throws(Refusal) {
+        var removed: Set<[UInt8]> = []
+        for name in document.removed where removed.insert(Array(name.utf8)).inserted {
+            let (field, key) = try Self.field(name, at: path)
+            if field == .register || field == .counter {
+                try self.note(.remove, key)
+            } else {
+                try self.note(.removeAll, key + "\0")
+            }
+        }
+        for (name, value) in document.updated.sorted(by: { $0.key < $1.key }) {
+            let (field, key) = try Self.field(name, at: path)
+            switch (field, value.text, value.number) {
+            case (.register, let text?, nil): try self.note(.put(text), key)
+            case (.counter, nil, let number?): try self.note(.add(number), key)
+            case (.flag, "enable", nil): try self.note(.put(""), key + "\0on")
+            case (.flag, "disable", nil):
+                try self.note(.remove, key + "\0on")
+                try self.note(.put(""), key + "\0")
+            case (.set, nil, nil): try self.changeSet(value, at: key + "\0")
+            case (.map, nil, nil): try self.changeMap(value, at: key)
             default: throw .badRequest("the value of '\(name.prefix(100))' does not fit its name")
             }
         }
     }
 
-    private func key(_ name: String) throws(Refusal) -> ByteBuffer {
-        guard self.kind == .hash else { return ByteBuffer(string: name) }
-        for ending in [Self.register, Self.counter] where name.hasSuffix(ending) {
-            return ByteBuffer(string: String(name.dropLast(ending.count)))
+    /// What a field of the map at `path` is, and its name in the hash.
+    private static func field(_ name: String, at path: String) throws(Refusal) -> (MapField, String) {
+        guard let field = MapField(name: name) else {
+            throw .badRequest("'\(name.prefix(100))' must end in _register, _counter, _flag, _set or _map")
         }
-        throw .badRequest(
-            "'\(name.prefix(100))' must end in \(Self.register) or \(Self.counter): maps hold no other types")
+        if path.isEmpty, field == .register || field == .counter {
+            return (field, String(name.dropLast(field.rawValue.count)))
+        }
+        guard !name.utf8.contains(0), path.utf8.count + name.utf8.count < MapField.pathBytesMax else {
+            throw .badRequest(
+                "the names that lead to '\(name.prefix(100))' have a zero byte, or \(MapField.pathBytesMax) bytes and more"
+            )
+        }
+        return (field, path + "\0" + name)
+    }
+
+    /// Carries them out.
+    func apply(to all: inout Collection, at now: UInt64) throws(Refusal) {
+        let before = all
+        func remove(_ key: ByteBuffer) {
+            if let seen = self.seen { all.remove(key, seenBy: seen) } else { all.remove(key, at: now) }
+        }
+        for (key, step) in self.steps {
+            switch step {
+            case .put(let text): all.put(key, text.isEmpty ? ByteBuffer() : ByteBuffer(string: text))
+            case .add(let change):
+                guard let sum = all.value(of: key, at: now).map(Tally.number) ?? 0,
+                    !sum.addingReportingOverflow(change).overflow
+                else {
+                    throw .badRequest("'\(String(buffer: key).prefix(100))' is no number that this can be added to")
+                }
+                all.add(change, to: key, at: now)
+            case .remove: remove(key)
+            case .removeAll:
+                for place in before.place(of: key)..<before.count(at: 0) {
+                    guard before[place].key.readableBytesView.starts(with: key.readableBytesView) else { break }
+                    remove(before[place].key)
+                }
+            }
+        }
+        guard all.bytes <= max(before.bytes, Collection.bytesMax) else {
+            throw Refusal(.tooLarge(limit: UInt64(Collection.bytesMax)))
+        }
     }
 }

@@ -9,41 +9,38 @@ import NIOCore
 /// Sets and maps as Riak has them: the sets and hashes of Redis clients.
 extension ObjectRoutes {
     /// `GET`: what it holds.
-    func show(_ kind: Collection.Kind, _ request: ObjectRequest) async throws(Refusal) -> Answer {
-        let type = ("type", JSONText.text(Self.typeName(kind)))
-        let found = try await self.read(kind, request)
+    func show(_ type: DataType, _ request: ObjectRequest) async throws(Refusal) -> Answer {
+        let found = try await self.read(type, request)
         guard found.all.count(at: found.now) > 0 else {
-            return Answer(.notFound, json: .object([type, ("error", .text("notfound"))]))
+            return Answer(.notFound, json: .object([("type", .text(type.name)), ("error", .text("notfound"))]))
         }
-        return Answer(json: .object([type, ("value", Self.shown(found))]))
+        return self.document(type, found, found.context, request)
     }
 
     /// `POST`: adds and removes what the document says, as one change.
-    func change(
-        _ kind: Collection.Kind, _ body: ByteBuffer, _ request: ObjectRequest
-    ) async throws(Refusal) -> Answer {
-        let changes = try CollectionChanges(kind, body)
+    func change(_ type: DataType, _ body: ByteBuffer, _ request: ObjectRequest) async throws(Refusal) -> Answer {
+        let changes = try CollectionChanges(type, body, of: request.name)
         // Nobody else changes it in between.
         let id = self.local.makeRequestID()
         defer { self.local.release(id) }
-        var found = try await self.read(kind, request, hold: id)
-        let most = max(found.all.bytes, Collection.bytesMax)
+        var found = try await self.read(type, request, hold: id)
         try changes.apply(to: &found.all, at: found.now)
-        guard found.all.bytes <= most else { throw Refusal(.tooLarge(limit: UInt64(Collection.bytesMax))) }
+        var context = found.context
         if found.all.isChanged {
             let (value, metadata) = found.written
             let put = PutRequest(
                 id: id, name: request.name, seen: .given(found.context), value: value, metadata: metadata,
                 timeToLiveMilliseconds: found.left, writes: request.writes, primaryWrites: request.primaryWrites)
-            _ = try await self.ask(.put(put), request.timeout)
+            context = try await self.written(.put(put), request)
         }
-        return request.returnsBody ? try await self.show(kind, request) : Answer(.noContent)
+        return request.returnsBody ? self.document(type, found, context, request) : Answer(.noContent)
     }
 
     /// What is there, or an empty one.
     private func read(
-        _ kind: Collection.Kind, _ request: ObjectRequest, hold: RequestID? = nil
+        _ type: DataType, _ request: ObjectRequest, hold: RequestID? = nil
     ) async throws(Refusal) -> ReadCollection {
+        let kind: Collection.Kind = type == .sets ? .set : .hash
         let get = GetRequest(name: request.name, reads: request.reads, primaryReads: request.primaryReads, hold: hold)
         switch try await self.ask(.get(get), request.timeout) {
         case .found(let record):
@@ -56,22 +53,23 @@ extension ObjectRoutes {
         }
     }
 
-    private static func typeName(_ kind: Collection.Kind) -> String { kind == .set ? "set" : "map" }
-
-    private static func shown(_ found: ReadCollection) -> JSONText {
+    private func document(
+        _ type: DataType, _ found: ReadCollection, _ context: VersionVector, _ request: ObjectRequest
+    ) -> Answer {
         var members: [JSONText] = []
-        var fields: [(String, JSONText)] = []
+        var map = MapValue()
         found.all.forEach(at: found.now) { key, value in
-            let name = String(buffer: key)
-            if found.all.kind == .set {
-                members.append(.text(name))
-            } else if found.all.isNumber(key), let number = Tally.number(value) {
-                fields.append((name + CollectionChanges.counter, .integer(number)))
+            if type == .sets {
+                members.append(.text(String(buffer: key)))
             } else {
-                fields.append((name + CollectionChanges.register, .text(String(buffer: value))))
+                map.add(key, value, isNumber: found.all.isNumber(key))
             }
             return true
         }
-        return found.all.kind == .set ? .list(members) : .object(fields)
+        var fields: [(String, JSONText)] = [
+            ("type", .text(type.name)), ("value", type == .sets ? .list(members) : map.json),
+        ]
+        if request.includesContext { fields.append(("context", .text(self.field(context, of: request).value))) }
+        return Answer(json: .object(fields))
     }
 }

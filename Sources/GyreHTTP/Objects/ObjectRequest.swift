@@ -15,6 +15,8 @@ struct ObjectRequest {
     let writes: QuorumSize
     let primaryWrites: QuorumSize
     let returnsBody: Bool
+    /// Whether the document of a set or a map has its context.
+    let includesContext: Bool
     let vtag: String?
     let timeout: TimeSpan
     /// What the writer has seen; nil when it does not say.
@@ -38,6 +40,7 @@ struct ObjectRequest {
         self.writes = writes == .standard ? durable : writes
         self.primaryWrites = try query.size("pw")
         self.returnsBody = try query.flag("returnbody")
+        self.includesContext = try query.flag("include_context", standard: true)
         self.vtag = try query.text("vtag")
         let most = limits.requestTimeoutMax.wholeMilliseconds
         self.timeout =
@@ -49,10 +52,13 @@ struct ObjectRequest {
         self.metadata = try Self.metadata(fields)
     }
 
-    private static func seen(_ text: String?, of name: ObjectName) throws(Refusal) -> VersionVector? {
+    /// What a context covers that stood in `place`.
+    static func seen(_ text: String?, of name: ObjectName, in place: String = "X-Riak-Vclock") throws(Refusal)
+        -> VersionVector?
+    {
         guard let text, !text.isEmpty else { return nil }
         do throws(GyreError) { return try CausalContext(text: text).vector(for: name) } catch {
-            throw .badRequest("X-Riak-Vclock: \(error.message)", try: "send back what a GET of this key answered")
+            throw .badRequest("\(place): \(error.message)", try: "send back what a GET of this key answered")
         }
     }
 

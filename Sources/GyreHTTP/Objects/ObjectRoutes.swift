@@ -85,7 +85,7 @@ struct ObjectRoutes: Sendable {
         ObjectAnswer(request, siblings, vtag: vtag, contextIsForRiak: self.local.givesRiakContexts)
     }
 
-    private func field(_ context: VersionVector, of request: ObjectRequest) -> HTTPField {
+    func field(_ context: VersionVector, of request: ObjectRequest) -> HTTPField {
         HTTPField(vectorClock: context, of: request.name, isForRiak: self.local.givesRiakContexts)
     }
 
@@ -128,7 +128,7 @@ struct ObjectRoutes: Sendable {
         }
     }
 
-    private func written(_ write: ClientRequest, _ request: ObjectRequest) async throws(Refusal) -> VersionVector {
+    func written(_ write: ClientRequest, _ request: ObjectRequest) async throws(Refusal) -> VersionVector {
         guard case .stored(let context, _, _) = try await self.ask(write, request.timeout) else { throw Self.nonsense }
         return context
     }

@@ -140,10 +140,15 @@ struct HTTPUse: Equatable {
 
     /// What a request of that method and path does; `listsKeys` where the older path of a bucket was asked for its keys. Exhaustive, so that
     /// a new route cannot be forgotten.
-    init(_ route: Route, _ method: HTTPRequest.Method, listsKeys: Bool) {
+    init(_ route: Route, _ method: HTTPRequest.Method, listsKeys: Bool, returnsBody: Bool = false) {
         let isRead = method == .get || method == .head
         switch route {
-        case .object(let name), .counter(let name), .collection(let name, _):
+        // The answer shows what others have written.
+        case .typed(let name, _) where returnsBody && !isRead:
+            self.init(.bucket([.read, .write], name.bucket), "put", key: name.key)
+        case .newTyped(let bucket, _): self.init(.bucket(.write, bucket.bytes), "put")
+        case .typeProperties: self.init(.login, "bucket show")
+        case .object(let name), .typed(let name, _):
             self.init(
                 .bucket(isRead ? .read : .write, name.bucket), isRead ? "get" : method == .delete ? "delete" : "put",
                 key: name.key)

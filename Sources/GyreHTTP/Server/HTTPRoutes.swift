@@ -87,19 +87,16 @@ struct HTTPRoutes: Sendable {
         let query = try Query(parts.count > 1 ? parts[1] : "")
         try Self.checkOrigin(request)
         let listsKeys = try query.text("keys").map { $0 != "false" } ?? false
-        try await self.access.check(HTTPUse(route, request.method, listsKeys: listsKeys), request, channel)
+        let use = HTTPUse(
+            route, request.method, listsKeys: listsKeys, returnsBody: (try? query.flag("returnbody")) == true)
+        try await self.access.check(use, request, channel)
         switch route {
         case .object(let name): return try await self.object(name, query, request, body)
-        case .counter(let name):
-            let wanted = try ObjectRequest(name, query, request.headers, self.limits)
-            if Self.isRead(request) { return try await self.objects.count(wanted) }
-            guard request.method == .post else { throw Self.notAllowed("GET, HEAD, POST") }
-            return try await self.objects.add(body, to: wanted)
-        case .collection(let name, let kind):
-            let wanted = try ObjectRequest(name, query, request.headers, self.limits)
-            if Self.isRead(request) { return try await self.objects.show(kind, wanted) }
-            guard request.method == .post else { throw Self.notAllowed("GET, HEAD, POST") }
-            return try await self.objects.change(kind, body, wanted)
+        case .typed(let name, let type): return try await self.typed(name, type, query, request, body)
+        case .newTyped(let bucket, let type): return try await self.newTyped(in: bucket, type, query, request, body)
+        case .typeProperties(let type):
+            guard Self.isRead(request) else { throw Self.notAllowed("GET, HEAD") }
+            return type.properties
         case .keys(let bucket):
             switch request.method {
             case .get, .head: return try await self.buckets.keys(of: bucket, query)
@@ -163,21 +160,50 @@ struct HTTPRoutes: Sendable {
         }
     }
 
-    /// Stores under a key that is made up here: 128 random bits.
+    private func typed(
+        _ name: ObjectName, _ type: DataType, _ query: Query, _ request: Request, _ body: ByteBuffer
+    ) async throws -> Answer {
+        let wanted = try ObjectRequest(name, query, request.headers, self.limits)
+        switch (request.method, type) {
+        case (.get, .counters), (.head, .counters): return try await self.objects.count(wanted)
+        case (.get, _), (.head, _): return try await self.objects.show(type, wanted)
+        case (.post, .counters): return try await self.objects.add(body, to: wanted)
+        case (.post, _): return try await self.objects.change(type, body, wanted)
+        default: throw Self.notAllowed("GET, HEAD, POST")
+        }
+    }
+
+    private func newTyped(
+        in bucket: BucketName, _ type: DataType, _ query: Query, _ request: Request, _ body: ByteBuffer
+    ) async throws -> Answer {
+        guard request.method == .post else { throw Self.notAllowed("POST") }
+        let name = try Self.newName(in: bucket)
+        var answer = try await self.typed(name, type, query, request, body)
+        answer.status = .created
+        answer.fields[.location] =
+            "/types/\(type.rawValue)/buckets/\(PercentText.encode(bucket.bytes))/datatypes/\(String(buffer: name.key))"
+        return answer
+    }
+
+    /// Makes up a key: 128 random bits.
+    private static func newName(in bucket: BucketName) throws(Refusal) -> ObjectName {
+        let key = hexadecimal(UInt64.random(in: .min ... .max)) + hexadecimal(UInt64.random(in: .min ... .max))
+        do { return try ObjectName(bucket: bucket.bytes, key: ByteBuffer(string: key)) } catch {
+            throw .badRequest("\(error)")
+        }
+    }
+
+    /// Stores under a key that is made up here.
     /// - Parameter place: what stands before and behind the bucket in the path of the new key.
     private func newObject(
         in bucket: BucketName, _ query: Query, _ request: Request, _ body: ByteBuffer,
         place: (before: String, behind: String)
     ) async throws -> Answer {
-        let key = hexadecimal(UInt64.random(in: .min ... .max)) + hexadecimal(UInt64.random(in: .min ... .max))
-        let name: ObjectName
-        do { name = try ObjectName(bucket: bucket.bytes, key: ByteBuffer(string: key)) } catch {
-            throw Refusal.badRequest("\(error)")
-        }
+        let name = try Self.newName(in: bucket)
         let wanted = try ObjectRequest(name, query, request.headers, self.limits)
         return try await self.objects.store(
             wanted, body,
-            location: "/\(place.before)/\(PercentText.encode(bucket.bytes))\(place.behind)/\(key)")
+            location: "/\(place.before)/\(PercentText.encode(bucket.bytes))\(place.behind)/\(String(buffer: name.key))")
     }
 
     /// A body that is to be a JSON document, of at most 64 KiB.

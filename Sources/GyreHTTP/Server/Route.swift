@@ -1,5 +1,4 @@
 import GyreBase
-import GyreCausality
 import GyreMessages
 import HTTPTypes
 import NIOCore
@@ -8,10 +7,12 @@ import NIOCore
 enum Route: Equatable {
     /// `/buckets/B/keys/K`.
     case object(ObjectName)
-    /// `/types/counters/buckets/B/datatypes/K`, and the older `/buckets/B/counters/K`.
-    case counter(ObjectName)
-    /// `/types/sets/buckets/B/datatypes/K` and `/types/maps/…`.
-    case collection(ObjectName, Collection.Kind)
+    /// `/types/T/buckets/B/datatypes/K`, and the older `/buckets/B/counters/K`.
+    case typed(ObjectName, DataType)
+    /// `/types/T/buckets/B/datatypes`, where new keys are made up.
+    case newTyped(BucketName, DataType)
+    /// `/types/T/props`.
+    case typeProperties(DataType)
     /// `/buckets/B/keys`.
     case keys(BucketName)
     /// `/buckets`.
@@ -49,11 +50,10 @@ enum Route: Equatable {
         }
         guard path.first == "/" else { throw .noRoute }
         var words = path.dropFirst().split(separator: "/", omittingEmptySubsequences: false)
-        let types: [Substring: Collection.Kind?] = ["counters": nil, "sets": .set, "maps": .hash]
-        let type = words.count >= 6 && words[0] == "types" && words[4] == "datatypes" ? types[words[1]] : nil
-        let isTyped = type != nil
-        if words.count >= 2, words[0] == "types", !isTyped {
-            guard words[1] == "default" else {
+        var type: DataType?
+        if words.count >= 2, words[0] == "types" {
+            type = DataType(rawValue: String(words[1]))
+            guard type != nil || words[1] == "default" else {
                 throw Refusal(
                     .notFound, "noRoute", "there is no bucket type '\(words[1].prefix(40))'",
                     try:
@@ -62,7 +62,6 @@ enum Route: Equatable {
             }
             words.removeFirst(2)
         }
-        if isTyped { words.removeFirst(2) }
         // A slash at the end says nothing, unless it stands behind the beginning of a key: there it is a part of the key.
         let keyIndex = words.first == "riak" ? 2 : 3
         if words.count <= keyIndex + 1, words.last?.isEmpty ?? false { words.removeLast() }
@@ -73,9 +72,12 @@ enum Route: Equatable {
         // A key may contain slashes that nobody escaped, also at its end.
         case ("buckets", 4...) where words[2] == "keys":
             self = .object(try Self.name(words[1], words[3...].joined(separator: "/"), plusIsSpace: true))
-        case ("buckets", 4...) where isTyped || words[2] == "counters":
-            let name = try Self.name(words[1], words[3...].joined(separator: "/"), plusIsSpace: true)
-            self = if case .some(.some(let kind)) = type { .collection(name, kind) } else { .counter(name) }
+        case ("buckets", 4...) where words[2] == (type == nil ? "counters" : "datatypes"):
+            self = .typed(
+                try Self.name(words[1], words[3...].joined(separator: "/"), plusIsSpace: true), type ?? .counters)
+        case ("props", 1) where type != nil, ("buckets", 3) where words[2] == "datatypes":
+            guard let type else { throw .noRoute }
+            self = words.count == 1 ? .typeProperties(type) : .newTyped(try Self.bucket(words[1]), type)
         case ("riak", 2): self = .oldBucket(try Self.bucket(words[1]))
         case ("riak", 3...):
             self = .object(try Self.name(words[1], words[2...].joined(separator: "/"), plusIsSpace: true))
