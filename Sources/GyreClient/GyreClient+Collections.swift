@@ -2,9 +2,10 @@ import Glibc
 package import GyreBase
 import GyreCausality
 import GyreMessages
+import GyreWire
 import NIOCore
 
-/// Sets and hashes: values whose members merge one by one, so that nothing is lost where several change them at the same time.
+/// Collections: values whose members merge one by one, so that nothing is lost where several change them at the same time.
 extension GyreClient {
     /// What the set, hash, list or the like under a key holds; nil when nothing is there.
     /// - Throws: `GyreError`; `badRequest` for a value of another type.
@@ -14,7 +15,7 @@ extension GyreClient {
         try await self.collection(Self.name(bucket, key), timeout: timeout)
     }
 
-    /// Changes members of a set or a hash, all of them or none; one that is not there comes into being.
+    /// Changes members of a set, hash, sorted set or list, all of them or none; one that is not there comes into being.
     /// - Returns: what it holds then.
     /// - Throws: `GyreError`; look at `mayHaveHappened` before doing it again. `badRequest` for a value of another type.
     @discardableResult
@@ -36,13 +37,23 @@ extension GyreClient {
     ) async throws(GyreError) -> StoredCollection {
         let kinds = Set(changes.compactMap(\.kind))
         var found = try await self.read(name, kinds.first ?? .set, timeout)
-        guard kinds.isSubset(of: [found.all.kind]), [.set, .hash].contains(found.all.kind) else {
-            throw GyreError(.badRequest, "members are added to sets, and fields put into hashes")
+        guard kinds.isSubset(of: [found.all.kind]), found.all.kind != .stream else {
+            throw GyreError(
+                .badRequest,
+                "members are added to sets, fields put into hashes, scores given in sorted sets, and elements appended to lists"
+            )
         }
         for change in changes {
             switch change.what {
             case .add: found.all.put(change.name)
             case .put(let value): found.all.put(change.name, value)
+            case .score(let score):
+                guard !score.isNaN else { throw GyreError(.badRequest, "a score must be a number") }
+                found.all.put(change.name, ByteBuffer(string: RespAnswer.decimal(score)))
+            case .push(let isFront): found.all.push([change.name], isFront: isFront) { .random(in: 0 ... .max) }
+            case .remove where found.all.kind == .list:
+                let before = found.all
+                before.forEach(at: 0) { key, value in value != change.name || found.all.remove(key, at: 0) }
             case .remove: found.all.remove(change.name, at: found.now)
             }
         }

@@ -47,11 +47,13 @@ public struct StoredCollection: Hashable, Sendable {
     }
 }
 
-/// A change of one member of a set or a hash.
+/// A change of one member of a set, a hash, a sorted set or a list.
 public struct MemberChange: Hashable, Sendable {
     enum What: Hashable {
         case add, remove
         case put(ByteBuffer)
+        case score(Double)
+        case push(isFront: Bool)
     }
 
     let name: ByteBuffer
@@ -69,16 +71,30 @@ public struct MemberChange: Hashable, Sendable {
     public static func put(_ field: String, _ value: String) -> Self {
         .put(ByteBuffer(string: field), ByteBuffer(string: value))
     }
-    /// Removes a member or a field.
+    /// Gives a member of a sorted set a score.
+    public static func score(_ member: ByteBuffer, _ score: Double) -> Self { Self(member, .score(score)) }
+    /// Gives a member of a sorted set a score.
+    public static func score(_ member: String, _ score: Double) -> Self { .score(ByteBuffer(string: member), score) }
+    /// Adds an element at the end of a list.
+    public static func append(_ element: ByteBuffer) -> Self { Self(element, .push(isFront: false)) }
+    /// Adds an element at the end of a list.
+    public static func append(_ element: String) -> Self { .append(ByteBuffer(string: element)) }
+    /// Adds an element at the front of a list.
+    public static func prepend(_ element: ByteBuffer) -> Self { Self(element, .push(isFront: true)) }
+    /// Adds an element at the front of a list.
+    public static func prepend(_ element: String) -> Self { .prepend(ByteBuffer(string: element)) }
+    /// Removes a member, a field, or all such elements of a list.
     public static func remove(_ name: ByteBuffer) -> Self { Self(name, .remove) }
-    /// Removes a member or a field.
+    /// Removes a member, a field, or all such elements of a list.
     public static func remove(_ name: String) -> Self { .remove(ByteBuffer(string: name)) }
 
-    /// What it makes sense for; nil for both.
+    /// What it makes sense for; nil for all.
     var kind: Collection.Kind? {
         switch self.what {
         case .add: .set
         case .put: .hash
+        case .score: .sorted
+        case .push: .list
         case .remove: nil
         }
     }

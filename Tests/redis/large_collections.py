@@ -105,6 +105,19 @@ def other_clients_see_and_change_the_same():
     both("SADD", "s", "by-redis")
     gyre("collection", "--bucket", "redis", "s", "--add", "by-gyre")
     redis("SADD", "s", "by-http", "by-gyre")
+    gyre("collection", "--bucket", "redis", "z", "--score", "a=b=-1.5", "--score", "top=inf")
+    redis("ZADD", "z", -1.5, "a=b", "inf", "top")
+    both("ZRANGE", "z", 0, -1, "WITHSCORES")
+    both("RPUSH", "l", "twice", "once", "twice")
+    gyre("collection", "--bucket", "redis", "l", "--remove", "twice", "--append", "-last", "--prepend", "first")
+    for command in ("LREM l 0 twice", "RPUSH l -last", "LPUSH l first"):
+        redis(*command.split())
+    both("LRANGE", "l", 0, -1)
+    nodes[2].socket.sendall(b"BLPOP by-gyre 5\r\n")
+    time.sleep(0.2)
+    gyre("collection", "--bucket", "redis", "by-gyre", "--append", "job")
+    began = time.monotonic()
+    assert nodes[2].answer()[2][1] == b"job" and time.monotonic() - began < 2
     talk(200)
     wanted = sorted(member.decode() for _, member in redis("SMEMBERS", "s")[1:])
     assert json.load(urllib.request.urlopen(address))["value"] == wanted

@@ -9,7 +9,7 @@ struct CollectionCommand: AsyncParsableCommand {
         commandName: "collection",
         abstract: "Show a set, hash, sorted set or list, or change members.",
         discussion: """
-            One member a line; in a hash and a sorted set a tab and the value or score behind it. Many may change a set or a hash at the same \
+            One member a line; in a hash and a sorted set a tab and the value or score behind it. Many may change it at the same \
             time, also where they cannot reach each other: every change is in it afterwards.
             """
     )
@@ -21,8 +21,17 @@ struct CollectionCommand: AsyncParsableCommand {
     @Option(
         parsing: .unconditionalSingleValue, help: "Give a field of a hash a value, as FIELD=VALUE; may be repeated.")
     var put: [String] = []
-    @Option(parsing: .unconditionalSingleValue, help: "Remove this member or field; may be repeated.") var remove:
-        [String] = []
+    @Option(
+        parsing: .unconditionalSingleValue, help: "Remove this member or field, or all such elements; may be repeated.")
+    var remove: [String] = []
+    @Option(
+        parsing: .unconditionalSingleValue,
+        help: "Give a member of a sorted set a score, as MEMBER=SCORE; may be repeated.")
+    var score: [String] = []
+    @Option(parsing: .unconditionalSingleValue, help: "Add this element at the end of a list; may be repeated.")
+    var append: [String] = []
+    @Option(parsing: .unconditionalSingleValue, help: "Add this element at the front of a list; may be repeated.")
+    var prepend: [String] = []
 
     func run() async throws {
         var changes = self.remove.map { MemberChange.remove($0) } + self.add.map { MemberChange.add($0) }
@@ -31,6 +40,13 @@ struct CollectionCommand: AsyncParsableCommand {
             guard parts.count == 2 else { throw ValidationError("--put takes FIELD=VALUE, not '\(field)'") }
             changes.append(.put(String(parts[0]), String(parts[1])))
         }
+        for member in self.score {
+            guard let mark = member.lastIndex(of: "="), let score = Double(member[mark...].dropFirst()) else {
+                throw ValidationError("--score takes MEMBER=NUMBER, not '\(member)'")
+            }
+            changes.append(.score(String(member[..<mark]), score))
+        }
+        changes += self.append.map { MemberChange.append($0) } + self.prepend.map { MemberChange.prepend($0) }
         try await self.cluster.withClient { [changes] client in
             let name = try self.target.name()
             let found = changes.isEmpty ? try await client.collection(name) : try await client.change(name, changes)

@@ -38,7 +38,8 @@ struct PutCommand: AsyncParsableCommand {
             throw ValidationError("there are two keys; put -- before a value that begins with a dash")
         }
         guard (self.value == nil) != (self.file == nil) else {
-            throw ValidationError("give either a VALUE (- for standard input) or --file")
+            throw ValidationError(
+                "give either a VALUE (- for standard input) or --file; put -- before a value that begins with a dash")
         }
         guard !(self.blind && self.context != nil) else {
             throw ValidationError("--blind and --context exclude each other")
