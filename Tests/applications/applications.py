@@ -7,6 +7,8 @@ import asyncio
 import sys
 import uuid
 
+import checks
+
 port = int(sys.argv[1])
 url = f"redis://127.0.0.1:{port}"
 
@@ -232,10 +234,4 @@ ALL = [
     redis_py_locks,
     redlock,
 ]
-if sys.argv[2:] == ["--list"]:
-    print(*(one.__name__ for one in ALL), sep="\n")
-    sys.exit()
-for one in ALL:
-    if not sys.argv[2:] or one.__name__ in sys.argv[2:]:
-        one()
-        print(f"ok: {one.__name__}")
+checks.run(ALL)

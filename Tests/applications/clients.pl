@@ -1,4 +1,4 @@
-# Redis.pm and Redis::Fast.
+# Redis.pm, Redis::Fast and CHI.
 use strict;
 use warnings;
 for my $class (qw(Redis Redis::Fast)) {
@@ -14,3 +14,9 @@ for my $class (qw(Redis Redis::Fast)) {
     "@answers" eq '2 2' or die "$class: exec @answers";
     $redis->del('perl', 'perl:count') == 2 or die "$class: del";
 }
+require CHI;
+my $cache = CHI->new(driver => 'Redis', namespace => 'chi', server => "127.0.0.1:$ARGV[0]");
+$cache->set('page', 'text', 100);
+$cache->get('page') eq 'text' && join(' ', $cache->get_keys) eq 'page' or die 'CHI: get';
+$cache->clear;
+defined $cache->get('page') and die 'CHI: clear';

@@ -10,6 +10,8 @@ from datetime import UTC, datetime, timedelta
 from threading import Event
 from uuid import uuid4
 
+import checks
+
 port = int(sys.argv[1])
 url = f"redis://127.0.0.1:{port}"
 
@@ -154,11 +156,26 @@ def pottery():
     assert ends.pop() == "i" and ends.popleft() == "f"
 
 
-ALL = [celery, rq, huey, dramatiq, arq, apscheduler, pottery]
-if sys.argv[2:] == ["--list"]:
-    print(*(one.__name__ for one in ALL), sep="\n")
-    sys.exit()
-for one in ALL:
-    if not sys.argv[2:] or one.__name__ in sys.argv[2:]:
-        one()
-        print(f"ok: {one.__name__}")
+def bullmq():
+    from bullmq import Queue, Worker
+
+    async def use():
+        options, done = {"connection": f"redis://127.0.0.1:{port}"}, []
+
+        async def work(job, _):
+            done.append(job.data["number"])
+
+        queue, workers = Queue("bull", options), [Worker("bull", work, options) for _ in range(2)]
+        for number in range(30):
+            await queue.add("count", {"number": number}, {"delay": number % 2 * 100, "priority": number % 3})
+        while await queue.getCompletedCount() < 30:
+            await asyncio.sleep(0.1)
+        assert sorted(done) == list(range(30))
+        for one in (*workers, queue):
+            await one.close()
+
+    asyncio.run(asyncio.wait_for(use(), 40))
+
+
+ALL = [celery, rq, huey, dramatiq, arq, apscheduler, pottery, bullmq]
+checks.run(ALL)

@@ -6,6 +6,7 @@ usage: structures.py PORT [--list | NAME …]
 import asyncio
 import sys
 
+import checks
 from redis import Redis
 
 port = int(sys.argv[1])
@@ -135,11 +136,38 @@ def taskiq():
     asyncio.run(use())
 
 
-ALL = [channels, cacheops, flask_session_and_caching, limits, redis_lock, walrus, saq, taskiq]
-if sys.argv[2:] == ["--list"]:
-    print(*(one.__name__ for one in ALL), sep="\n")
-    sys.exit()
-for one in ALL:
-    if not sys.argv[2:] or one.__name__ in sys.argv[2:]:
-        one()
-        print(f"ok: {one.__name__}")
+def cashews():
+    from cashews import cache
+
+    async def use():
+        cache.setup(url, suppress=False)
+        await cache.set("cashew", "nut", expire=100, tags=["food"])
+        assert await cache.get("cashew") == "nut"
+        await cache.delete_tags("food")
+        assert await cache.get("cashew") is None
+
+    asyncio.run(use())
+
+
+def redbeat():
+    from celery import Celery, schedules
+    from redbeat import RedBeatScheduler, RedBeatSchedulerEntry
+
+    app = Celery(broker=f"{url}/9")
+    entry = RedBeatSchedulerEntry("sweep", "tasks.sweep", schedules.schedule(60), app=app).save()
+    scheduler = RedBeatScheduler(app)
+    assert "sweep" in scheduler.schedule
+    entry.delete()
+    assert "sweep" not in scheduler.schedule
+
+
+def valkey():
+    from valkey import Valkey
+
+    client = Valkey("127.0.0.1", port, protocol=3)
+    with client.lock("valkey:lock", timeout=10):
+        assert client.pipeline().hset("valkey", "a", 1).hgetall("valkey").execute() == [1, {b"a": b"1"}]
+
+
+ALL = [channels, cacheops, flask_session_and_caching, limits, redis_lock, walrus, saq, taskiq, cashews, redbeat, valkey]
+checks.run(ALL)
