@@ -1,8 +1,8 @@
 """Rates of Redis commands on one node, with redis-benchmark: 64 clients with a connection each; medians of rounds in turn.
 
 usage: commands.py kinds GYRE [ROUNDS] [OTHER]   counters, scripts and collections beside SET and GET, of another program too
-       commands.py sizes GYRE [ROUNDS]           changing one member of 10 and of 100,000
-       commands.py queue PORT [SECONDS]          a running node: pops from a queue of 100,000 jobs, new and after it was worked on
+       commands.py sizes GYRE [ROUNDS]           changing one member of 10 and of 100,000, also by one client
+       commands.py queue PORT [SECONDS] [PAUSE]  a running node: pops from a queue of 100,000 jobs, new and after it was worked on
 """
 
 import contextlib
@@ -49,9 +49,9 @@ def node(gyre: str) -> Iterator[int]:
                 process.terminate()
 
 
-def rate(port: int, words: list[str], count: int = 60_000, keys: int = 100_000) -> float:
-    command = ["redis-benchmark", "-h", "127.0.0.1", "-p", str(port), "-c", "64", "-n", str(count), "-r", str(keys), "--csv"]
-    last = subprocess.run(command + words, stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()[-1]
+def rate(port: int, words: list[str], count: int = 60_000, keys: int = 100_000, clients: int = 64) -> float:
+    command = ["redis-benchmark", "-h", "127.0.0.1", "-p", str(port), "-c", str(clients), "-n", str(count), "-r", str(keys), "--csv"]
+    last = subprocess.run(command + words, stdout=subprocess.PIPE, text=True, check=True, timeout=120).stdout.splitlines()[-1]
     return float(last.split(",")[-7].strip('"'))
 
 
@@ -60,8 +60,8 @@ def fill(port: int, command: str, count: int) -> None:
     subprocess.run(["redis-cli", "-p", str(port), "--pipe"], input=lines, text=True, stdout=subprocess.DEVNULL, check=True)
 
 
-def medians(rounds: int, runs: list[tuple]) -> list[float]:
-    return [statistics.median(rates) for rates in zip(*([rate(*run) for run in runs] for _ in range(rounds)))]
+def in_turn(rounds: int, runs: list[tuple]) -> list[tuple[float, ...]]:
+    return list(zip(*([rate(*run) for run in runs] for _ in range(rounds))))
 
 
 def kinds(gyre: str, rounds: str = "3", other: str = "") -> None:
@@ -73,23 +73,27 @@ def kinds(gyre: str, rounds: str = "3", other: str = "") -> None:
             with node(gyre) as port:
                 fill(port, f"HSET ten {ANY} 1", 10)
                 fill(port, " ".join(KINDS["SET"] if name in ("GET", "script") else words), 100_000)
-                own, theirs = medians(int(rounds), [(port, words), (beside, KINDS[base])])
+                own, theirs = map(statistics.median, in_turn(int(rounds), [(port, words, 20_000), (beside, KINDS[base], 20_000)]))
             print(f"{name:22} {own:7.0f} a second, {own / theirs:.2f} x {base} ({theirs:.0f})", flush=True)
 
 
 def sizes(gyre: str, rounds: str = "3") -> None:
     for name, (filling, change) in SIZES.items():
         with node(gyre) as port:
-            runs = []
             for size in (10, 100_000):
                 fill(port, filling.replace("KEY", str(size)), size)
-                # So many that the journal is begun anew in between.
-                runs.append((port, change.replace("KEY", str(size)).split(), 150_000, size))
-            small, large = medians(int(rounds), runs)
-        print(f"{name}: {small:.0f} a second into 10, {large:.0f} into 100,000, {large / small:.2f} x", flush=True)
+            for clients, count in ((64, 10_000), (1, 200)):
+                runs = [(port, change.replace("KEY", str(size)).split(), count, size, clients) for size in (10, 100_000)]
+                # A round has short turns, so that both meet the same machine; with 64 clients so many that the journal is begun anew.
+                means = [map(statistics.harmonic_mean, in_turn(15, runs)) for _ in range(int(rounds))]
+                small, large = map(statistics.median, zip(*means))
+                print(
+                    f"{name}, {clients} at a time: {small:.0f} a second into 10, {large:.0f} into 100,000, {large / small:.2f} x",
+                    flush=True,
+                )
 
 
-def queue(port: str, seconds: str = "60") -> None:
+def queue(port: str, seconds: str = "60", pause: str = "0") -> None:
     def pops(key: str) -> float:
         rate(int(port), ["RPUSH", key, VALUE], 20_000)
         return rate(int(port), ["LPOP", key], 20_000)
@@ -99,6 +103,7 @@ def queue(port: str, seconds: str = "60") -> None:
     while time.monotonic() < end:
         pops("queue:old")
         jobs += 20_000
+        time.sleep(float(pause))
     fill(int(port), f"RPUSH queue:new {VALUE}", 100_000)
     old, new = map(statistics.median, zip(*((pops("queue:old"), pops("queue:new")) for _ in range(5))))
     began = time.monotonic()
