@@ -18,7 +18,7 @@ int luaopen_cjson(lua_State *state);
 int luaopen_bit(lua_State *state);
 
 // How deep arrays may be nested, in answers and in what a script returns.
-enum { DEPTH_MAX = 128, INSTRUCTIONS_BETWEEN_LOOKS = 10000 };
+enum { DEPTH_MAX = 128, JSON_DEPTH_MAX = 1000, INSTRUCTIONS_BETWEEN_LOOKS = 10000 };
 
 struct text {
     char *bytes;
@@ -229,10 +229,53 @@ static int open_clock(lua_State *state) {
     return 1;
 }
 
+// Adds a value to the `bytes` that are written out. A table may hold the same text or table any number of times, so these can be far more than
+// the script's memory.
+static void count_written(lua_State *state, int slot, size_t *bytes) {
+    struct run *run = run_of(state);
+    *bytes += 8 + (lua_type(state, slot) == LUA_TSTRING ? lua_objlen(state, slot) : 0);
+    if (*bytes <= run->memory_max) return;
+    run->was_stopped = 1;
+    luaL_error(state, "the value is too long");
+}
+
+// The same for the value at the top with all that is in it.
+static void count_nested(lua_State *state, size_t *bytes, int depth) {
+    count_written(state, -1, bytes);
+    if (!lua_istable(state, -1)) return;
+    if (depth >= JSON_DEPTH_MAX) luaL_error(state, "Cannot serialise, excessive nesting (%d)", depth + 1);
+    luaL_checkstack(state, 4, "reached lua stack limit");
+    for (lua_pushnil(state); lua_next(state, -2); lua_pop(state, 1)) {
+        count_written(state, -2, bytes);
+        count_nested(state, bytes, depth + 1);
+    }
+}
+
+// The library writes into memory of its own, which has no limit.
+static int encode_json(lua_State *state) {
+    size_t bytes = 0;
+    luaL_checkany(state, 1);
+    count_nested(state, &bytes, 0);
+    lua_pushvalue(state, lua_upvalueindex(1));
+    lua_insert(state, 1);
+    lua_call(state, lua_gettop(state) - 1, 1);
+    return 1;
+}
+
+static int open_json(lua_State *state) {
+    luaopen_cjson(state);
+    lua_getfield(state, -1, "encode");
+    lua_pushcclosure(state, encode_json, 1);
+    lua_setfield(state, -2, "encode");
+    lua_pushcfunction(state, open_json);
+    lua_setfield(state, -2, "new");
+    return 1;
+}
+
 // What most scripts do not use, and what takes long to set up, comes into being when a script asks for it.
 static int missing_global(lua_State *state) {
     static const luaL_Reg later[] = {{LUA_TABLIBNAME, luaopen_table}, {LUA_MATHLIBNAME, luaopen_math}, {LUA_OSLIBNAME, open_clock},
-                                     {"cjson", luaopen_cjson}, {"bit", luaopen_bit}, {"cmsgpack", gyre_open_cmsgpack},
+                                     {"cjson", open_json}, {"bit", luaopen_bit}, {"cmsgpack", gyre_open_cmsgpack},
                                      {"struct", gyre_open_struct}, {NULL, NULL}};
     const char *name = lua_tostring(state, 2);
     for (const luaL_Reg *one = later; name && one->name; one++) {
@@ -297,21 +340,13 @@ static void append_nothing(struct run *run, struct text *out) {
     else append_line(out, '$', -1);
 }
 
-// A table may hold the same text or table any number of times, so its answer can be far larger than the script's memory.
-static void count_returned(lua_State *state, struct run *run) {
-    run->returned += 16 + (lua_type(state, -1) == LUA_TSTRING ? lua_objlen(state, -1) : 0);
-    if (run->returned <= run->memory_max) return;
-    run->was_stopped = 1;
-    luaL_error(state, "the answer is too long");
-}
-
 // What a script returns, as an answer: takes the value at the top away.
 static void append_value(lua_State *state, struct run *run, struct text *out, int depth) {
     size_t count;
     const char *bytes;
     if (depth >= DEPTH_MAX) luaL_error(state, "reached lua stack limit");
     luaL_checkstack(state, 4, "reached lua stack limit");
-    count_returned(state, run);
+    count_written(state, -1, &run->returned);
     switch (lua_type(state, -1)) {
     case LUA_TNUMBER: append_line(out, ':', (long long)lua_tonumber(state, -1)); break;
     case LUA_TBOOLEAN: lua_toboolean(state, -1) ? append_line(out, ':', 1) : append_nothing(run, out); break;
@@ -327,7 +362,7 @@ static void append_value(lua_State *state, struct run *run, struct text *out, in
             lua_pushstring(state, fields[index]);
             lua_rawget(state, -2);
             if (lua_type(state, -1) == LUA_TSTRING) {
-                count_returned(state, run);
+                count_written(state, -1, &run->returned);
                 bytes = lua_tolstring(state, -1, &count);
                 append_words(out, index ? '+' : '-', bytes, count);
                 lua_pop(state, 2);

@@ -87,7 +87,10 @@ struct RespLimitTests {
 
     @Test(
         "by a script is stopped, and has changed nothing",
-        arguments: ["while true do end", "return t", "return cmsgpack.pack(t)", "return string.rep('x', 1e8)"])
+        arguments: [
+            "while true do end", "return t", "return cmsgpack.pack(t)", "return cjson.encode({t, type})",
+            "return string.rep('x', 1e8)",
+        ])
     func scripts(_ end: String) async throws {
         try await TestServer.withResp { test in
             let socket = try RespSocket(port: test.resp)
