@@ -35,8 +35,7 @@ struct LaneTests {
         #expect(self.take() == [4, 1])
         // The first write to `a` is on its way, so the next one need not wait.
         _ = try self.mailbox.append([self.write(5, "a"), self.write(6, "b")], reads: false)
-        #expect(self.take() == [5, 2])
-        #expect(self.take() == [3, 6])
+        #expect(self.take() == [5, 2, 3, 6])
         _ = try self.mailbox.append([self.write(7, "b")], reads: false)
         #expect(self.take(withLarge: false) == [7])
     }
@@ -51,8 +50,7 @@ struct LaneTests {
         var none: [StorageRequest] = []
         #expect(self.mailbox.take(into: &none, until: 0) == .deadline)
         self.mailbox.handBack(piece.requests, [:])
-        #expect(self.take(withLarge: false) == [1])
-        #expect(self.take() == [2, 4])
+        #expect(self.take(withLarge: false) == [1, 2, 4])
         #expect(self.mailbox.take(into: &none, until: 0) == .closed)
     }
 

@@ -19,15 +19,15 @@ struct Lane {
     /// Appends a request; it is not taken before another lane has let `after` go.
     mutating func append(_ request: StorageRequest, after: Int = 0) { self.waiting.append((request, after)) }
 
-    /// Moves a piece into `requests`: what weighs `weightMax` together, or a single one. `passed` have left the other lane.
+    /// Moves a piece into `requests`: what weighs `weightMax` together, or a single one. `passed` have left the other lane. It ends
+    /// before one that has no weight.
     mutating func movePiece(
-        into requests: inout [StorageRequest], weightMax: Int, passed: Int = 0, weight: (StorageRequest) -> Int
+        into requests: inout [StorageRequest], weightMax: Int, passed: Int = 0, weight: (StorageRequest) -> Int?
     ) {
         var sum = 0
         while self.hasPiece(passed: passed) {
             let request = self.waiting[self.next].request
-            let own = weight(request)
-            guard sum == 0 || sum + own <= weightMax else { break }
+            guard let own = weight(request), sum == 0 || sum + own <= weightMax else { break }
             sum += own
             requests.append(request)
             self.next += 1

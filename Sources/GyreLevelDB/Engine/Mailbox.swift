@@ -179,6 +179,8 @@ final class Mailbox: @unchecked Sendable {
     }
 
     private func movePiece(into requests: inout [StorageRequest]) {
+        // Small ones that waited for it go along, or a busy object would never leave the lane.
+        self.large.movePiece(into: &self.piece, weightMax: 0) { $0.writtenBytes < StorageRequest.largeBytes ? 0 : nil }
         for request in self.piece {
             guard let name = request.written, let count = self.largeNames[name] else { continue }
             self.largeNames[name] = count > 1 ? count - 1 : nil
