@@ -251,22 +251,39 @@ static void count_nested(lua_State *state, size_t *bytes, int depth) {
     }
 }
 
+static int call_guarded(lua_State *state) {
+    lua_pushvalue(state, lua_upvalueindex(1));
+    lua_insert(state, 1);
+    lua_call(state, lua_gettop(state) - 1, LUA_MULTRET);
+    return lua_gettop(state);
+}
+
 // The library writes into memory of its own, which has no limit.
 static int encode_json(lua_State *state) {
     size_t bytes = 0;
     luaL_checkany(state, 1);
     count_nested(state, &bytes, 0);
-    lua_pushvalue(state, lua_upvalueindex(1));
-    lua_insert(state, 1);
-    lua_call(state, lua_gettop(state) - 1, 1);
-    return 1;
+    return call_guarded(state);
+}
+
+// Each gap of an array is written too.
+static int allow_gaps(lua_State *state) {
+    lua_Integer ratio = luaL_optinteger(state, 2, 1);
+    luaL_argcheck(state, ratio >= 1 && ratio <= 4, 2, "1 to 4");
+    luaL_argcheck(state, luaL_optinteger(state, 3, 0) <= 16, 3, "16 at most");
+    return call_guarded(state);
+}
+
+static void guard(lua_State *state, const char *name, lua_CFunction by) {
+    lua_getfield(state, -1, name);
+    lua_pushcclosure(state, by, 1);
+    lua_setfield(state, -2, name);
 }
 
 static int open_json(lua_State *state) {
     luaopen_cjson(state);
-    lua_getfield(state, -1, "encode");
-    lua_pushcclosure(state, encode_json, 1);
-    lua_setfield(state, -2, "encode");
+    guard(state, "encode", encode_json);
+    guard(state, "encode_sparse_array", allow_gaps);
     lua_pushcfunction(state, open_json);
     lua_setfield(state, -2, "new");
     return 1;
