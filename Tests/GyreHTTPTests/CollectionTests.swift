@@ -27,12 +27,17 @@ struct CollectionTests {
                 #expect(try await listener.ask("POST", path, body: wrong.utf8).status == 400, "\(wrong)")
             }
             #expect(try await listener.ask("GET", "/types/maps/buckets/b/datatypes/k").status == 400)
+            for (type, status) in [("maps", 400), ("counters", 400), ("sets", 204)] {
+                #expect(try await listener.ask("DELETE", "/types/\(type)/buckets/b/keys/k").status == status)
+            }
         }
     }
 
-    @Test("are shown after a change only to who may read")
-    func needs() throws {
-        let route = try Route(path: "/types/sets/buckets/b/datatypes/k")
+    @Test(
+        "are shown after a change only to who may read",
+        arguments: ["/types/sets/buckets/b/datatypes/k", "/buckets/b/keys/k"])
+    func needs(_ path: String) throws {
+        let route = try Route(path: path[...])
         for (returnsBody, wanted) in [(false, Permissions.write), (true, [.read, .write])] {
             let need = HTTPUse(route, .post, listsKeys: false, returnsBody: returnsBody).need
             #expect(need == .bucket(wanted, ByteBuffer(string: "b")))
@@ -52,7 +57,8 @@ struct CollectionTests {
             #expect(try await listener.ask("GET", path).text == wanted)
             for wrong in [
                 #"{"update":{"name_counter":1}}"#, #"{"update":{"name_register":1}}"#, #"{"update":{"tags_set":"a"}}"#,
-                #"{"update":{"a_flag":"yes"}}"#, #"{"update":{"a\u0000_flag":"enable"}}"#,
+                #"{"update":{"a_flag":"yes"}}"#, #"{"update":{"m_map":{"a_register":"x"},"r_register":"1"}}"#,
+                #"{"update":{"a\u0000_flag":"enable"}}"#,
                 #"{"remove":"name_register","context":"none"}"#,
                 String(repeating: #"{"update":{"a_map":"#, count: 17) + #"{"update":{"a_counter":1}}"#
                     + String(repeating: "}}", count: 17),

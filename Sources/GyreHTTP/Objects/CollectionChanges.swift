@@ -99,6 +99,7 @@ struct CollectionChanges {
         }
         for (name, value) in document.updated.sorted(by: { $0.key < $1.key }) {
             let (field, key) = try Self.field(name, at: path)
+            let count = self.steps.count
             switch (field, value.text, value.number) {
             case (.register, let text?, nil): try self.note(.put(text), key)
             case (.counter, nil, let number?): try self.note(.add(number), key)
@@ -108,7 +109,10 @@ struct CollectionChanges {
                 try self.note(.put(""), key + "\0")
             case (.set, nil, nil): try self.changeSet(value, at: key + "\0")
             case (.map, nil, nil): try self.changeMap(value, at: key)
-            default: throw .badRequest("the value of '\(name.prefix(100))' does not fit its name")
+            default: break
+            }
+            guard self.steps.count > count else {
+                throw .badRequest("the value of '\(name.prefix(100))' does not fit its name")
             }
         }
     }

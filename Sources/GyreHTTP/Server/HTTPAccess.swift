@@ -142,9 +142,10 @@ struct HTTPUse: Equatable {
     /// a new route cannot be forgotten.
     init(_ route: Route, _ method: HTTPRequest.Method, listsKeys: Bool, returnsBody: Bool = false) {
         let isRead = method == .get || method == .head
+        let showsAfterPut = returnsBody && (method == .put || method == .post)
         switch route {
         // The answer shows what others have written.
-        case .typed(let name, _) where returnsBody && !isRead:
+        case .object(let name) where showsAfterPut, .typed(let name, _) where showsAfterPut:
             self.init(.bucket([.read, .write], name.bucket), "put", key: name.key)
         case .newTyped(let bucket, _): self.init(.bucket(.write, bucket.bytes), "put")
         case .typeProperties: self.init(.login, "bucket show")

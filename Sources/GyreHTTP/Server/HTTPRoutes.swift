@@ -169,7 +169,11 @@ struct HTTPRoutes: Sendable {
         case (.get, _), (.head, _): return try await self.objects.show(type, wanted)
         case (.post, .counters): return try await self.objects.add(body, to: wanted)
         case (.post, _): return try await self.objects.change(type, body, wanted)
-        default: throw Self.notAllowed("GET, HEAD, POST")
+        case (.delete, _):
+            // Types share their buckets here and not in Riak, so whoever clears one must not take the others along. Reading refuses those.
+            _ = try await type == .counters ? self.objects.count(wanted) : self.objects.show(type, wanted)
+            return try await self.objects.delete(wanted)
+        default: throw Self.notAllowed("GET, HEAD, POST, DELETE")
         }
     }
 

@@ -7,7 +7,7 @@ import NIOCore
 enum Route: Equatable {
     /// `/buckets/B/keys/K`.
     case object(ObjectName)
-    /// `/types/T/buckets/B/datatypes/K`, and the older `/buckets/B/counters/K`.
+    /// `/types/T/buckets/B/datatypes/K` or `…/keys/K`, and the older `/buckets/B/counters/K`.
     case typed(ObjectName, DataType)
     /// `/types/T/buckets/B/datatypes`, where new keys are made up.
     case newTyped(BucketName, DataType)
@@ -70,9 +70,9 @@ enum Route: Equatable {
         case ("buckets", 3) where words[2] == "keys": self = .keys(try Self.bucket(words[1]))
         case ("buckets", 3) where words[2] == "props": self = .properties(try Self.bucket(words[1]))
         // A key may contain slashes that nobody escaped, also at its end.
-        case ("buckets", 4...) where words[2] == "keys":
+        case ("buckets", 4...) where words[2] == "keys" && type == nil:
             self = .object(try Self.name(words[1], words[3...].joined(separator: "/"), plusIsSpace: true))
-        case ("buckets", 4...) where words[2] == (type == nil ? "counters" : "datatypes"):
+        case ("buckets", 4...) where words[2] == "keys" || words[2] == (type == nil ? "counters" : "datatypes"):
             self = .typed(
                 try Self.name(words[1], words[3...].joined(separator: "/"), plusIsSpace: true), type ?? .counters)
         case ("props", 1) where type != nil, ("buckets", 3) where words[2] == "datatypes":
