@@ -36,6 +36,9 @@ struct JournalTests {
                 } else if random.chance(1, in: 3) {
                     all.add(Int64(number), to: key, at: 0)
                     twin[name, default: 0] += number
+                } else if twin[name] != nil, number < 0 {
+                    all.replace(at: all.place(of: key), with: ByteBuffer(string: "\(number)"))
+                    twin[name] = number
                 } else {
                     #expect(
                         all.put(key, ByteBuffer(string: "\(number)")) == (twin.updateValue(number, forKey: name) == nil)

@@ -113,9 +113,14 @@ package struct Collection: Equatable, Sendable {
 
     /// The member at a place in the order of keys, where those count that have ended.
     package subscript(place: Int) -> (key: ByteBuffer, value: ByteBuffer) {
-        var member = (self.isShifted ? self.members : self.tree)[place]
-        if !self.unsettled.isEmpty, case let changed?? = self.changes?[member.key] { member = changed }
+        let member = self.member(at: place)
         return (member.key, member.value)
+    }
+
+    private func member(at place: Int) -> Member {
+        let member = (self.isShifted ? self.members : self.tree)[place]
+        if !self.unsettled.isEmpty, case let changed?? = self.changes?[member.key] { return changed }
+        return member
     }
 
     /// The place that a key has, or would have.
@@ -164,6 +169,12 @@ package struct Collection: Equatable, Sendable {
         _ key: ByteBuffer, _ value: ByteBuffer = ByteBuffer(), until end: UInt64? = nil, at now: UInt64 = 0
     ) -> Bool {
         self.change(key, to: Member(key: key, content: .bytes(value), end: end))?.lives(at: now) != true
+    }
+
+    /// Gives the member at a place another value.
+    package mutating func replace(at place: Int, with value: ByteBuffer) {
+        let old = self.member(at: place)
+        _ = self.change(old.key, from: old, to: Member(key: old.key, content: .bytes(value)))
     }
 
     /// Adds to the number that a member is, and keeps its end; the caller has looked at it.
@@ -217,8 +228,8 @@ package struct Collection: Equatable, Sendable {
         self.replaceAll(with: self.members[0..<self.size].filter { $0.lives(at: moment) })
     }
 
-    private mutating func change(_ key: ByteBuffer, to member: Member?) -> Member? {
-        let old = self.changes == nil ? self.store(member, under: key) : self.member(key)
+    private mutating func change(_ key: ByteBuffer, from known: Member? = nil, to member: Member?) -> Member? {
+        let old = self.changes == nil ? self.store(member, under: key) : known ?? self.member(key)
         guard old != nil || member != nil else { return nil }
         self.count(member, inPlaceOf: old)
         self.isChanged = true
@@ -254,12 +265,14 @@ package struct Collection: Equatable, Sendable {
     }
 
     private mutating func replaceAll(with members: [Member]) {
-        (self.tree, self.size, self.bytes, self.ending) = (RankedTree(members), members.count, 0, 0)
+        (self.tree, self.size) = (RankedTree(members), members.count)
         (self.changes, self.unsettled, self.isShifted, self.ranks) = (nil, [], false, nil)
-        for index in members.indices {
-            self.bytes += members[index].bytes
-            if members[index].end != nil { self.ending += 1 }
+        var (bytes, ending) = (0, 0)
+        self.tree.visit { member in
+            bytes += member.pointee.bytes
+            if member.pointee.end != nil { ending += 1 }
         }
+        (self.bytes, self.ending) = (bytes, ending)
     }
 
     /// Does again what a write that had seen all of this has done; `dot` is nil for one that is being made.

@@ -86,7 +86,8 @@ extension Collection {
         let count = try reader.readVarint()
         guard count <= UInt64(reader.readableBytes / 3) else { throw .truncated }
         var members: [Member] = []
-        members.reserveCapacity(Int(count))
+        // As a rule one is added next.
+        members.reserveCapacity(Int(count) + 1)
         for _ in 0..<Int(count) {
             let member = try Self.member(&reader, own, seen)
             guard members.isEmpty || members[members.count - 1].precedes(member) else {
@@ -132,16 +133,12 @@ extension Collection {
     package var encoded: ByteBuffer {
         let members = self.members
         var count = 0
-        members.forEach(0..<members.count) { member in
-            count += 1 + (member.rivals?.count ?? 0)
-            return true
-        }
+        members.visit { count += 1 + ($0.pointee.rivals?.count ?? 0) }
         var writer = ByteWriter(capacity: 96 + self.bytes)
         let seen = self.writeHead(count: count, &writer)
-        members.forEach(0..<members.count) { member in
-            if let rivals = member.rivals { for rival in rivals { Self.write(rival, seen, &writer) } }
+        members.visit { member in
+            if let rivals = member.pointee.rivals { for var rival in rivals { Self.write(&rival, seen, &writer) } }
             Self.write(member, seen, &writer)
-            return true
         }
         return writer.finish()
     }
@@ -160,7 +157,7 @@ extension Collection {
         removed.sort { Self.order($0, $1) < 0 }
         var writer = ByteWriter(capacity: 96 + changes.count * 64)
         let seen = self.writeHead(count: members.count, &writer)
-        for place in order { Self.write(members[place], seen, &writer) }
+        for place in order { Self.write(&members[place], seen, &writer) }
         for key in removed { writer.writeCounted(key) }
         return writer.finish()
     }
@@ -174,20 +171,20 @@ extension Collection {
         return seen
     }
 
-    private static func write(_ member: Member, _ seen: VersionVector, _ writer: inout ByteWriter) {
-        var flags: UInt8 = member.origin == nil ? Self.isOwn : 0
-        if case .count = member.content { flags |= Self.isCount }
-        if member.end != nil { flags |= Self.hasEnd }
+    private static func write(_ member: UnsafePointer<Member>, _ seen: VersionVector, _ writer: inout ByteWriter) {
+        var flags: UInt8 = member.pointee.origin == nil ? Self.isOwn : 0
+        if case .count = member.pointee.content { flags |= Self.isCount }
+        if member.pointee.end != nil { flags |= Self.hasEnd }
         writer.writeInteger(flags)
-        if let origin = member.origin {
+        if let origin = member.pointee.origin {
             let place = seen.position(of: origin.dot.node)
             writer.writeVarint(UInt64(place))
             writer.writeVarint(seen.entries[place].counter - origin.dot.counter)
             writer.writeInteger(origin.time.rawValue)
         }
-        if let end = member.end { writer.writeVarint(end) }
-        writer.writeCounted(member.key)
-        switch member.content {
+        if let end = member.pointee.end { writer.writeVarint(end) }
+        writer.writeCounted(member.pointee.key)
+        switch member.pointee.content {
         case .bytes(let bytes): writer.writeCounted(bytes)
         case .count(let tally, let added):
             writer.writeCounted(tally.encoded)

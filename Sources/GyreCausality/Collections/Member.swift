@@ -56,10 +56,14 @@ extension Collection {
         }
 
         /// About how many bytes it is stored in.
+        @inline(__always)
         var bytes: Int {
             let content = if case .bytes(let value) = self.content { value.readableBytes } else { 48 }
-            return 16 + self.key.readableBytes + content + (self.rivals?.reduce(0) { $0 + $1.bytes } ?? 0)
+            return 16 + self.key.readableBytes + content + (self.rivals.map(Self.bytes(of:)) ?? 0)
         }
+
+        @inline(never)
+        private static func bytes(of rivals: [Member]) -> Int { rivals.reduce(0) { $0 + $1.bytes } }
     }
 }
 

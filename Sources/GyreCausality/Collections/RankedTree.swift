@@ -125,6 +125,15 @@ struct RankedTree<Element: Keyed>: Sendable {
         return true
     }
 
+    /// Shows all in order, where they lie: a copy of each would count its references up and down.
+    func visit(_ body: (UnsafePointer<Element>) -> Void) {
+        self.elements.withUnsafeBufferPointer { elements in
+            guard let base = elements.baseAddress else { return }
+            for index in elements.indices { body(base + index) }
+        }
+        for child in self.children { child.visit(body) }
+    }
+
     subscript(ranks: Range<Int>) -> [Element] {
         var found: [Element] = []
         found.reserveCapacity(min(ranks.count, self.count))

@@ -29,10 +29,7 @@ package struct Ranking: Sendable {
     init(_ members: RankedTree<Collection.Member>) {
         var all: [Scored] = []
         all.reserveCapacity(members.count)
-        members.forEach(0..<members.count) { member in
-            all.append(Scored(member))
-            return true
-        }
+        members.visit { all.append(Scored($0.pointee)) }
         // Members are in the order of their bytes already, so numbers alone are compared and moved.
         let order = all.indices.map { (score: all[$0].score, place: $0) }.sorted { $0 < $1 }
         self.tree = RankedTree(order.map { all[$0.place] })

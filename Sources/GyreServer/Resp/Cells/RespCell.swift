@@ -136,9 +136,10 @@ struct RespCell {
     /// looked at.
     mutating func readMembers(byName: Bool = false) -> Bool {
         if !byName { self.members?.settle() }
-        guard self.kind != nil, self.members == nil, let latest = self.found?.latest else { return true }
-        self.members = Collection(latest)
-        return self.members != nil
+        guard self.kind != nil, case .none = self.members, let found = self.found else { return true }
+        guard let members = Collection(found.latest) else { return false }
+        self.members = members
+        return true
     }
 
     /// The collection of that kind, without members where there is nothing.
@@ -149,9 +150,8 @@ struct RespCell {
 
     /// Changes the collection of that kind. One without members is not there any more.
     mutating func change<Result>(_ kind: Collection.Kind, _ body: (inout Collection) -> Result) -> Result {
-        var members = self.opened(kind)
         // No other copy, or each change would make one.
-        self.members = nil
+        var members = self.members.take() ?? self.opened(kind)
         let result = body(&members)
         guard members.isChanged else {
             if self.value != nil { self.members = members }

@@ -33,7 +33,10 @@ extension RespAction {
             }
         case .lindex:
             let index = try words.integer(2)
-            return { Self.shown(Self.element(index, of: $0.opened(.list))?.value) }
+            return { cell in
+                let list = cell.opened(.list)
+                return Self.shown(Self.place(index, in: list).map { list[$0].value })
+            }
         case .lpos: return try Self.find(words)
         case .lset, .lrem, .ltrim, .linsert: return try Self.edit(command, words)
         default: return nil
@@ -41,10 +44,10 @@ extension RespAction {
     }
 
     /// The element at a place from either end; nil outside.
-    private static func element(_ index: Int64, of list: Collection) -> (key: ByteBuffer, value: ByteBuffer)? {
+    private static func place(_ index: Int64, in list: Collection) -> Int? {
         let count = Int64(list.count(at: 0))
         let place = index < 0 ? index &+ count : index
-        return (0..<count).contains(place) ? list[Int(place)] : nil
+        return (0..<count).contains(place) ? Int(place) : nil
     }
 
     /// The places of the first `count` elements that are `value`, among `looks` from an end.
@@ -89,10 +92,10 @@ extension RespAction {
             let (index, value) = (try words.integer(2), words.argument(3))
             return { cell in
                 guard cell.value != nil else { return .error("ERR no such key") }
-                guard let old = Self.element(index, of: cell.opened(.list)) else {
+                guard let place = Self.place(index, in: cell.opened(.list)) else {
                     return .error("ERR index out of range")
                 }
-                cell.change(.list) { _ = $0.put(old.key, value) }
+                cell.change(.list) { $0.replace(at: place, with: value) }
                 return .simple("OK")
             }
         case .lrem:
