@@ -56,7 +56,7 @@ auth: on
 # audit-keys: off
 
 # The size in bytes above which the file becomes audit.log.1 and a new one begins.
-# audit-bytes: 67108864
+# audit-bytes: 64MiB
 
 # --- The cluster
 
@@ -101,10 +101,10 @@ cluster: gyre
 # scrub: 24h
 
 # The most bytes of hints that this node keeps for others.
-# hints: 1073741824
+# hints: 1GiB
 
 # Bytes that clients may make this node keep: requests, and answers that they do not take. A quarter of what it may use unless it is set.
-# memory: 1073741824
+# memory: 1GiB
 
 # Threads that read, write and encrypt for Redis clients, 0 to 32. Unless it is set, a quarter of the processors, at most 4; with fewer than 8, none.
 # io-threads: 2
@@ -133,4 +133,4 @@ cluster: gyre
 # trace-file:
 
 # The bytes at which that file is renamed and a new one begins.
-# trace-file-max: 67108864
+# trace-file-max: 64MiB

@@ -33,6 +33,17 @@ struct SettingTests {
             try await !Command.run(["keys", "--node", "127.0.0.1:1"], environment: mistyped).error.contains("GYRE_"))
     }
 
+    @Test(arguments: [
+        ("33554432", 0), ("32MiB", 0), ("32768 kb", 0), ("1Gi", 0), ("1T", 0), ("32767k", 64), ("1.5GiB", 64),
+        ("GiB", 64),
+        ("64 bananas", 64), ("9999999999TiB", 64),
+    ])
+    func aSizeMayHaveAUnit(size: String, code: Int) async throws {
+        let checked = try await Command.run(["serve", "--check", "--name", "n1", "--data", "/tmp/x", "--memory", size])
+        #expect(
+            Int(checked.code) == code && checked.error.contains("memory must be") == (code != 0), "\(checked.error)")
+    }
+
     @Test("variables of Kubernetes, of this project's scripts and of settings are not named")
     func knownVariables() async throws {
         var variables = [

@@ -13,8 +13,8 @@ struct AuditFlags: ParsableArguments {
     var auditBucket: [String] = []
     @Option(help: "on to have the keys of reads and writes in it. Default off.", completion: .list(["on", "off"]))
     var auditKeys: String?
-    @Option(help: "Bytes above which the file becomes FILE.1 and a new one begins. Default 67108864.") var auditBytes:
-        Int?
+    @Option(help: "Bytes above which the file becomes FILE.1 and a new one begins. Default 64MiB.") var auditBytes:
+        String?
 
     /// The names of these settings.
     static let names = ["audit", "audit-bucket", "audit-keys", "audit-bytes"]
@@ -35,7 +35,7 @@ struct AuditFlags: ParsableArguments {
         case "on": result.log.hasKeys = true
         case let text?: throw CommandFailure(.usage, "audit-keys must be on or off, not '\(text)'")
         }
-        if let bytes = try settings.integer(self.auditBytes, "audit-bytes") {
+        if let bytes = try settings.bytes(self.auditBytes, "audit-bytes") {
             guard bytes >= AuditOptions.bytesLeast else {
                 throw CommandFailure(.usage, "audit-bytes must be at least \(AuditOptions.bytesLeast), not \(bytes)")
             }

@@ -57,13 +57,13 @@ struct ServeCommand: AsyncParsableCommand {
     var replaceAfter: String?
     @Option(help: "How long a request may take before the log has a line about it, or off. Default 500ms.")
     var slow: String?
-    @Option(help: "Bytes of hints kept for other nodes, at most; more are refused. Default 1073741824.")
-    var hints: Int?
+    @Option(help: "Bytes of hints kept for other nodes, at most; more are refused. Default 1GiB.")
+    var hints: String?
     @Option(
         help:
-            "Bytes that clients may make the node keep: requests, and answers that they do not take. Default: a quarter of the memory that it may use."
+            "Bytes that clients may make the node keep, such as 512MiB: requests, and answers that they do not take. Default: a quarter of the memory that it may use."
     )
-    var memory: Int?
+    var memory: String?
     @Option(
         help:
             "Threads that read, write and encrypt for Redis clients. Default: a quarter of the processors, at most 4; with fewer than 8, none."
@@ -89,8 +89,8 @@ struct ServeCommand: AsyncParsableCommand {
         help: "A file for the spans of requests that bring a traceparent, as OTLP/JSON lines. Off unless given.",
         completion: .file())
     var traceFile: String?
-    @Option(help: "Bytes above which the trace file becomes FILE.1 and a new one begins. Default 67108864.")
-    var traceFileMax: Int?
+    @Option(help: "Bytes above which the trace file becomes FILE.1 and a new one begins. Default 64MiB.")
+    var traceFileMax: String?
     @Option(
         help: "trace, debug, info, notice, warning, error or critical. Default info.",
         completion: .list(["trace", "debug", "info", "notice", "warning", "error", "critical"]))
@@ -195,7 +195,7 @@ struct ServeCommand: AsyncParsableCommand {
 
     /// What of the machine the node may use.
     private func readRoom(_ settings: ServeSettings, _ options: inout ServerOptions) throws {
-        if let bytes = try settings.integer(self.memory, "memory") {
+        if let bytes = try settings.bytes(self.memory, "memory") {
             guard bytes >= 32 << 20 else {
                 throw CommandFailure(.usage, "memory must be at least 33554432 bytes, not \(bytes)")
             }
@@ -223,7 +223,7 @@ struct ServeCommand: AsyncParsableCommand {
             throw CommandFailure(.usage, "http-allowed-host must be a name without a port, or *, not '\(name)'")
         }
         listeners.traceFile = try settings.text(self.traceFile, "trace-file")
-        if let bytes = try settings.integer(self.traceFileMax, "trace-file-max") {
+        if let bytes = try settings.bytes(self.traceFileMax, "trace-file-max") {
             guard bytes >= 1 << 16 else {
                 throw CommandFailure(.usage, "trace-file-max must be at least 65536 bytes, not \(bytes)")
             }
@@ -299,7 +299,7 @@ struct ServeCommand: AsyncParsableCommand {
         if let threshold = try settings.duration(self.slow, "slow", mayBeOff: true) {
             options.slowThreshold = threshold.map(Self.span)
         }
-        if let bytes = try settings.integer(self.hints, "hints") {
+        if let bytes = try settings.bytes(self.hints, "hints") {
             guard bytes >= 0 else { throw CommandFailure(.usage, "hints must be a number of bytes, not \(bytes)") }
             options.hintBytesMax = UInt64(bytes)
         }

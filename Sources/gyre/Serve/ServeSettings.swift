@@ -64,6 +64,21 @@ struct ServeSettings {
         return value
     }
 
+    /// A setting's number of bytes. `512MiB`, `512Mi`, `512mb` and `512M` are the same.
+    func bytes(_ flag: String?, _ name: String) throws -> Int? {
+        guard let text = try self.text(flag, name) else { return nil }
+        let digits = text.prefix { !$0.isLetter && $0 != " " }
+        let unit = text.dropFirst(digits.count).drop { $0 == " " }.lowercased()
+        let units = [["", "b"]] + ["k", "m", "g", "t"].map { [$0, $0 + "b", $0 + "i", $0 + "ib"] }
+        guard let count = Int(digits), let power = units.firstIndex(where: { $0.contains(unit) }),
+            case (let bytes, false) = count.multipliedReportingOverflow(by: 1 << (10 * power))
+        else {
+            throw CommandFailure(
+                .usage, "\(name) must be a whole number of bytes, or a size such as 512MiB, not '\(text)'")
+        }
+        return bytes
+    }
+
     /// A setting's length of time; nil inside for `off`, where that is allowed.
     func duration(_ flag: String?, _ name: String, mayBeOff: Bool) throws -> Duration?? {
         guard let text = try self.text(flag, name) else { return nil }
