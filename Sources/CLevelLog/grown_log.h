@@ -1,6 +1,8 @@
 #ifndef GYRE_GROWN_LOG_H
 #define GYRE_GROWN_LOG_H
 
+#include <algorithm>
+
 #include "files.h"
 
 namespace gyre {
@@ -12,7 +14,7 @@ class GrownLog final : public leveldb::WritableFile {
     GrownLog(std::string name, int descriptor, size_t step, std::atomic<bool> &is_lost, Shortage &shortage)
         : name_(std::move(name)),
           descriptor_(descriptor),
-          zeros_(step, '\0'),
+          step_(step),
           is_lost_(is_lost),
           shortage_(shortage) {}
 
@@ -63,17 +65,20 @@ class GrownLog final : public leveldb::WritableFile {
   private:
     /// Zeros up to at least `length`, as data and not as a hole, which a sync would have to fill.
     Status Grow(size_t length) {
-        while (length_ < length && !zeros_.empty()) {
-            Status status = writeAll(descriptor_, name_, zeros_.data(), zeros_.size(), length_, shortage_);
+        // In small pieces: Linux caches a file in pieces as large as they were written, and each write and sync walks through all of one.
+        static const char zeros[32 << 10] = {};
+        while (step_ > 0 && (length_ < length || length_ % step_ != 0)) {
+            const size_t count = std::min(sizeof zeros, step_ - length_ % step_);
+            Status status = writeAll(descriptor_, name_, zeros, count, length_, shortage_);
             if (!status.ok()) return status;
-            length_ += zeros_.size();
+            length_ += count;
         }
         return Status::OK();
     }
 
     const std::string name_;
     int descriptor_;
-    const std::string zeros_;
+    const size_t step_;
     std::string waiting_;
     /// Where the log ends.
     size_t end_ = 0;

@@ -259,6 +259,7 @@ struct RecordCacheTests {
         try FileManager.default.createDirectory(atPath: directory.path, withIntermediateDirectories: true)
         var options = LevelDBOptions()
         options.recordCacheBytes = bytesMax
+        options.largeCacheBytes = 4 << 20
         options.durability = .none
         let engine = try LevelDBEngine(path: directory.path + "/store", owner: Store.owner, options: options)
         let names = try (0..<40).map { try Sample.name("key \($0)") }

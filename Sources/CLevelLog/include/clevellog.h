@@ -64,6 +64,9 @@ int gyre_write_out(int descriptor, bool waits);
 /// failing, which LevelDB never forgets. Not before the database is open, and no longer when it is to be closed. Any thread.
 void gyre_log_env_set_waits(leveldb_env_t *env, bool waits);
 
+/// Asks the processor for memory that is needed soon, without waiting for it.
+static inline void gyre_prefetch(const void *address) { __builtin_prefetch(address); }
+
 #ifdef __cplusplus
 }
 #endif

@@ -33,20 +33,27 @@ final class RecordCache: Sendable {
 
     private struct State: ~Copyable {
         var slab: RecordSlab
+        var large: LargeRecords
         /// By the low bits of a token: counts what the writer did to names of that kind.
         var changes = [UInt32](repeating: 0, count: 1_024)
         var figures = CacheFigures()
 
-        init(bytesMax: Int) { self.slab = RecordSlab(bytesMax: bytesMax) }
+        init(bytesMax: Int, largeBytesMax: Int) {
+            self.slab = RecordSlab(bytesMax: bytesMax)
+            self.large = LargeRecords(bytesMax: largeBytesMax)
+        }
 
         func kind(_ name: ObjectName) -> Int { Int(name.token.rawValue & 1_023) }
 
         mutating func outcome(_ name: ObjectName, _ depth: ReadDepth) -> StorageOutcome? {
             let outcome: StorageOutcome?
             switch depth {
-            case .digest: outcome = self.slab.committedDigest(name).map(StorageOutcome.digest)
+            case .digest:
+                outcome = (self.slab.committedDigest(name) ?? self.large.record(name)?.digest).map(
+                    StorageOutcome.digest)
             case .record, .tail:
-                guard let record = self.slab.record(name, isCommitted: true), record.startMissing(for: depth) == nil
+                guard let record = self.slab.record(name, isCommitted: true) ?? self.large.record(name),
+                    record.startMissing(for: depth) == nil
                 else { return nil }
                 outcome = RecordRules.read(.held(record), depth: depth)
             }
@@ -57,8 +64,13 @@ final class RecordCache: Sendable {
 
     private let state: Mutex<State>
 
-    /// An empty cache of `bytesMax` bytes.
-    init(bytesMax: Int) { self.state = Mutex(State(bytesMax: bytesMax)) }
+    /// An empty cache of `bytesMax` bytes, and up to `largeBytesMax` more while long records are read.
+    init(bytesMax: Int, largeBytesMax: Int = 0) {
+        self.state = Mutex(State(bytesMax: bytesMax, largeBytesMax: largeBytesMax))
+    }
+
+    /// Lets go of long records that nobody reads; wanted once a second.
+    func age() { _ = self.state.withLock { $0.large.age() } }
 
     /// How many records there are.
     var count: Int { self.state.withLock { $0.slab.count } }
@@ -68,9 +80,12 @@ final class RecordCache: Sendable {
 
     // MARK: - The writer
 
+    /// The writer is about to ask for the objects with these tokens.
+    func expect(_ tokens: [Token]) { self.state.withLock { $0.slab.expect(tokens) } }
+
     /// What the writer knows to stand under `name`, the commit under way included; nil when LevelDB must be asked.
     func record(_ name: ObjectName) -> ObjectRecord? {
-        self.state.withLock { $0.slab.record(name, isCommitted: false) }
+        self.state.withLock { $0.slab.record(name, isCommitted: false) ?? $0.large.record(name) }
     }
 
     /// Keeps what the commit under way writes. False when it is not kept; then nothing is known of `name`, and the writer
@@ -78,6 +93,7 @@ final class RecordCache: Sendable {
     func keep(_ name: ObjectName, _ record: ObjectRecord) -> Bool {
         self.state.withLock { state in
             state.changes[state.kind(name)] &+= 1
+            state.large.forget(name)
             return state.slab.keep(name, record, isCommitted: false)
         }
     }
@@ -86,6 +102,7 @@ final class RecordCache: Sendable {
     func forget(_ name: ObjectName) {
         self.state.withLock { state in
             state.changes[state.kind(name)] &+= 1
+            state.large.forget(name)
             state.slab.forget(name)
         }
     }
@@ -126,6 +143,7 @@ final class RecordCache: Sendable {
     func add(_ name: ObjectName, _ record: ObjectRecord, _ ticket: Ticket) {
         self.state.withLock { state in
             guard state.changes[state.kind(name)] == ticket.changes, !state.slab.holds(name) else { return }
+            if record.body.readableBytes > RecordSlab.entryBytesMax { return state.large.keep(name, record) }
             _ = state.slab.keep(name, record, isCommitted: true)
         }
     }

@@ -1,3 +1,4 @@
+import CLevelLog
 import Glibc
 import GyreBase
 import GyreStorage
@@ -80,6 +81,16 @@ struct RecordSlab: ~Copyable {
     }
 
     // MARK: - Looking up
+
+    /// Has the processor fetch what looks for these will need, all at once. One by one, each look waits for memory twice.
+    func expect(_ tokens: [Token]) {
+        for token in tokens { gyre_prefetch(self.table + self.home(token.rawValue)) }
+        for token in tokens {
+            let found = self.table[self.home(token.rawValue)]
+            guard found != 0 else { continue }
+            for line in 0..<4 { gyre_prefetch(self.memory + min(self.offset(found) + line * 64, self.capacity)) }
+        }
+    }
 
     /// The record under `name`; with `isCommitted`, only what is in the store.
     mutating func record(_ name: ObjectName, isCommitted: Bool) -> ObjectRecord? {

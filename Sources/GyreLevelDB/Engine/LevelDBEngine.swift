@@ -57,7 +57,7 @@ package final class LevelDBEngine: Sendable {
     ) throws(StoreOpenError) {
         self.path = path
         self.options = options
-        self.cache = RecordCache(bytesMax: options.recordCacheBytes)
+        self.cache = RecordCache(bytesMax: options.recordCacheBytes, largeBytesMax: options.largeCacheBytes)
         self.values = ValueFiles(inDirectory: path)
         self.keepsFiles = Atomic(options.keepsValueFiles)
         do {

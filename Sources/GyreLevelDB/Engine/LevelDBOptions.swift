@@ -33,6 +33,8 @@ package struct LevelDBOptions: Sendable {
     package var logStepBytes = 1 << 20
     /// The cache of records that were written or read last, in bytes; zero keeps none.
     package var recordCacheBytes = 24 << 20
+    /// The same for records that are too long for it, which stay only while they are read.
+    package var largeCacheBytes = 0
     /// Tables are split at this size.
     package var tableBytes = 8 << 20
     /// Data blocks are read and checked as a whole.

@@ -247,8 +247,13 @@ package final class StorageThreads: Sendable {
         var keeper = SpaceKeeper(self.engine)
         var none: [StorageRequest] = []
         var wait = SpaceKeeper.lookInterval
+        var agedAt = Mailbox.clock
         while self.space.take(into: &none, until: Mailbox.clock + wait) == .deadline {
             if self.hasFailed.load(ordering: .relaxed) { return }
+            if Mailbox.clock - agedAt >= SpaceKeeper.lookInterval {
+                agedAt = Mailbox.clock
+                self.engine.cache.age()
+            }
             wait = keeper.step()
         }
     }

@@ -44,6 +44,8 @@ package struct CommitWriter: ~Copyable {
     /// Commits that do without, as a walk was slow.
     private var commitsWithoutWalk = 0
     private static let commitsAfterSlowWalk = 256
+    /// The cache is told of so many writes ahead.
+    private static let expectedMost = 32
 
     /// A commit takes no further request from this many bytes of records on; LevelDB's own batches end at 4 GiB.
     package static let commitBytesMax = 8 << 20
@@ -79,6 +81,10 @@ package struct CommitWriter: ~Copyable {
         self.batchBytes = 0
         try self.lookAhead(requests[start..<end])
         while index < end, self.batchBytes < Self.commitBytesMax {
+            if (index - start).isMultiple(of: Self.expectedMost) {
+                self.engine.cache.expect(
+                    requests[index..<end].prefix(Self.expectedMost).compactMap { $0.written?.token })
+            }
             // A listing that takes its place among the writes must see those before it, and so must the walk of a removal: both
             // begin a commit.
             let request = requests[index]
