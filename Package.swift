@@ -126,20 +126,19 @@ let package = Package(
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreStorage",
                 "GyreNode", "GyreWire", "GyreLevelDB", "GyreMetrics", "GyreTracing", "GyreSecurity", "GyreTLS",
-                "CScripts",
-                nioCore,
-                nioPosix, nioLocks, logging,
+                "GyreSockets", "CScripts", nioCore, nioPosix, nioLocks, logging,
                 coreMetrics, lifecycle, tracing,
             ]
         ),
         module(
             "GyreClient",
             [
-                "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreWire", nioCore,
-                nioPosix, nioLocks, heap, clientLifecycle,
+                "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreWire", "GyreSockets",
+                nioCore, nioPosix, nioLocks, heap, clientLifecycle,
                 .target(name: "GyreTLS", condition: .when(traits: ["TLS"])),
             ]
         ),
+        module("GyreSockets", [nioCore]),
         module("GyreTLS", [nioSSL, nioTLS, nioCore]),
         module("GyreSecurity", ["GyreBase", "GyreMessages", crypto, cryptoExtras, certificates, asn1, nioCore]),
         module("GyreMetrics", [coreMetrics]),
@@ -255,7 +254,7 @@ let package = Package(
             [
                 "TestSocket",
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreWire", "GyreServer", "GyreClient",
-                "GyreSecurity", "GyreTLS", nioCore, nioPosix, nioEmbedded, logging,
+                "GyreSecurity", "GyreSockets", "GyreTLS", nioCore, nioPosix, nioEmbedded, logging,
             ]
         ),
         tests(

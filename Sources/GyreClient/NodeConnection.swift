@@ -2,6 +2,7 @@ import Glibc
 import GyreBase
 package import GyreMembership
 package import GyreMessages
+import GyreSockets
 package import GyreWire
 package import NIOCore
 import NIOPosix
@@ -101,7 +102,8 @@ package final class NodeConnection {
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let handlers = try encryption?.handlers(address.host) ?? []
-                    try channel.pipeline.syncOperations.addHandlers(handlers + [Receiver(bound.value, hello: hello)])
+                    try channel.pipeline.syncOperations.addHandlers(
+                        [DirectWrites()] + handlers + [Receiver(bound.value, hello: hello)])
                 }
             }
         let connecting =

@@ -1,6 +1,7 @@
 import Glibc
 import GyreBase
 import GyreMembership
+import GyreSockets
 import GyreTLS
 import Logging
 import NIOCore
@@ -141,6 +142,7 @@ struct Listeners: Sendable {
     ) -> @Sendable (any Channel) -> EventLoopFuture<Void> {
         { channel in
             channel.eventLoop.makeCompletedFuture {
+                try channel.pipeline.syncOperations.addHandler(DirectWrites())
                 if let makeDoor { try channel.pipeline.syncOperations.addHandler(makeDoor()) }
                 let make = { @Sendable in shell.value.map(makeHandler) }
                 let handler = try place.sockets?.handler(

@@ -23,12 +23,13 @@ enum Arrows {
             .union(platform),
         "GyreServer": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreNode GyreWire"
-                + " GyreLevelDB GyreMetrics GyreTracing GyreSecurity GyreTLS CScripts Tracing NIOCore NIOPosix NIOConcurrencyHelpers Logging CoreMetrics ServiceLifecycle"
+                + " GyreLevelDB GyreMetrics GyreTracing GyreSecurity GyreSockets GyreTLS CScripts Tracing NIOCore NIOPosix NIOConcurrencyHelpers Logging CoreMetrics ServiceLifecycle"
         ).union(platform),
         "GyreClient": words(
-            "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreWire GyreTLS NIOCore NIOPosix"
+            "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreWire GyreSockets GyreTLS NIOCore NIOPosix"
                 + " NIOConcurrencyHelpers HeapModule ServiceLifecycle"
         ).union(platform),
+        "GyreSockets": words("NIOCore").union(platform),
         "GyreTLS": words("NIOSSL NIOTLS NIOCore").union(platform),
         "GyreSecurity": words("GyreBase GyreMessages Crypto CryptoExtras X509 SwiftASN1 NIOCore").union(platform),
         "GyreMetrics": words("CoreMetrics").union(platform),

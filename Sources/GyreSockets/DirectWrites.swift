@@ -1,0 +1,62 @@
+import Glibc
+package import NIOCore
+
+/// Stands first on a connection, and hands a single short write to the socket by itself while the channel has nothing to send.
+///
+/// The channel's queue costs a tenth of what a node's thread does for a request. Everything else goes through it: long writes, several before a
+/// flush, those with a promise, and what the socket does not take. So do errors, which the channel meets when it tries the same bytes. Confined
+/// to the channel's loop.
+package final class DirectWrites: ChannelOutboundHandler {
+    package typealias OutboundIn = ByteBuffer
+
+    /// The channel counts no bytes that are held here, so they have to be few.
+    private static let bytesMost = 32 << 10
+
+    /// The descriptor is the channel's while that is active: it closes the one and says the other before it calls anybody.
+    private var socket: (channel: any Channel, descriptor: NIOBSDSocket.Handle)?
+    private var held: ByteBuffer?
+    /// Whether the channel may have bytes, which nothing must overtake.
+    private var isBehind = false
+
+    /// For one channel.
+    package init() {}
+
+    package func handlerAdded(context: ChannelHandlerContext) {
+        self.socket = try? context.pipeline.syncOperations.withUnsafeTransportIfAvailable {
+            (descriptor: NIOBSDSocket.Handle) in (context.channel, descriptor)
+        }
+    }
+
+    package func handlerRemoved(context: ChannelHandlerContext) { (self.socket, self.held) = (nil, nil) }
+
+    package func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+        if let earlier = self.held.take() {
+            self.isBehind = true
+            context.write(NIOAny(earlier), promise: nil)
+        } else if !self.isBehind, case .none = promise {
+            let bytes = Self.unwrapOutboundIn(data)
+            if bytes.readableBytes <= Self.bytesMost {
+                self.held = bytes
+                return
+            }
+        }
+        self.isBehind = true
+        context.write(data, promise: promise)
+    }
+
+    package func flush(context: ChannelHandlerContext) {
+        if var bytes = self.held.take() {
+            if let (channel, descriptor) = self.socket, channel.isActive {
+                bytes.readWithUnsafeReadableBytes {
+                    max(0, send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL)))
+                }
+            }
+            guard bytes.readableBytes > 0 else { return }
+            self.isBehind = true
+            context.write(NIOAny(bytes), promise: nil)
+        }
+        guard self.isBehind else { return }
+        context.flush()
+        self.isBehind = (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) != 0
+    }
+}
