@@ -7,13 +7,13 @@ import Testing
 @Suite("A Redis client of a node that stops", .serialized, .timeLimit(.minutes(1)))
 struct RespStopTests {
     /// Sets a key again and again until the connection ends, and returns every answer there was, each once.
-    private static func setUntilTheEnd(_ port: UInt16) async -> [RespAnswer] {
+    private static func setUntilTheEnd(_ key: String, _ port: UInt16) async -> [RespAnswer] {
         await withCheckedContinuation { continuation in
             // On a thread of its own: the few threads that tests share must not be used up.
             Thread.detachNewThread {
                 var answers: [RespAnswer] = []
                 guard let socket = try? RespSocket(port: port) else { return continuation.resume(returning: []) }
-                while let answer = try? socket.ask("SET", "k", "v") {
+                while let answer = try? socket.ask("SET", key, "v") {
                     if !answers.contains(answer) { answers.append(answer) }
                 }
                 continuation.resume(returning: answers)
@@ -28,12 +28,13 @@ struct RespStopTests {
             $0.socketThreads = threads
         }
         let port = test.resp
-        async let first = Self.setUntilTheEnd(port)
-        async let second = Self.setUntilTheEnd(port)
+        async let first = Self.setUntilTheEnd("a", port)
+        async let second = Self.setUntilTheEnd("b", port)
         let socket = try RespSocket(port: port)
-        while try socket.ask("GET", "k") == .null { try await Task.sleep(for: .milliseconds(1)) }
+        while try socket.ask("EXISTS", "a", "b") != .integer(2) { try await Task.sleep(for: .milliseconds(1)) }
         try await test.stop()
-        #expect(await [first, second] == [[.simple("OK")], [.simple("OK")]])
+        let answers = await [first, second]
+        #expect(answers == [[.simple("OK")], [.simple("OK")]])
     }
 
     @Test("does not hold it up while it waits for an element")
