@@ -52,8 +52,6 @@ package final class GyreServer: Sendable {
         let storage: StorageThreads
     }
 
-    private static let readAheadBytes = 64 << 20
-
     /// The shell's place; filled on the loop once the disk has been read.
     typealias ShellBox = NIOLoopBoundBox<NodeShell?>
 
@@ -119,7 +117,7 @@ package final class GyreServer: Sendable {
         }
         do {
             // The disk is faster than clients, so it reads no further ahead of the loop than that. Short groups are not worth counting.
-            let unseen = MemoryBudget(most: Self.readAheadBytes)
+            let unseen = MemoryBudget(most: memory.readAheadBytes)
             let storage = try StorageThreads(
                 directory.engine,
                 mayRead: { bytes in
@@ -244,8 +242,9 @@ extension GyreServer {
             case .interval: .interval
             case .none: .none
             }
-        settings.recordCacheBytes = max(
-            settings.recordCacheBytes, min(64 << 20, (options.memoryMax ?? SystemMemory.share) / 8))
+        let share = (options.memoryMax ?? SystemMemory.share) / 8
+        settings.recordCacheBytes = max(settings.recordCacheBytes, min(64 << 20, share))
+        settings.largeCacheBytes = min(256 << 20, share)
         settings.hintBytesMax = options.hintBytesMax
         let directory: DataDirectory
         do throws(DataDirectoryError) {

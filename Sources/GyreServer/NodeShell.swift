@@ -37,6 +37,8 @@ final class NodeShell {
     /// Copies a record that is in memory, and says whether it was; `cached` is the buffer for that.
     var copyCached: (ObjectName, inout ByteBuffer) -> Bool = { _, _ in false }
     private var cached = ByteBuffer()
+    /// Bytes of long records that memory has answered with since the last flush.
+    private var longBytes = 0
     private var shedding = Shedding()
     private(set) var storageBatch: [StorageRequest] = []
     /// So many requests go to the disk before the turn ends.
@@ -58,6 +60,7 @@ final class NodeShell {
     }
     /// What clients make the node keep, requests and answers together.
     let memory: MemoryBudget
+    var coming = ComingAnswers()
     /// Outbound links by address, from the dial on.
     var linksByAddress: [PeerAddress: PeerLink] = [:]
     /// Outbound links by node, from the welcome on.
@@ -292,6 +295,7 @@ final class NodeShell {
     private func onSecond() {
         self.readClock()
         self.redis.onSecond(self.node.membership.members)
+        self.coming.age()
         self.dialClaims()
         self.checkCertificates()
         self.releaseMarkers()
@@ -387,6 +391,12 @@ final class NodeShell {
         guard case .read(let tag, let name, let depth) = request, let outcome = self.lookUp(name, depth) else {
             return false
         }
+        if case .record(let record, _) = outcome, record.readableBytes > ObjectRecord.largeBytes {
+            // No socket takes anything before the turn ends, so the rest goes by the reader's thread, which waits for this one.
+            guard self.longBytes + record.readableBytes <= self.memory.readAheadBytes else { return false }
+            self.longBytes += record.readableBytes
+            self.scheduleFlush()
+        }
         self.deliver(.storage(StorageReply(tag: tag, outcome: outcome)))
         return true
     }
@@ -412,6 +422,7 @@ final class NodeShell {
 
     func flush() {
         self.flushIsScheduled = false
+        self.longBytes = 0
         self.submitBatch()
         // What becomes dirty while writing waits for the next turn.
         let links = self.dirtyLinks

@@ -15,6 +15,12 @@ struct ConnectionOutput {
     private var countedBytes = 0
     private var isAnnounced = false
     private var hasPassed = false
+    /// What the channel had at the last look, and how many writes will lead to another look when they have left.
+    fileprivate var pendingBytes = 0
+    fileprivate var looksToCome = 0
+
+    /// Bytes that the socket did not take yet. Those in the channel count only while it is certain that their leaving is noticed.
+    var unsentBytes: Int { self.bytes.readableBytes + (self.looksToCome > 0 || self.hasPassed ? self.pendingBytes : 0) }
 
     /// From this many bytes on, the output of a turn goes to the channel in pieces: one buffer can hold 4 GiB, and what it holds is
     /// copied whenever it grows.
@@ -98,10 +104,10 @@ struct ConnectionOutput {
     }
 
     /// Uses the room of what was written again, up to `bytesMax`, unless something was said while the channel wrote.
-    mutating func reuse(_ written: consuming ByteBuffer, upTo bytesMax: Int = .max) {
+    mutating func reuse(_ written: inout ByteBuffer, upTo bytesMax: Int) {
         guard self.bytes.readableBytes == 0, written.capacity <= bytesMax else { return }
         written.clear()
-        self.bytes = written
+        swap(&self.bytes, &written)
     }
 }
 
@@ -147,7 +153,8 @@ extension AnsweringConnection {
     /// Tells the shell what the client makes the node keep now, if that is worth a look.
     func countMemory() {
         guard let context = self.context else { return }
-        let bytes = self.answerBytes + context.pendingBytes
+        self.output.pendingBytes = context.pendingBytes
+        let bytes = self.answerBytes + self.output.pendingBytes
         let change = (bytes < ConnectionOutput.lookBytes ? 0 : bytes) - self.countedBytes
         self.shell.memory.count(change)
         self.countedBytes += change
@@ -179,7 +186,7 @@ extension AnsweringConnection {
     /// Writes what this turn produced; then the turn's room may be used for more requests.
     func flush() {
         guard let context = self.context else { return }
-        let rest = self.output.takeRest()
+        var rest = self.output.takeRest()
         self.shell.counters.sentBytes &+= UInt64(rest?.readableBytes ?? 0)
         if self.isClosing, self.isAnswered {
             // Closing at once would throw away what the socket did not take yet.
@@ -188,16 +195,22 @@ extension AnsweringConnection {
             }
             return self.watchOutput(context)
         }
-        if let rest {
+        // Without a second owner, or its room could not be used again.
+        if var rest = rest.take() {
             if self.output.isLookDue() || self.countedBytes > 0 {
-                context.writeAndFlush(NIOAny(rest)).assumeIsolated().whenComplete { _ in self.countMemory() }
+                self.output.looksToCome += 1
+                context.writeAndFlush(NIOAny(rest)).assumeIsolated().whenComplete { result in
+                    self.output.looksToCome -= 1
+                    self.countMemory()
+                    if case .success = result { self.resumeReading() }
+                }
                 self.countMemory()
             } else {
                 context.writeAndFlush(NIOAny(rest), promise: nil)
             }
-            self.output.reuse(rest, upTo: Self.idleOutputBytesMax)
+            self.output.reuse(&rest, upTo: Self.idleOutputBytesMax)
         }
-        if !context.channel.isWritable { self.watchOutput(context) }
+        if self.waitsForReader(context) { self.watchOutput(context) }
         self.resumeReading()
     }
 
@@ -206,6 +219,12 @@ extension AnsweringConnection {
         guard !self.isReadingPaused else { return }
         self.isReadingPaused = true
         try? self.context?.channel.syncOptions?.setOption(.autoRead, value: false)
+        if let context = self.context, self.waitsForReader(context) { self.watchOutput(context) }
+    }
+
+    /// Whether nothing goes on until the other side takes answers.
+    private func waitsForReader(_ context: ChannelHandlerContext) -> Bool {
+        self.isReadingPaused && self.output.looksToCome > 0 || !context.channel.isWritable
     }
 
     /// Reads on, if there is room again.
@@ -225,7 +244,7 @@ extension AnsweringConnection {
         watch.begin(on: context.eventLoop, span: self.shell.limits.clientStallTimeout) { [weak self] in
             guard let self, let context = self.context else { return nil }
             let pending = context.pendingBytes
-            guard pending > 0, self.isClosing || !context.channel.isWritable else { return nil }
+            guard pending > 0, self.isClosing || self.waitsForReader(context) else { return nil }
             return self.output.handedBytes - pending
         } onStall: { [weak self] in
             guard let self, let context = self.context else { return }

@@ -52,7 +52,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     private var inFlight = RequestSlots<InFlight>()
     private var inFlightCount = 0
     /// Those in flight whose answer is likely to carry values.
-    private var readsInFlight = 0
+    private var readsInFlight = 0 { didSet { self.shell.coming.count(self.readsInFlight, inPlaceOf: oldValue) } }
     private var requestBytes = 0
     /// Bytes of a client's frame that is not whole yet, as far as they are charged.
     private var unfinishedBytes = 0
@@ -64,7 +64,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     private lazy var origin = AccessOrigin(
         listener: self.access.requester == .owner ? "socket" : "gyre", address: self.remote)
 
-    static let idleOutputBytesMax = 1 << 20
+    static let idleOutputBytesMax = ConnectionOutput.lookBytes
 
     /// - Parameter access: who asks, where that is known before anything is said.
     init(id: UInt64, shell: NodeShell, access: ConnectionAccess) {
@@ -97,6 +97,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
 
     func channelInactive(context: ChannelHandlerContext) {
         self.phase = .closed
+        self.readsInFlight = 0
         self.forgetMemory()
         self.chargeUnfinished(0)
         self.shell.requestBytes -= self.requestBytes
@@ -316,9 +317,9 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             return false
         }
         let room = self.shell.answerRoom
-        if self.inFlightCount == 0 { return self.output.bytes.readableBytes < max(room, 1) }
+        if self.inFlightCount == 0 { return self.output.unsentBytes < max(room, 1) }
         return self.requestBytes < limits.requestBytesPause
-            && self.output.bytes.readableBytes + self.readsInFlight * self.pace.bytesExpected < room
+            && self.output.unsentBytes + self.readsInFlight * self.pace.bytesExpected < room
     }
 
     var answerBytes: Int { self.output.bytes.readableBytes }

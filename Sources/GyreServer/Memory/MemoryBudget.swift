@@ -19,6 +19,8 @@ package final class MemoryBudget: Sendable {
     package var held: Int { self.taken.load(ordering: .relaxed) }
     /// What may still be taken.
     package var left: Int { max(0, self.most - self.held) }
+    /// So many bytes of records may be read before sockets were offered those before them.
+    var readAheadBytes: Int { min(8 << 20, self.most / 32) }
 
     /// Takes room; false when there is none, and then nothing was taken.
     package func take(_ bytes: Int) -> Bool {

@@ -5,8 +5,9 @@ import NIOCore
 extension NodeShell {
     /// Lets go of a value for which there is no room, rather than keep it for its client.
     func bounded(_ response: ClientResponse) -> ClientResponse {
-        guard case .found(let record) = response, !self.hasRoom(for: record.readableBytes) else { return response }
-        return .failed(.overloaded)
+        guard case .found(let record) = response else { return response }
+        self.coming.note(record.readableBytes)
+        return self.hasRoom(for: record.readableBytes) ? response : .failed(.overloaded)
     }
 
     /// Whether an answer of so many bytes may be kept for its client.
@@ -23,5 +24,5 @@ extension NodeShell {
 
     /// Bytes of answers up to which a connection is read on. The fuller the memory, the fewer: so those who take much and read slowly wait
     /// first, and there is always room for others.
-    var answerRoom: Int { min(self.limits.clientOutputPauseBytes, self.memory.left / 16) }
+    var answerRoom: Int { min(self.limits.clientOutputPauseBytes, max(0, self.memory.left - self.coming.bytes) / 16) }
 }

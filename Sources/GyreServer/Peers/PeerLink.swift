@@ -2,6 +2,7 @@ import GyreBase
 import GyreMembership
 import GyreMessages
 import GyreNode
+import GyreSockets
 import GyreTLS
 import GyreWire
 import Logging
@@ -237,7 +238,7 @@ final class PeerLink: ChannelInboundHandler {
 
     /// Writes what this turn produced.
     func flush() {
-        guard let context = self.context, let rest = self.output.takeRest() else { return }
+        guard let context = self.context, var rest = self.output.takeRest() else { return }
         self.shell.counters.sentBytes &+= UInt64(rest.readableBytes)
         if self.output.isLookDue() || self.countedBytes > 0 {
             context.writeAndFlush(self.wrapOutboundOut(rest)).assumeIsolated().whenComplete { _ in self.countMemory() }
@@ -245,7 +246,7 @@ final class PeerLink: ChannelInboundHandler {
         } else {
             context.writeAndFlush(self.wrapOutboundOut(rest), promise: nil)
         }
-        self.output.reuse(rest)
+        self.output.reuse(&rest, upTo: 1 << 20)
     }
 
     /// Tells the shell what the peer has not taken yet; what is less than a look is worth counts as nothing.
@@ -301,7 +302,7 @@ extension NodeShell {
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let handlers = try contexts?.peerHandlers() ?? []
-                    try channel.pipeline.syncOperations.addHandlers(handlers + [bound.value])
+                    try channel.pipeline.syncOperations.addHandlers([DirectWrites()] + handlers + [bound.value])
                 }
             }
         // A literal address needs no resolver, which would cost a thread each time.

@@ -40,7 +40,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     private var requestBytes = 0
     private var pace = AnswerPace()
     /// Values that are likely to be in the answers that are waited for.
-    private var valuesWaiting = 0
+    private var valuesWaiting = 0 { didSet { self.shell.coming.count(self.valuesWaiting, inPlaceOf: oldValue) } }
     /// Bytes of answers that are known and wait for an earlier one.
     private var answerBytesHeld = 0
     /// Bytes of commands that are not whole or not begun, as far as they are charged.
@@ -95,6 +95,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
         self.pipeline.removeAll()
         self.leaveAll()
         self.waiter?.cancel()
+        self.valuesWaiting = 0
         self.forgetMemory()
         self.charge(-self.requestBytes)
         self.commandBytesHeld = 0
@@ -170,7 +171,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
         else {
             return false
         }
-        let outputBytes = self.output.bytes.readableBytes
+        let outputBytes = self.output.unsentBytes
         let room = self.shell.answerRoom
         if self.pipeline.isEmpty { return outputBytes < max(room, 1) }
         let answerBytes = outputBytes + self.answerBytesHeld + self.valuesWaiting * self.pace.bytesExpected
