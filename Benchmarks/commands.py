@@ -27,6 +27,7 @@ KINDS = {
     "SADD": ["SADD", f"s{ANY}", "member"],
     "ZADD": ["ZADD", f"z{ANY}", ANY, "member"],
     "LPUSH": ["LPUSH", f"l{ANY}", VALUE],
+    "LPUSH on one queue": ["LPUSH", "queue", VALUE[:20]],
     "HGETALL of 10 fields": ["HGETALL", "ten"],
 }
 # What fills a collection, and what changes one member of it.

@@ -1,28 +1,30 @@
 """Processor time of a request, by thread, of one node with and without threads of their own for sockets (`--io-threads 1`).
 
-Both in turn, driven by redis-benchmark with 64 clients; prints medians.
+Both run at the same time and are driven in short turns, so that they meet the same machine: redis-benchmark with 64 clients. Prints medians.
 
 usage: threads.py GYRE [ROUNDS=5] [FLAG_OF_SERVE …]
 """
 
 import collections
-import os
+import contextlib
 import re
 import statistics
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
-WORKLOADS = [("set", 1, 100_000), ("get", 1, 100_000), ("set", 16, 500_000), ("get", 16, 500_000)]
+WORKLOADS = [("set", 1, 10_000), ("get", 1, 10_000), ("set", 16, 50_000), ("get", 16, 100_000)]
+TURNS = 10
 
 
-def ticks(process: int) -> dict[str, int]:
+def nanoseconds(process: int) -> collections.Counter[str]:
     """What the threads have used so far, by name; those of one kind differ in a number."""
-    used: dict[str, int] = collections.Counter()
-    for stat in Path(f"/proc/{process}/task").glob("*/stat"):
-        name, rest = re.fullmatch(r"\d+ \((.*)\) (.*)\n", stat.read_text()).groups()
-        used[name.rstrip("0123456789-")] += sum(map(int, rest.split()[11:13]))
+    used: collections.Counter[str] = collections.Counter()
+    for task in Path(f"/proc/{process}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            used[(task / "comm").read_text().rstrip("0123456789-\n")] += int((task / "schedstat").read_text().split()[0])
     return used
 
 
@@ -31,7 +33,8 @@ def load(port: str, test: str, depth: int, count: int) -> None:
     subprocess.run(["redis-benchmark", "-p", port, "-t", test, *shape], check=True, stdout=subprocess.DEVNULL)
 
 
-def measure(gyre: str, threads: int, flags: list[str], results: dict) -> None:
+@contextlib.contextmanager
+def serving(gyre: str, threads: int, flags: list[str]) -> Iterator[tuple[int, str]]:
     with tempfile.TemporaryDirectory() as home:
         places = ["--data", home + "/data", "--listen", "127.0.0.1:0", "--resp", "127.0.0.1:0"]
         command = [gyre, "serve", "--name", "n1", "--replicas", "1", *places, "--io-threads", str(threads), *flags]
@@ -39,24 +42,29 @@ def measure(gyre: str, threads: int, flags: list[str], results: dict) -> None:
         try:
             port = re.search(r"resp=\S*:(\d+)", node.stdout.readline()).group(1)
             load(port, "set", 1, 30_000)
-            for test, depth, count in WORKLOADS:
-                before = ticks(node.pid)
-                load(port, test, depth, count)
-                after = ticks(node.pid)
-                micros = {name: (after[name] - before[name]) * 1e6 / os.sysconf("SC_CLK_TCK") / count for name in after}
-                for name, value in {**micros, "all": sum(micros.values())}.items():
-                    results[test, depth][threads][name].append(value)
+            yield node.pid, port
         finally:
             node.terminate()
             node.wait()
 
 
+def measure(nodes: list[tuple[int, str]], results: dict) -> None:
+    for test, depth, count in WORKLOADS:
+        before = [nanoseconds(process) for process, _ in nodes]
+        for _, port in nodes * TURNS:
+            load(port, test, depth, count)
+        for threads, (process, _) in enumerate(nodes):
+            used = nanoseconds(process) - before[threads]
+            for name, value in {**used, "all": used.total()}.items():
+                results[test, depth][threads][name].append(value / 1_000 / count / TURNS)
+
+
 def main() -> None:
     gyre, rounds, flags = sys.argv[1], int((sys.argv + ["5"])[2]), sys.argv[3:]
     results = collections.defaultdict(lambda: collections.defaultdict(lambda: collections.defaultdict(list)))
-    for round in range(rounds):
-        for threads in (0, 1) if round % 2 else (1, 0):
-            measure(gyre, threads, flags, results)
+    for _ in range(rounds):
+        with serving(gyre, 0, flags) as without, serving(gyre, 1, flags) as with_one:
+            measure([without, with_one], results)
     for (test, depth), by_threads in results.items():
         for threads, parts in sorted(by_threads.items()):
             medians = sorted(((statistics.median(values), name) for name, values in parts.items()), reverse=True)
