@@ -36,6 +36,7 @@ final class PeerLink: ChannelInboundHandler {
     private var isWritable = false
     /// Bytes that the peer has not taken, as the shell knows them.
     private var countedBytes = 0
+    private var values: WaitingValues
     /// Whether the connection is encrypted, and whose certificate was shown.
     private var security = ConnectionSecurity(isEncrypted: false)
     /// Whether the other end is this very node.
@@ -51,6 +52,7 @@ final class PeerLink: ChannelInboundHandler {
         self.address = address
         self.shell = shell
         self.outputMost = shell.peerOutputMost
+        self.values = WaitingValues(shell.memory, bytesGranted: self.outputMost)
         self.handshakeDeadline = shell.now.instant.advanced(by: shell.limits.handshakeTimeout)
     }
 
@@ -216,9 +218,25 @@ final class PeerLink: ChannelInboundHandler {
 
     /// Appends a message to the output of this turn; false when it was dropped.
     func send(_ message: PeerMessage) -> Bool {
-        guard case .open = self.phase, self.context != nil, self.isWritable,
-            self.output.bytes.readableBytes < self.outputMost
-        else { return false }
+        guard case .open = self.phase, self.context != nil else { return false }
+        if self.isBusy || !self.values.isEmpty, case .forwarded(let tag, .found(let record)) = message,
+            record.readableBytes >= WaitingValues.bytesLeast
+        {
+            return self.values.append(record, tag: tag, at: self.shell.now.instant)
+                || self.send(.forwarded(tag: tag, .failed(.overloaded)))
+        }
+        return self.isWritable && self.output.bytes.readableBytes < self.outputMost && self.speak(message)
+    }
+
+    /// Whether long values wait. Then so much is to be written that `onWritten` is certain to follow.
+    private var isBusy: Bool { self.countedBytes + self.output.bytes.readableBytes >= 16 * ConnectionOutput.lookBytes }
+
+    private func onWritten() {
+        self.countMemory()
+        while !self.isBusy, let message = self.values.next() { _ = self.speak(message) }
+    }
+
+    private func speak(_ message: PeerMessage) -> Bool {
         if self.version < WireLimits.protocolVersion {
             guard let known = message.spoken(in: self.version) else { return true }
             return self.write(known)
@@ -241,7 +259,7 @@ final class PeerLink: ChannelInboundHandler {
         guard let context = self.context, var rest = self.output.takeRest() else { return }
         self.shell.counters.sentBytes &+= UInt64(rest.readableBytes)
         if self.output.isLookDue() || self.countedBytes > 0 {
-            context.writeAndFlush(self.wrapOutboundOut(rest)).assumeIsolated().whenComplete { _ in self.countMemory() }
+            context.writeAndFlush(self.wrapOutboundOut(rest)).assumeIsolated().whenComplete { _ in self.onWritten() }
             self.countMemory()
         } else {
             context.writeAndFlush(self.wrapOutboundOut(rest), promise: nil)
@@ -272,6 +290,7 @@ final class PeerLink: ChannelInboundHandler {
         self.context = nil
         self.countMemory()
         self.dropEarly()
+        while self.values.next() != nil { self.shell.counters.peerMessagesDropped += 1 }
         if self.shell.linksByAddress[self.address] === self { self.shell.linksByAddress[self.address] = nil }
         if case .open(let node) = phase { self.shell.linkClosed(self, to: node) }
     }
