@@ -44,6 +44,9 @@ package struct MerkleForest: Sendable {
     private var trees: [MerkleTree?]
     /// By partition: the first leaf that is not scanned yet, or `unbuilt`. So a change counts if its leaf is below.
     private var nextLeaves: [Int16]
+    /// Changes that are not in `trees` yet. Each lands in memory that the processor has to fetch, and for many in a row it waits once.
+    private var pending: [(partition: Int, leaf: Int, delta: UInt64)] = []
+    private static let pendingMost = 32
 
     /// All partitions unbuilt.
     package init(shape: MerkleShape, salt: MerkleSalt) {
@@ -63,13 +66,15 @@ package struct MerkleForest: Sendable {
         let leaf = self.shape.leaf(of: token)
         guard leaf < self.nextLeaves[partition] else { return }
         let delta = self.salt.element(token, digest: new) &- self.salt.element(token, digest: old)
-        self.add(delta, to: leaf, of: partition)
+        guard case .some = self.trees[partition] else { return self.add(delta, to: leaf, of: partition) }
+        self.pending.append((partition, leaf, delta))
+        if self.pending.count == Self.pendingMost { self.settle() }
     }
 
     /// Makes all partitions ready and empty; only right for a store that was just created.
     package mutating func markEmpty() {
         for partition in self.trees.indices {
-            self.trees[partition] = nil
+            self.replace(partition, by: nil)
             self.nextLeaves[partition] = Self.ready
         }
     }
@@ -77,7 +82,7 @@ package struct MerkleForest: Sendable {
     /// Forgets the tree of `partition`, which becomes unbuilt and gives its memory back.
     package mutating func drop(_ partition: Int) {
         guard self.trees.indices.contains(partition) else { return }
-        self.trees[partition] = nil
+        self.replace(partition, by: nil)
         self.nextLeaves[partition] = Self.unbuilt
     }
 
@@ -86,7 +91,7 @@ package struct MerkleForest: Sendable {
     /// Starts to build the tree of `partition` from its first leaf; whatever was known of it is forgotten.
     package mutating func beginBuild(_ partition: Int) {
         precondition(self.trees.indices.contains(partition), "partition \(partition) of \(self.trees.count)")
-        self.trees[partition] = nil
+        self.replace(partition, by: nil)
         self.nextLeaves[partition] = 0
     }
 
@@ -118,6 +123,7 @@ package struct MerkleForest: Sendable {
             throw .notBuilt(partition: partition)
         }
         let sum = try self.sums(of: objects, in: leaf..<leaf + 1, of: partition)[0]
+        self.settle()
         let held = self.trees[partition]?.leaf(leaf) ?? 0
         guard sum != held else { return false }
         self.add(sum &- held, to: leaf, of: partition)
@@ -127,7 +133,7 @@ package struct MerkleForest: Sendable {
 
     /// Makes `partition` ready with `tree`, read from a checkpoint.
     mutating func install(_ tree: MerkleTree, partition: Int) {
-        self.trees[partition] = tree.leaves.contains { $0 != 0 } ? tree : nil
+        self.replace(partition, by: tree.leaves.contains { $0 != 0 } ? tree : nil)
         self.nextLeaves[partition] = Self.ready
     }
 
@@ -150,13 +156,15 @@ package struct MerkleForest: Sendable {
     /// the next change would copy it.
     package func tree(of partition: Int) -> MerkleTree? {
         guard self.isReady(partition) else { return nil }
-        return self.trees[partition] ?? MerkleTree()
+        var tree = self.trees[partition] ?? MerkleTree()
+        for change in self.pending where change.partition == partition { tree.add(change.delta, to: change.leaf) }
+        return tree
     }
 
     /// The root of `partition`; nil unless it is ready.
     package func root(of partition: Int) -> UInt64? {
         guard self.isReady(partition) else { return nil }
-        return self.trees[partition]?.root ?? 0
+        return self.pending.reduce(self.trees[partition]?.root ?? 0) { $1.partition == partition ? $0 &+ $1.delta : $0 }
     }
 
     /// The 32 inners of `partition`; nil unless it is ready.
@@ -172,6 +180,15 @@ package struct MerkleForest: Sendable {
     package var treeBytes: Int { self.trees.reduce(0) { $0 + ($1?.bytes ?? 0) } }
 
     // MARK: - Inside
+
+    private mutating func settle() {
+        while let change = self.pending.popLast() { self.trees[change.partition]?.add(change.delta, to: change.leaf) }
+    }
+
+    private mutating func replace(_ partition: Int, by tree: MerkleTree?) {
+        self.settle()
+        self.trees[partition] = tree
+    }
 
     private mutating func add(_ delta: UInt64, to leaf: Int, of partition: Int) {
         guard delta != 0 else { return }

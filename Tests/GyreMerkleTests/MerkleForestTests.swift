@@ -103,6 +103,7 @@ import Testing
         for _ in 0..<40 { change(&random) }
         for partition in [2, 3] {
             #expect(forest.tree(of: partition) == naive.tree(of: partition, shape), "seed \(seed)")
+            #expect(forest.root(of: partition) == naive.tree(of: partition, shape).root, "seed \(seed)")
         }
         #expect(forest.leavesCorrected == 0)
     }
