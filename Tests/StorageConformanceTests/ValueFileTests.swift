@@ -87,6 +87,21 @@ struct ValueFileTests {
         #expect(engine.figures.diskBytes < before * 5 / 4)
     }
 
+    @Test(arguments: [true, false])
+    func aFileThatHasJustLostMostGetsItsHolesOneLookLater(mayWait: Bool) throws {
+        let engine = try self.open()
+        var writer = try CommitWriter(engine)
+        var counter: UInt64 = 0
+        var values: [ObjectName: ByteBuffer] = [:]
+        for _ in 0..<4 { values = try self.put(0..<60, &writer, counter: &counter) }
+        let before = engine.figures.diskBytes
+        try engine.sweepValues(mayWait: mayWait)
+        #expect((engine.figures.diskBytes > before / 2) == mayWait)
+        try engine.sweepValues(mayWait: mayWait)
+        #expect(engine.figures.diskBytes < before / 2)
+        #expect(try self.count(engine, values) == 60)
+    }
+
     /// Whoever reads asks LevelDB first and the file afterwards, and both change meanwhile.
     @Test func readersSeeOneValueOrTheOther() throws {
         let engine = try self.open { $0.durability = .none }

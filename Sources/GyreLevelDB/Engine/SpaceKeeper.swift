@@ -37,6 +37,8 @@ struct SpaceKeeper {
     private static let sliceBytes: Int64 = 32 << 20
     /// No round begins while more is written between two looks: LevelDB merges then by itself.
     private static let calmBytes: Int64 = 1 << 20
+    /// So much room on the disk lasts for some seconds, whatever is written.
+    private static let plentyBytes: UInt64 = 8 << 30
 
     private let engine: LevelDBEngine
     /// What is left of the round under way, the next slice last.
@@ -55,7 +57,7 @@ struct SpaceKeeper {
     /// Looks, or does one slice, and says how long to wait until the next call, in nanoseconds.
     mutating func step() -> Int64 {
         // A disk that cannot be read is found out by those who need it.
-        try? self.engine.sweepValues()
+        try? self.engine.sweepValues(mayWait: self.engine.room.map { $0.free >= Self.plentyBytes } ?? false)
         let database = self.engine.database
         if self.slices.isEmpty { self.beginRoundIfDue() }
         // LevelDB's own merges come first, and a disk that is nearly full has no room for both versions of a table.

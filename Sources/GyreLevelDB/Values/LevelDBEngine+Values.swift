@@ -73,10 +73,15 @@ extension LevelDBEngine {
         return places
     }
 
-    /// Gives the disk back what large records took that were replaced or removed.
-    func sweepValues() throws(StorageFailure) {
-        for number in self.values.due() {
+    /// Gives the disk back what large records took that were replaced or removed. Where that `mayWait`, some is left for the next call.
+    func sweepValues(mayWait: Bool = true) throws(StorageFailure) {
+        for (number, lost) in self.values.due() {
             let living = try self.places(inFile: number)
+            // Each hole keeps the disk busy, and a file that has just lost half of what it had will soon go as a whole.
+            if !living.isEmpty, lost > living.reduce(0, { $0 + UInt64($1.length) }), mayWait {
+                self.values.putOff(number)
+                continue
+            }
             // What takes the place of the garbage must survive whatever the garbage would have.
             if self.options.durability != .always { try self.database.sync() }
             self.values.sweep(number, living: living)

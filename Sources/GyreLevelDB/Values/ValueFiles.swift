@@ -37,7 +37,7 @@ final class ValueFiles: Sendable {
     private static let fileBytesMost: UInt64 = 64 << 20
     /// So much garbage in a file is given back at once; less of it when no more comes.
     private static let garbageMost: UInt64 = 4 << 20
-    /// So many files are looked through in one step.
+    /// So many files are looked through in one step, besides those that were put off.
     private static let filesPerSweep = 8
     private static let prefix = "values-"
 
@@ -45,6 +45,8 @@ final class ValueFiles: Sendable {
         var bytes: UInt64 = 0
         /// Whether none came since the last look.
         var isOld = false
+        /// Whether there is more from before the last look.
+        var isPutOff = false
     }
 
     private struct State {
@@ -137,17 +139,19 @@ final class ValueFiles: Sendable {
         }
     }
 
-    /// Appends `bytes` to a file that was lent.
-    func write(_ bytes: ByteBuffer, to file: inout ValueFile, pace: Pace?) throws(StorageFailure) {
+    /// Appends the two to a file that was lent; in one call, since Linux caches a file in pieces as large as they were written.
+    func write(_ head: ByteBuffer, _ body: ByteBuffer, to file: inout ValueFile, pace: Pace?) throws(StorageFailure) {
         let step = pace?.stepBytes ?? .max
         var written = 0
-        while written < bytes.readableBytes {
-            let count = bytes.withUnsafeReadableBytes { bytes in
-                self.call {
-                    pwrite(
-                        file.descriptor, bytes.baseAddress?.advanced(by: written),
-                        min(bytes.count - written, step),
-                        off_t(file.end) + off_t(written))
+        while written < head.readableBytes + body.readableBytes {
+            let count = head.withUnsafeReadableBytes { head in
+                body.withUnsafeReadableBytes { body in
+                    let first = head.dropFirst(written)
+                    let second = body.dropFirst(max(0, written - head.count)).prefix(max(0, step - first.count))
+                    let parts = [first, second].map(UnsafeRawBufferPointer.init(rebasing:)).map {
+                        iovec(iov_base: UnsafeMutableRawPointer(mutating: $0.baseAddress), iov_len: $0.count)
+                    }
+                    return self.call { pwritev(file.descriptor, parts, 2, off_t(file.end) + off_t(written)) }
                 }
             }
             guard count >= 0 else { throw self.failure("write", file.number) }
@@ -199,15 +203,16 @@ final class ValueFiles: Sendable {
 
     // MARK: - Space
 
-    /// Files to look through now, which nothing is written to any more.
-    func due() -> [UInt64] {
-        let (due, ended) = self.state.withLock { state -> ([UInt64], [ValueFile]) in
-            var due: [UInt64] = []
+    /// Files to look through now, which nothing is written to any more, and the bytes that each has lost lately.
+    func due() -> [(number: UInt64, lost: UInt64)] {
+        let (due, ended) = self.state.withLock { state -> ([(UInt64, UInt64)], [ValueFile]) in
+            var due: [(UInt64, UInt64)] = []
             var ended: [ValueFile] = []
+            var left = Self.filesPerSweep
             for (number, garbage) in state.garbage
-            where due.count < Self.filesPerSweep && !state.lent.values.contains(number) {
+            where (left > 0 || garbage.isPutOff) && !state.lent.values.contains(number) {
                 state.garbage[number]?.isOld = true
-                guard garbage.isOld || garbage.bytes >= Self.garbageMost else { continue }
+                guard garbage.isOld || garbage.isPutOff || garbage.bytes >= Self.garbageMost else { continue }
                 if let (author, idle) = state.idle.first(where: { $0.value.number == number }) {
                     // It is ended for that only where it is worth a file.
                     guard garbage.bytes >= min(Self.garbageMost, idle.end / 2) else { continue }
@@ -215,7 +220,8 @@ final class ValueFiles: Sendable {
                     state.idle[author] = nil
                 }
                 state.garbage[number] = nil
-                due.append(number)
+                if !garbage.isPutOff { left -= 1 }
+                due.append((number, garbage.isOld ? 0 : garbage.bytes))
             }
             return (due, ended)
         }
@@ -226,6 +232,9 @@ final class ValueFiles: Sendable {
         }
         return due
     }
+
+    /// Has a file that was due looked through again.
+    func putOff(_ number: UInt64) { self.state.withLock { $0.garbage[number, default: Garbage()].isPutOff = true } }
 
     /// Gives the disk back what no place in `living` takes, which have the order of their offsets; without any the file goes.
     func sweep(_ number: UInt64, living: [ValuePlace]) {

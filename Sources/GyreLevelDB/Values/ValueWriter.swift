@@ -42,8 +42,7 @@ struct ValueWriter: ~Copyable {
         if let lent = self.file { file = lent } else { file = try self.files.lend(to: self.author) }
         let found = ValuePlace(
             file: file.number, offset: file.end, length: UInt32(clamping: head.readableBytes + body.readableBytes))
-        try self.files.write(head, to: &file, pace: self.pace)
-        try self.files.write(body, to: &file, pace: self.pace)
+        try self.files.write(head, body, to: &file, pace: self.pace)
         file.end = found.end
         self.file = file
         self.bytes += body.readableBytes
