@@ -1,25 +1,29 @@
-package import NIOCore
+public import NIOCore
 
 /// Reads the fields of bytes from outside, front to back.
 ///
 /// Decoders take one of these and not a `ByteBuffer`, because every integer read from that costs a check of its storage for
 /// overlapping access, and a put reads about a hundred. A value with one owner; slices share the storage they come from.
+@usableFromInline
 package struct ByteReader {
     /// Keeps the memory behind `bytes` alive and unchanged: a storage with two owners is copied before it is written.
-    private let source: ByteBuffer
-    private var bytes: UnsafeRawBufferPointer
-    private var offset = 0
+    @usableFromInline let source: ByteBuffer
+    @usableFromInline var bytes: UnsafeRawBufferPointer
+    @usableFromInline var offset = 0
 
     /// Begins at the first readable byte of `buffer`.
+    @inlinable
     package init(_ buffer: ByteBuffer) {
         self.source = buffer
         self.bytes = buffer.withUnsafeReadableBytesWithStorageManagement { bytes, _ in bytes }
     }
 
     /// The bytes not read yet.
+    @inlinable
     package var readableBytes: Int { self.bytes.count - self.offset }
 
-    /// Reads 8 bits. Not generic, nor are those below: a `package` generic is not specialised across modules.
+    /// Reads 8 bits.
+    @inlinable
     package mutating func readFixed(as type: UInt8.Type = UInt8.self) throws(DecodeError) -> UInt8 {
         guard self.offset < self.bytes.count else { throw .truncated }
         defer { self.offset += 1 }
@@ -27,6 +31,7 @@ package struct ByteReader {
     }
 
     /// Reads 16 bits, big-endian.
+    @inlinable
     package mutating func readFixed(as type: UInt16.Type = UInt16.self) throws(DecodeError) -> UInt16 {
         guard self.readableBytes >= 2 else { throw .truncated }
         defer { self.offset += 2 }
@@ -34,6 +39,7 @@ package struct ByteReader {
     }
 
     /// Reads 32 bits, big-endian.
+    @inlinable
     package mutating func readFixed(as type: UInt32.Type = UInt32.self) throws(DecodeError) -> UInt32 {
         guard self.readableBytes >= 4 else { throw .truncated }
         defer { self.offset += 4 }
@@ -41,6 +47,7 @@ package struct ByteReader {
     }
 
     /// Reads 64 bits, big-endian.
+    @inlinable
     package mutating func readFixed(as type: UInt64.Type = UInt64.self) throws(DecodeError) -> UInt64 {
         guard self.readableBytes >= 8 else { throw .truncated }
         defer { self.offset += 8 }
@@ -48,6 +55,7 @@ package struct ByteReader {
     }
 
     /// Reads an unsigned LEB128 integer; refuses any form but the shortest, so that equal values have equal bytes.
+    @inlinable
     package mutating func readVarint() throws(DecodeError) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
@@ -79,6 +87,7 @@ package struct ByteReader {
     }
 
     /// Passes over what `writeCounted` wrote and says how many bytes it counts; refuses more than `bytesMax`.
+    @inlinable
     package mutating func skipCounted(bytesMax: Int) throws(DecodeError) -> Int {
         let length = try self.readVarint()
         guard length <= UInt64(bytesMax) else { throw .tooLong(bytes: length, bytesMax: UInt64(bytesMax)) }
@@ -120,6 +129,7 @@ package struct ByteReader {
     }
 
     /// Refuses bytes that are left over.
+    @inlinable
     package func requireEnd() throws(DecodeError) {
         guard self.readableBytes == 0 else { throw .trailing(bytes: self.readableBytes) }
     }

@@ -4,13 +4,14 @@ package import NIOCore
 ///
 /// Encoders take one of these and not a `ByteBuffer`, because every integer written to that costs a check for a second owner,
 /// one for room and one for overlapping access. Grows like the buffer; what was written is there once `finish` gives it back.
+@usableFromInline
 package struct ByteWriter: ~Copyable {
     /// Has no other owner, and is touched by nobody else, as long as this value lives.
     private var buffer: ByteBuffer
     /// All of the memory behind `buffer`, by its indices.
-    private var memory: UnsafeMutableRawBufferPointer
+    @usableFromInline var memory: UnsafeMutableRawBufferPointer
     /// Where the next byte goes, as an index of the buffer.
-    package private(set) var writerIndex: Int
+    @usableFromInline package internal(set) var writerIndex: Int
 
     /// Begins with nothing, and room for so many bytes.
     package init(capacity: Int = 64) {
@@ -35,12 +36,13 @@ package struct ByteWriter: ~Copyable {
 
     /// Makes room for `count` bytes, so that writing them moves no memory.
     @inline(__always)
+    @inlinable
     package mutating func reserveCapacity(minimumWritableBytes count: Int) {
         if self.memory.count - self.writerIndex < count { self.grow(by: count) }
     }
 
     @inline(never)
-    private mutating func grow(by count: Int) {
+    @usableFromInline mutating func grow(by count: Int) {
         self.buffer.moveWriterIndex(to: self.writerIndex)
         self.buffer.reserveCapacity(minimumWritableBytes: count)
         self.memory = self.buffer.withVeryUnsafeMutableBytes { $0 }
@@ -54,6 +56,7 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Appends 8 bits.
+    @inlinable
     package mutating func writeInteger(_ value: UInt8) {
         self.reserveCapacity(minimumWritableBytes: 1)
         self.memory[self.writerIndex] = value
@@ -61,6 +64,7 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Appends 16 bits, big-endian.
+    @inlinable
     package mutating func writeInteger(_ value: UInt16) {
         self.reserveCapacity(minimumWritableBytes: 2)
         self.memory.storeBytes(of: value.bigEndian, toByteOffset: self.writerIndex, as: UInt16.self)
@@ -68,6 +72,7 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Appends 32 bits, big-endian.
+    @inlinable
     package mutating func writeInteger(_ value: UInt32) {
         self.reserveCapacity(minimumWritableBytes: 4)
         self.memory.storeBytes(of: value.bigEndian, toByteOffset: self.writerIndex, as: UInt32.self)
@@ -75,6 +80,7 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Appends 64 bits, big-endian.
+    @inlinable
     package mutating func writeInteger(_ value: UInt64) {
         self.reserveCapacity(minimumWritableBytes: 8)
         self.memory.storeBytes(of: value.bigEndian, toByteOffset: self.writerIndex, as: UInt64.self)
@@ -88,6 +94,7 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Appends `value` as an unsigned LEB128 integer, 1 to 10 bytes, always the shortest form.
+    @inlinable
     package mutating func writeVarint(_ value: UInt64) {
         self.reserveCapacity(minimumWritableBytes: 10)
         var rest = value
@@ -104,8 +111,7 @@ package struct ByteWriter: ~Copyable {
     package mutating func writeBytes(_ bytes: UnsafeRawBufferPointer) {
         guard let start = bytes.baseAddress, bytes.count > 0 else { return }
         self.reserveCapacity(minimumWritableBytes: bytes.count)
-        UnsafeMutableRawBufferPointer(rebasing: self.memory[self.writerIndex..<self.writerIndex + bytes.count])
-            .copyMemory(from: UnsafeRawBufferPointer(start: start, count: bytes.count))
+        self.memory.baseAddress?.advanced(by: self.writerIndex).copyMemory(from: start, byteCount: bytes.count)
         self.writerIndex += bytes.count
     }
 

@@ -1,6 +1,7 @@
 /// Why bytes from outside (client, peer, disk) could not be read as what they claim to be.
 ///
 /// Typed and without allocation, because a decoder may throw it a million times a second.
+@usableFromInline
 package enum DecodeError: Error, Equatable, Sendable {
     /// The bytes end before the value does.
     case truncated
@@ -18,7 +19,7 @@ package enum DecodeError: Error, Equatable, Sendable {
     case checksumMismatch
 
     /// Equal when the case and its numbers are.
-    package static func == (a: DecodeError, b: DecodeError) -> Bool {
+    @usableFromInline package static func == (a: DecodeError, b: DecodeError) -> Bool {
         switch (a, b) {
         case (.truncated, .truncated), (.malformedInteger, .malformedInteger): true
         case (.checksumMismatch, .checksumMismatch): true

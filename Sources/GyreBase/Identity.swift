@@ -1,28 +1,33 @@
 /// A point in the 64-bit space that keys and virtual nodes are hashed to (Dynamo §4.2).
 ///
 /// Pure value; safe from any thread.
+@usableFromInline
 package struct Token: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The position, 0 to 2^64 − 1, clockwise.
-    package let rawValue: UInt64
+    @usableFromInline package let rawValue: UInt64
 
     /// Wraps a position.
+    @inlinable
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
     /// Sixteen hexadecimal digits.
-    package var description: String { hexadecimal(self.rawValue) }
+    @usableFromInline package var description: String { hexadecimal(self.rawValue) }
 
     /// Clockwise order, starting at zero.
+    @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
 /// Who a node is, for as long as its data directory lives; never its address.
 ///
 /// Drawn at random when a data directory is created, never zero. Pure value; safe from any thread.
+@usableFromInline
 package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The identity, 1 to 2^64 − 1.
-    package let rawValue: UInt64
+    @usableFromInline package let rawValue: UInt64
 
     /// Wraps an identity.
+    @inlinable
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
     /// Reads sixteen hexadecimal digits, as `description` writes them; nil for anything else and for zero.
@@ -32,9 +37,10 @@ package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
     }
 
     /// Sixteen hexadecimal digits.
-    package var description: String { hexadecimal(self.rawValue) }
+    @usableFromInline package var description: String { hexadecimal(self.rawValue) }
 
     /// Numerical order: the tie-break every node agrees on.
+    @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 

@@ -1,9 +1,10 @@
 /// Time since the process (or the simulated world) started, on the injected monotonic clock.
 ///
 /// Resolution one nanosecond, range 292 years. Pure value; safe from any thread.
+@usableFromInline
 package struct Instant: Hashable, Comparable, Sendable {
     /// Nanoseconds since the start; never negative in practice, but signed so that subtraction is safe.
-    package let nanoseconds: Int64
+    @usableFromInline package let nanoseconds: Int64
 
     /// The start.
     package static let start = Instant(nanoseconds: 0)
@@ -11,21 +12,25 @@ package struct Instant: Hashable, Comparable, Sendable {
     package static let distantFuture = Instant(nanoseconds: .max)
 
     /// Wraps a reading of the clock.
+    @inlinable
     package init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
     /// The instant `span` later; saturates instead of overflowing.
+    @inlinable
     package func advanced(by span: TimeSpan) -> Instant {
         let (sum, overflow) = self.nanoseconds.addingReportingOverflow(span.nanoseconds)
         return Instant(nanoseconds: overflow ? (span.nanoseconds > 0 ? .max : .min) : sum)
     }
 
     /// The span from `earlier` to `self`; negative when `earlier` is later; saturates.
+    @inlinable
     package func since(_ earlier: Instant) -> TimeSpan {
         let (difference, overflow) = self.nanoseconds.subtractingReportingOverflow(earlier.nanoseconds)
         return TimeSpan(nanoseconds: overflow ? (self.nanoseconds > 0 ? .max : .min) : difference)
     }
 
     /// Chronological order.
+    @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.nanoseconds < b.nanoseconds }
 }
 
@@ -33,14 +38,16 @@ package struct Instant: Hashable, Comparable, Sendable {
 ///
 /// `Duration` is 128 bits wide; this one is a machine word, because every request carries several.
 /// Pure value; safe from any thread.
+@usableFromInline
 package struct TimeSpan: Hashable, Comparable, Sendable {
     /// The length; may be negative.
-    package let nanoseconds: Int64
+    @usableFromInline package let nanoseconds: Int64
 
     /// No time at all.
     package static let zero = TimeSpan(nanoseconds: 0)
 
     /// Wraps a count of nanoseconds.
+    @inlinable
     package init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
     /// `count` microseconds; saturates.
@@ -60,25 +67,30 @@ package struct TimeSpan: Hashable, Comparable, Sendable {
     package static prefix func - (span: Self) -> Self { Self(nanoseconds: -span.nanoseconds) }
 
     /// Whole milliseconds, rounded towards zero.
+    @inlinable
     package var wholeMilliseconds: Int64 { self.nanoseconds / 1_000_000 }
     /// Seconds, for people and metrics only.
     package var seconds: Double { Double(self.nanoseconds) / 1e9 }
 
     /// Shorter first.
+    @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.nanoseconds < b.nanoseconds }
 }
 
 /// What a clock on the wall shows: milliseconds since 1970-01-01T00:00Z.
 ///
 /// Wall clocks never decide what is kept (architecture, idea 4); they date values and end their lives (TTL).
+@usableFromInline
 package struct WallTime: Hashable, Comparable, Sendable {
     /// Milliseconds since the epoch.
-    package let milliseconds: UInt64
+    @usableFromInline package let milliseconds: UInt64
 
     /// Wraps a reading.
+    @inlinable
     package init(milliseconds: UInt64) { self.milliseconds = milliseconds }
 
     /// Chronological order.
+    @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.milliseconds < b.milliseconds }
 }
 

@@ -1,4 +1,4 @@
-package import NIOCore
+public import NIOCore
 
 /// Why a bucket or key cannot name an object.
 package enum ObjectNameError: Error, Equatable, Sendable {
@@ -11,6 +11,7 @@ package enum ObjectNameError: Error, Equatable, Sendable {
 /// What a client calls an object, `(bucket, key)`, with the token both hash to.
 ///
 /// Both parts are opaque bytes, never empty. Pure value; safe from any thread; slices share their storage.
+@usableFromInline
 package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConvertible {
     /// A bucket's name is 1 to this many bytes long (its length is one byte in a storage key).
     package static let bucketBytesMax = 255
@@ -18,17 +19,20 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
     package static let keyBytesMax = 4_096
 
     /// In a box, since a request copies its name dozens of times and seldom looks at more than the token.
-    private final class Parts: Sendable {
-        let bucket: ByteBuffer
-        let key: ByteBuffer
+    @usableFromInline
+    final class Parts: Sendable {
+        @usableFromInline let bucket: ByteBuffer
+        @usableFromInline let key: ByteBuffer
 
         init(_ bucket: ByteBuffer, _ key: ByteBuffer) { (self.bucket, self.key) = (bucket, key) }
     }
 
-    private let parts: Parts
+    @usableFromInline let parts: Parts
     /// The bucket's bytes.
+    @inlinable
     package var bucket: ByteBuffer { self.parts.bucket }
     /// The key's bytes.
+    @inlinable
     package var key: ByteBuffer { self.parts.key }
     /// Where the object lies in the token space; derived from the other two.
     package let token: Token
@@ -46,20 +50,20 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
     }
 
     /// For reports of tests and the simulator.
-    package var debugDescription: String { "\([self.bucket, self.key].map { String(buffer: $0) })" }
+    @usableFromInline package var debugDescription: String { "\([self.bucket, self.key].map { String(buffer: $0) })" }
 
     /// Equal names have equal tokens, so the token alone is hashed.
-    package func hash(into hasher: inout Hasher) { hasher.combine(self.token) }
+    @usableFromInline package func hash(into hasher: inout Hasher) { hasher.combine(self.token) }
 
     /// Equal bucket and equal key.
-    package static func == (a: Self, b: Self) -> Bool {
+    @usableFromInline package static func == (a: Self, b: Self) -> Bool {
         a.token == b.token && (a.parts === b.parts || a.key == b.key && a.bucket == b.bucket)
     }
 
     /// Storage order: token, then the bucket's length, the bucket's bytes, the key's bytes.
     ///
     /// This is the bytewise order of storage keys, so what a store lists in its own order is sorted by `<`.
-    package static func < (a: Self, b: Self) -> Bool {
+    @usableFromInline package static func < (a: Self, b: Self) -> Bool {
         if a.token != b.token { return a.token < b.token }
         if a.bucket.readableBytes != b.bucket.readableBytes { return a.bucket.readableBytes < b.bucket.readableBytes }
         if a.bucket != b.bucket {

@@ -41,7 +41,7 @@ package struct VersionMetadata: Hashable, Sendable {
     }
 
     /// No content type and no fields.
-    package static let none = VersionMetadata(encoded: nil)
+    package static var none: VersionMetadata { VersionMetadata(encoded: nil) }
 
     /// The longest content type.
     package static let contentTypeBytesMax = 255

@@ -217,7 +217,7 @@ package enum ClientRequest: Hashable, Sendable {
     indirect case admin(AdminRequest)
 
     /// Store a version.
-    package static func put(_ put: PutRequest) -> ClientRequest { .write(.put(put)) }
+    package static func put(_ put: consuming PutRequest) -> ClientRequest { .write(.put(put)) }
     /// Remove what was seen.
     package static func delete(_ delete: DeleteRequest) -> ClientRequest { .write(.delete(delete)) }
 
@@ -234,7 +234,11 @@ package enum ClientRequest: Hashable, Sendable {
     /// Whether it brings a value.
     package var isPut: Bool { if case .write(.put) = self { true } else { false } }
     /// Whether it appends to a journal.
-    package var isAppending: Bool { if case .write(.put(let put)) = self { put.metadata.isAppending } else { false } }
+    package var isAppending: Bool { self.metadata.isAppending }
+    /// That of the value that it brings. Whoever takes the put out to look at it has all of it copied.
+    package var metadata: VersionMetadata {
+        @inline(never) get { if case .write(.put(let put)) = self { put.metadata } else { .none } }
+    }
     /// Bytes of the value that it brings.
     package var valueBytes: Int { if case .write(.put(let put)) = self { put.value.readableBytes } else { 0 } }
 }

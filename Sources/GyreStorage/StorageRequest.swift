@@ -191,6 +191,25 @@ package enum StorageRequest: Sendable {
     package static let pieceMax = 192
 }
 
+/// Questions about many: asked one by one from another module, each request would be copied.
+extension [StorageRequest] {
+    /// How many only look.
+    package var readCount: Int { self.indices.count { self[$0].isRead } }
+
+    /// Whether all are reads, or none is, and none may be overtaken.
+    package func arePlain(reads: Bool) -> Bool {
+        self.allSatisfy { $0.isRead == reads && !$0.isPatient && $0.writtenBytes < StorageRequest.largeBytes }
+    }
+
+    /// The tokens of what those in `range` write.
+    package func writtenTokens(in range: Range<Int>) -> [Token] {
+        var tokens: [Token] = []
+        tokens.reserveCapacity(range.count)
+        for index in range { if let token = self[index].written?.token { tokens.append(token) } }
+        return tokens
+    }
+}
+
 /// Why storage did not do what was asked; nothing was changed.
 package enum StorageRefusal: Hashable, Sendable {
     /// The record on disk fails its checksum or cannot be decoded; other replicas have it.

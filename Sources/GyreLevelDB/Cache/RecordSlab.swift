@@ -50,6 +50,8 @@ struct RecordSlab: ~Copyable {
     private let mask: Int
     /// Odd and drawn anew, so that nobody can choose names that crowd one part of the table.
     private let spread: UInt64
+    private var lent: ByteBuffer?
+    private static let lentBytesMax = 1 << 10
     private var head = 0
     private var tail = 0
     /// The commit under way.
@@ -96,8 +98,11 @@ struct RecordSlab: ~Copyable {
     mutating func record(_ name: ObjectName, isCommitted: Bool) -> ObjectRecord? {
         guard let offset = self.found(name, isCommitted: isCommitted) else { return nil }
         let head = self.entry(offset)
-        var body = ByteBufferAllocator().buffer(capacity: Int(head.bodyBytes))
+        // The writer is done with one before it asks for the next, so the same memory does again.
+        var body = (isCommitted ? nil : self.lent.take()) ?? ByteBufferAllocator().buffer(capacity: Int(head.bodyBytes))
+        if !isCommitted { body.clear() }
         body.writeBytes(self.body(offset))
+        if !isCommitted, body.capacity <= Self.lentBytesMax { self.lent = body }
         return ObjectRecord(
             body: body, digest: RecordDigest(rawValue: head.digest), versionCount: Int(head.versionCount),
             hasExpiry: head.flags & Head.expires != 0)

@@ -67,9 +67,7 @@ final class Mailbox: @unchecked Sendable {
 
     /// Appends those of `requests` that are reads, or those that are not. False when closed.
     func append(_ requests: [StorageRequest], reads: Bool) -> Bool {
-        let isPlain = requests.allSatisfy {
-            $0.isRead == reads && !$0.isPatient && $0.writtenBytes < StorageRequest.largeBytes
-        }
+        let isPlain = requests.arePlain(reads: reads)
         pthread_mutex_lock(self.mutex)
         if self.isClosed {
             pthread_mutex_unlock(self.mutex)

@@ -88,8 +88,7 @@ package final class StorageThreads: Sendable {
 
     /// False when the store was closed.
     private func enqueue(_ requests: [StorageRequest]) -> Bool {
-        var reads = 0
-        for request in requests where request.isRead { reads += 1 }
+        let reads = requests.readCount
         // Both queues are closed together, and only by `close`, which whoever submits calls afterwards.
         if reads < requests.count, !self.writes.append(requests, reads: false) { return false }
         return reads == 0 || self.reads.append(requests, reads: true)

@@ -82,8 +82,7 @@ package struct CommitWriter: ~Copyable {
         try self.lookAhead(requests[start..<end])
         while index < end, self.batchBytes < Self.commitBytesMax {
             if (index - start).isMultiple(of: Self.expectedMost) {
-                self.engine.cache.expect(
-                    requests[index..<end].prefix(Self.expectedMost).compactMap { $0.written?.token })
+                self.engine.cache.expect(requests.writtenTokens(in: (index..<end).prefix(Self.expectedMost)))
             }
             // A listing that takes its place among the writes must see those before it, and so must the walk of a removal: both
             // begin a commit.

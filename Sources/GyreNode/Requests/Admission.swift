@@ -269,8 +269,8 @@ extension Node {
             return .badRequest("r, w, pr and pw must be 1 to n=\(self.options.quorum.replicas)")
         }
         guard case .write(let write) = request else { return nil }
-        if case .put(let put) = write {
-            if put.value.readableBytes > self.options.valueBytesMax {
+        if case .put = write {
+            if request.valueBytes > self.options.valueBytesMax, case .put(let put) = write {
                 guard Collection.Kind(put.metadata) != nil, self.mayWrite(.journals) else {
                     return .tooLarge(limit: UInt64(self.options.valueBytesMax))
                 }
@@ -279,7 +279,7 @@ extension Node {
                     return .tooLarge(limit: UInt64(Collection.bytesMax))
                 }
             }
-            if put.metadata.appendsTo == .start { return .badRequest("only a node begins a journal") }
+            if request.metadata.appendsTo == .start { return .badRequest("only a node begins a journal") }
             if self.writes.silentBytes >= self.options.recordBytesMax { return .overloaded }
         }
         return self.refusal(of: write.seen)

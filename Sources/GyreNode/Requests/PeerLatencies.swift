@@ -15,14 +15,15 @@ struct PeerLatencies {
     /// `node` answered after `span`.
     mutating func record(_ node: NodeID, _ span: TimeSpan) {
         let sample = max(0, span.nanoseconds)
-        guard var estimate = self.estimates[node] else {
+        guard let index = self.estimates.index(forKey: node) else {
             self.estimates[node] = Estimate(mean: sample, deviation: sample / 2)
             return
         }
+        var estimate = self.estimates.values[index]
         let error = sample - estimate.mean
         estimate.mean += error / 8
         estimate.deviation += (abs(error) - estimate.deviation) / 4
-        self.estimates[node] = estimate
+        self.estimates.values[index] = estimate
     }
 
     /// A span that `node` rarely exceeds; nil when it never answered.

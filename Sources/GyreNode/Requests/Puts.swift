@@ -35,10 +35,10 @@ extension Node {
         self.requestLog.begin(id, tag: tag)
         if admission.replicas.lists != nil { self.visit(.writeToBothBegun) }
         if let hintTarget {
-            let hint = HintRequest.update(target: hintTarget, name, update, at: self.now.wall)
+            let hint = HintRequest.update(target: hintTarget, name, consume update, at: self.now.wall)
             self.store(.hint(StorageTag(rawValue: tag), hint))
         } else {
-            self.store(.update(StorageTag(rawValue: tag), name, update))
+            self.store(.update(StorageTag(rawValue: tag), name, consume update))
         }
     }
 
@@ -264,9 +264,9 @@ extension Node {
 
     private mutating func end(_ index: Int) {
         for place in self.puts[index].machine.waiting { self.leaveHint(index, place) }
-        let operation = self.puts.remove(index)
         self.writes.answered -= 1
-        self.writes.answeredBytes -= operation.stored?.record.readableBytes ?? 0
+        self.writes.answeredBytes -= self.puts[index].stored?.record.readableBytes ?? 0
+        _ = self.puts.remove(index)
     }
 
     /// Ends what is past its deadline and sends late records once more.

@@ -21,10 +21,9 @@ struct RespPipeline {
     /// Takes a command in and returns its number.
     mutating func append(_ slot: RespSlot) -> UInt32 {
         self.slots.append(slot)
-        self.accesses.append(.none)
-        let number = self.head &+ UInt32(self.slots.count - 1)
-        self.touch(number, slot.access)
-        return number
+        self.accesses.append(slot.access)
+        self.count(slot.access.mode, 1)
+        return self.head &+ UInt32(self.slots.count - 1)
     }
 
     /// The place of a command; nil when it was answered already.
@@ -58,6 +57,7 @@ struct RespPipeline {
     }
 
     /// The latest command before that number which must be over before one that does `access` may begin.
+    @inline(__always)
     func blocker(of access: RespAccess, before number: UInt32) -> UInt32? {
         // For pipelines of one kind, without a look at each.
         switch access.mode {
@@ -85,7 +85,7 @@ struct RespPipeline {
     /// Forgets the first command, which is answered.
     mutating func removeFirst() {
         self.count(self.accesses.removeFirst().mode, -1)
-        self.slots.removeFirst()
+        self.slots.removeFirst(1)
         self.head &+= 1
     }
 

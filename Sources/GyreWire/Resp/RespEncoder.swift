@@ -68,9 +68,12 @@ package enum RespAnswer: Equatable, Sendable {
 package enum RespEncoder {
     /// `+text`.
     package static func simple(_ text: StaticString, into out: inout ByteBuffer) {
-        out.writeInteger(UInt8(ascii: "+"))
-        out.writeStaticString(text)
-        self.endLine(&out)
+        text.withUTF8Buffer { text in
+            _ = out.writeWithUnsafeMutableBytes(minimumWritableBytes: text.count + 3) { room in
+                room[0] = UInt8(ascii: "+")
+                return self.line(UnsafeRawBufferPointer(text), in: room, at: 1)
+            }
+        }
     }
 
     /// `-text`; a line break in the text would be the end of the answer, so it becomes a space.
@@ -87,10 +90,11 @@ package enum RespEncoder {
 
     /// `$length`, then the bytes.
     package static func bulk(_ bytes: ByteBuffer, into out: inout ByteBuffer) {
-        out.reserveCapacity(minimumWritableBytes: bytes.readableBytes + 24)
-        self.beginBulk(count: bytes.readableBytes, into: &out)
-        out.writeImmutableBuffer(bytes)
-        self.endLine(&out)
+        bytes.withUnsafeReadableBytes { bytes in
+            _ = out.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.headerBytesMax + bytes.count + 2) { room in
+                self.line(bytes, in: room, at: self.header(UInt8(ascii: "$"), Int64(bytes.count), in: room))
+            }
+        }
     }
 
     /// `$count`; that many bytes and the end of a line must follow.
@@ -164,20 +168,35 @@ package enum RespEncoder {
     /// CR LF.
     package static func endLine(_ out: inout ByteBuffer) { out.writeInteger(0x0D0A as UInt16) }
 
-    /// A line of a mark and a decimal number, written without a detour over text.
+    /// A mark, a sign, 19 digits and the end of the line.
+    private static let headerBytesMax = 23
+
     private static func header(_ mark: UInt8, _ value: Int64, _ out: inout ByteBuffer) {
-        out.writeWithUnsafeMutableBytes(minimumWritableBytes: 24) { bytes in
-            (bytes[0], bytes[1]) = (mark, UInt8(ascii: "-"))
-            let first = value < 0 ? 2 : 1
-            var (end, rest) = (first + 1, value.magnitude)
-            while rest >= 10 { (end, rest) = (end + 1, rest / 10) }
-            rest = value.magnitude
-            for index in (first..<end).reversed() {
-                bytes[index] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
-                rest /= 10
-            }
-            (bytes[end], bytes[end + 1]) = (13, 10)
-            return end + 2
+        out.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.headerBytesMax) { self.header(mark, value, in: $0) }
+    }
+
+    /// Begins `room` with a line of a mark and a decimal number, written without a detour over text; returns where that ends.
+    private static func header(_ mark: UInt8, _ value: Int64, in room: UnsafeMutableRawBufferPointer) -> Int {
+        (room[0], room[1]) = (mark, UInt8(ascii: "-"))
+        let first = value < 0 ? 2 : 1
+        var (end, rest) = (first + 1, value.magnitude)
+        while rest >= 10 { (end, rest) = (end + 1, rest / 10) }
+        rest = value.magnitude
+        for index in (first..<end).reversed() {
+            room[index] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
+            rest /= 10
         }
+        (room[end], room[end + 1]) = (13, 10)
+        return end + 2
+    }
+
+    /// Writes bytes and the end of a line; returns where that ends.
+    private static func line(_ bytes: UnsafeRawBufferPointer, in room: UnsafeMutableRawBufferPointer, at start: Int)
+        -> Int
+    {
+        let end = start + bytes.count
+        UnsafeMutableRawBufferPointer(rebasing: room[start..<end]).copyMemory(from: bytes)
+        (room[end], room[end + 1]) = (13, 10)
+        return end + 2
     }
 }

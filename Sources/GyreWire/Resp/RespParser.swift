@@ -35,6 +35,7 @@ package struct RespError: Error, Equatable, Sendable, CustomStringConvertible {
 ///
 /// Incremental: a command that is not complete yet costs the bytes that were sent, and no byte is looked at twice but those of an
 /// unfinished line. Arguments are slices that share the storage of what was received. Owned by one connection.
+/// What that asks for each command is `mutating` even where it only looks, or the parser would be copied for the call.
 package struct RespParser {
     /// The longest line that can hold a count or a length.
     private static let headerBytesMax = 32
@@ -61,7 +62,7 @@ package struct RespParser {
     }
 
     /// Bytes that were received and belong to no command that was consumed.
-    package var bytesHeld: Int { self.buffer.readableBytes }
+    package var bytesHeld: Int { mutating get { self.buffer.readableBytes } }
 
     /// Takes bytes in.
     package mutating func append(_ bytes: ByteBuffer) {
@@ -164,12 +165,20 @@ package struct RespParser {
         return word
     }
 
-    /// Goes on to what comes after the command.
-    package mutating func consume() {
+    /// The argument of the command that `next` found, if that has this packed name and no other argument.
+    package mutating func onlyArgument(of name: UInt64) -> ByteBuffer? {
+        self.count == 2 && self.packedName == name ? self.argument(1) : nil
+    }
+
+    /// Goes on to what comes after the command, and says how many bytes that took on the connection.
+    @discardableResult
+    package mutating func consume() -> Int {
+        let bytes = self.position
         self.skip(self.position)
         self.expected = 0
         self.places.removeAll(keepingCapacity: self.places.count <= 64)
         if !self.inline.isEmpty { self.inline = [] }
+        return bytes
     }
 
     private mutating func skip(_ count: Int) {
@@ -178,8 +187,7 @@ package struct RespParser {
     }
 
     private func byte(at offset: Int) -> UInt8? {
-        guard offset < self.buffer.readableBytes else { return nil }
-        return self.buffer.getInteger(at: self.buffer.readerIndex + offset)
+        self.buffer.withUnsafeReadableBytes { offset < $0.count ? $0[offset] : nil }
     }
 
     /// Reads a decimal number and the end of its line, and moves the position behind them; nil when the line is not complete.
