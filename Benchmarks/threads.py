@@ -68,8 +68,10 @@ def main() -> None:
     for (test, depth), by_threads in results.items():
         for threads, parts in sorted(by_threads.items()):
             medians = sorted(((statistics.median(values), name) for name, values in parts.items()), reverse=True)
-            text = "  ".join(f"{name} {value:.1f}" for value, name in medians if value >= 0.1)
+            text = "  ".join(f"{name} {value:.2f}" for value, name in medians if value >= 0.1)
             print(f"{test}, {depth} in flight, {threads} socket threads, us a request: {text}")
+        rises = [100 * (then / first - 1) for first, then in zip(by_threads[0]["all"], by_threads[1]["all"], strict=True)]
+        print(f"  rise: {statistics.median(rises):+.1f} %; from {min(rises):+.0f} to {max(rises):+.0f} in single rounds")
 
 
 main()

@@ -60,6 +60,7 @@ package final class NodeConnection {
     private let encryption: ConnectionEncryption?
     private var state = State.opening
     private var channel: (any Channel)?
+    private var outlet: (any Outlet)?
     private var decoder = FrameDecoder()
     private var out = ByteBuffer()
     private var flushIsScheduled = false
@@ -102,8 +103,9 @@ package final class NodeConnection {
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let handlers = try encryption?.handlers(address.host) ?? []
-                    try channel.pipeline.syncOperations.addHandlers(
-                        [DirectWrites()] + handlers + [Receiver(bound.value, hello: hello)])
+                    let direct = DirectWrites()
+                    let receiver = Receiver(bound.value, hello: hello, outlet: encryption == nil ? direct : nil)
+                    try channel.pipeline.syncOperations.addHandlers([direct] + handlers + [receiver])
                 }
             }
         let connecting =
@@ -115,8 +117,9 @@ package final class NodeConnection {
             }
         connecting.assumeIsolated()
             .whenFailure { error in self.end("cannot connect to \(address.place): \(reason(of: error))") }
-        loop.assumeIsolated().scheduleTask(in: timeout) { [weak self] in
-            guard let self, self.state == .opening || self.state == .loggingIn else { return }
+        // Not weak, nor below: one weak reference makes each count of the others slow for good.
+        loop.assumeIsolated().scheduleTask(in: timeout) {
+            guard self.state == .opening || self.state == .loggingIn else { return }
             self.end("\(address.place) did not complete the handshake in time")
         }
     }
@@ -165,17 +168,17 @@ package final class NodeConnection {
     private func flush() {
         self.flushIsScheduled = false
         guard self.state == .open, self.out.readableBytes > 0, let channel = self.channel else { return }
-        guard channel.isWritable else { return }
-        channel.writeAndFlush(self.out, promise: nil)
+        if !self.out.leave(through: self.outlet) {
+            guard channel.isWritable else { return }
+            channel.writeAndFlush(self.out, promise: nil)
+        }
         if self.out.capacity <= Self.reusedBufferBytesMax { self.out.clear() } else { self.out = ByteBuffer() }
     }
 
     private func scheduleSweep(at deadline: NIODeadline) {
         self.sweep?.cancel()
         self.sweepAt = deadline
-        self.sweep = self.loop.assumeIsolated().scheduleTask(deadline: deadline) { [weak self] in
-            self?.sweepDeadlines()
-        }
+        self.sweep = self.loop.assumeIsolated().scheduleTask(deadline: deadline) { self.sweepDeadlines() }
     }
 
     private func sweepDeadlines() {
@@ -199,9 +202,9 @@ package final class NodeConnection {
 
     // MARK: - What the channel says
 
-    fileprivate func onActive(_ channel: any Channel, hello: Hello) {
+    fileprivate func onActive(_ channel: any Channel, hello: Hello, outlet: (any Outlet)?) {
         guard self.state == .opening else { return channel.close(promise: nil) }
-        self.channel = channel
+        (self.channel, self.outlet) = (channel, outlet)
         var buffer = ByteBuffer()
         do {
             try FrameEncoder.encode(hello, into: &buffer)
@@ -311,14 +314,16 @@ private final class Receiver: ChannelInboundHandler {
 
     private let connection: NodeConnection
     private let hello: Hello
+    private let outlet: (any Outlet)?
 
-    init(_ connection: NodeConnection, hello: Hello) {
+    init(_ connection: NodeConnection, hello: Hello, outlet: (any Outlet)?) {
+        self.outlet = outlet
         self.connection = connection
         self.hello = hello
     }
 
     func channelActive(context: ChannelHandlerContext) {
-        self.connection.onActive(context.channel, hello: self.hello)
+        self.connection.onActive(context.channel, hello: self.hello, outlet: self.outlet)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

@@ -138,17 +138,24 @@ struct Listeners: Sendable {
     private static func initializer(
         _ shell: GyreServer.ShellBox, _ makeDoor: (@Sendable () -> TLSDoor)?,
         _ place: (sockets: SocketThreads?, limits: ShellLimits) = (nil, ShellLimits()),
-        _ makeHandler: @escaping @Sendable (NodeShell) -> any ChannelHandler
+        _ makeHandler: @escaping @Sendable (NodeShell) -> any AnsweringConnection
     ) -> @Sendable (any Channel) -> EventLoopFuture<Void> {
         { channel in
             channel.eventLoop.makeCompletedFuture {
-                try channel.pipeline.syncOperations.addHandler(DirectWrites())
-                if let makeDoor { try channel.pipeline.syncOperations.addHandler(makeDoor()) }
+                let (pipeline, direct) = (channel.pipeline.syncOperations, DirectWrites())
+                try pipeline.addHandler(direct)
+                if let makeDoor { try pipeline.addHandler(makeDoor()) }
+                // Nothing goes past encryption.
+                let outlet = makeDoor == nil ? direct : nil
                 let make = { @Sendable in shell.value.map(makeHandler) }
-                let handler = try place.sockets?.handler(
-                    for: channel, roomBytes: place.limits.clientOutputPauseBytes, make)
-                guard let handler = handler ?? make() else { throw ChannelError.ioOnClosedChannel }
-                try channel.pipeline.syncOperations.addHandler(handler)
+                if let side = place.sockets?.admit(channel) {
+                    let bridge = SocketBridge(
+                        channel, roomBytes: place.limits.clientOutputPauseBytes, isExact: outlet != nil, make)
+                    return try pipeline.addHandler(SocketEnd(side, bridge, outlet))
+                }
+                guard let handler = make() else { throw ChannelError.ioOnClosedChannel }
+                handler.output.outlet = outlet
+                try pipeline.addHandler(handler)
             }
         }
     }

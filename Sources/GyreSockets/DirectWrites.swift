@@ -4,9 +4,9 @@ package import NIOCore
 /// Stands first on a connection, and hands a single short write to the socket by itself while the channel has nothing to send.
 ///
 /// The channel's queue costs a tenth of what a node's thread does for a request. Everything else goes through it: long writes, several before a
-/// flush, those with a promise, and what the socket does not take. So do errors, which the channel meets when it tries the same bytes. Confined
-/// to the channel's loop.
-package final class DirectWrites: ChannelOutboundHandler {
+/// flush, those with a promise, and what the socket does not take. So do errors, which the channel meets when it tries the same bytes. Where
+/// nothing is encrypted it is the connection's `Outlet`. Confined to the channel's loop.
+package final class DirectWrites: ChannelOutboundHandler, Outlet {
     package typealias OutboundIn = ByteBuffer
 
     /// The channel counts no bytes that are held here, so they have to be few.
@@ -44,14 +44,17 @@ package final class DirectWrites: ChannelOutboundHandler {
         context.write(data, promise: promise)
     }
 
+    package var isDrained: Bool { if case .none = self.held { !self.isBehind } else { false } }
+
+    package func send(_ bytes: UnsafeRawBufferPointer) -> Int {
+        guard self.isDrained, let (channel, descriptor) = self.socket, channel.isActive
+        else { return 0 }
+        return max(0, Glibc.send(descriptor, bytes.baseAddress, bytes.count, Int32(MSG_NOSIGNAL)))
+    }
+
     package func flush(context: ChannelHandlerContext) {
         if var bytes = self.held.take() {
-            if let (channel, descriptor) = self.socket, channel.isActive {
-                bytes.readWithUnsafeReadableBytes {
-                    max(0, send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL)))
-                }
-            }
-            guard bytes.readableBytes > 0 else { return }
+            if bytes.leave(through: self) { return }
             self.isBehind = true
             context.write(NIOAny(bytes), promise: nil)
         }

@@ -44,7 +44,7 @@ struct DirectWritesTests {
         #expect(self.queued.count.withLock { $0 } == 1)
     }
 
-    /// With `isMixed`, some writes are long and some wait for the next flush.
+    /// With `isMixed`, some writes are long and some wait for the next flush. Every third tries the outlet first.
     @Test(arguments: [false, true])
     func aReaderThatFallsBehindGetsEveryByteInOrder(isMixed: Bool) async throws {
         let (channel, reader) = try await self.connect()
@@ -55,7 +55,12 @@ struct DirectWritesTests {
             for number in 0..<UInt8(100) {
                 let bytes = ByteBuffer(repeating: number, count: Int(random.below(isMixed ? 40_000 : 30_000)))
                 sent.writeImmutableBuffer(bytes)
-                channel.write(bytes, promise: nil)
+                channel.eventLoop.execute {
+                    var rest = bytes
+                    let outlet =
+                        number % 3 == 0 ? try? channel.pipeline.syncOperations.handler(type: DirectWrites.self) : nil
+                    if !rest.leave(through: outlet) { channel.write(rest, promise: nil) }
+                }
                 if !isMixed || random.chance(2, in: 3) { channel.flush() }
             }
             try await channel.eventLoop.submit { channel.flush() }.get()

@@ -45,6 +45,44 @@ struct RespEndTests {
         }
     }
 
+    @Test("leaves no answer to whoever connects next", arguments: [0, 1, 2])
+    func successors(_ threads: Int) async throws {
+        try await TestServer.withResp(socketThreads: threads) { test in
+            for round in 0..<100 {
+                do {
+                    // It goes with answers unread, which resets the connection while more are on their way.
+                    let hasty = try RespSocket(port: test.resp)
+                    try hasty.send(String(repeating: "SET k v\r\nPING\r\n", count: 1 + round).utf8)
+                    #expect(try hasty.receive() == .simple("OK"))
+                    try hasty.send("PING")
+                }
+                #expect(try RespSocket(port: test.resp).ask("ECHO", "\(round)") == .text("\(round)"))
+            }
+        }
+    }
+
+    @Test("comes for one that asks for short answers one by one and takes none", arguments: [0, 1])
+    func shortAndSilent(_ threads: Int) async throws {
+        var limits = ShellLimits()
+        (limits.clientStallTimeout, limits.clientOutputPauseBytes) = (.milliseconds(200), 256 << 10)
+        try await TestServer.withResp(limits: limits, socketThreads: threads) { test in
+            let other = try RespSocket(port: test.resp)
+            #expect(try other.ask("SET", "k", String(repeating: "v", count: 3_000)) == .simple("OK"))
+            let silent = try RespSocket(port: test.resp, receiveBytes: 16 << 10)
+            for _ in 0..<1_000 {
+                try? silent.send("GET", "k")
+                // Each in a turn of its own.
+                #expect(try other.ask("PING") == .simple("PONG"))
+            }
+            for _ in 0..<1_000 {
+                if try test.counter("slow_readers") == 1 { break }
+                try await Task.sleep(for: .milliseconds(10))
+            }
+            #expect(try test.counter("slow_readers") == 1)
+            withExtendedLifetime(silent) {}
+        }
+    }
+
     @Test("comes for one that says no more and takes no answer", arguments: [0, 1])
     func halfClosedAndSilent(_ threads: Int) async throws {
         var limits = ShellLimits()

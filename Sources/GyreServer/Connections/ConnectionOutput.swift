@@ -1,4 +1,5 @@
 import GyreMessages
+import GyreSockets
 import GyreWire
 import Logging
 import NIOCore
@@ -10,6 +11,8 @@ import NIOCore
 struct ConnectionOutput {
     /// Written by the encoders, which append.
     var bytes = ByteBuffer()
+    /// The short way out, where there is one.
+    var outlet: (any Outlet)?
     /// Bytes that the channel was given so far.
     private(set) var handedBytes = 0
     private var countedBytes = 0
@@ -96,6 +99,22 @@ struct ConnectionOutput {
         return self.take()
     }
 
+    /// Ends the turn of the usual short answers by the outlet, and says how many bytes it took. What is left is for `takeRest`.
+    mutating func sendShort(keeping bytesMax: Int) -> Int {
+        let count = self.bytes.readableBytes
+        guard count > 0, count < Self.lookBytes, !self.hasPassed else { return 0 }
+        if self.handedBytes &+ count &- self.countedBytes >= Self.lookBytes {
+            // As good as a look.
+            guard self.outlet?.isDrained == true else { return 0 }
+            self.countedBytes = self.handedBytes
+        }
+        if self.bytes.leave(through: self.outlet) {
+            if self.bytes.capacity <= bytesMax { self.bytes.clear() } else { self.bytes = ByteBuffer() }
+        }
+        self.handedBytes &+= count - self.bytes.readableBytes
+        return count - self.bytes.readableBytes
+    }
+
     private mutating func take() -> ByteBuffer {
         var taken = ByteBuffer()
         swap(&taken, &self.bytes)
@@ -113,7 +132,7 @@ struct ConnectionOutput {
 
 /// A connection that somebody opened to this node and that is answered on: how it writes, how it holds back what it cannot take in, and
 /// how it notices that nobody takes the answers.
-protocol AnsweringConnection: AnyObject {
+protocol AnsweringConnection: ChannelHandler {
     var shell: NodeShell { get }
     /// The connection as the shell knows it.
     var caller: Caller { get }
@@ -125,6 +144,8 @@ protocol AnsweringConnection: AnyObject {
     var countedBytes: Int { get set }
     /// Room for output that a silent connection may keep.
     static var idleOutputBytesMax: Int { get }
+    /// What the channel has said last.
+    var isWritable: Bool { get }
     /// Whether nothing more is read.
     var isClosing: Bool { get set }
     /// Whether everything is answered, so that a connection that is closing may end.
@@ -133,6 +154,8 @@ protocol AnsweringConnection: AnyObject {
     var outputWatch: StallWatch? { get set }
     /// Whether one more request may be read: in number, in bytes, and in what its answer is likely to add.
     var hasRoom: Bool { get }
+    /// Takes in bytes from the other side.
+    func receive(_ bytes: ByteBuffer)
     /// Reads what was received.
     func readOn()
 }
@@ -186,8 +209,9 @@ extension AnsweringConnection {
     /// Writes what this turn produced; then the turn's room may be used for more requests.
     func flush() {
         guard let context = self.context else { return }
+        let sent = self.countedBytes == 0 ? self.output.sendShort(keeping: Self.idleOutputBytesMax) : 0
         var rest = self.output.takeRest()
-        self.shell.counters.sentBytes &+= UInt64(rest?.readableBytes ?? 0)
+        self.shell.counters.sentBytes &+= UInt64(sent + (rest?.readableBytes ?? 0))
         if self.isClosing, self.isAnswered {
             // Closing at once would throw away what the socket did not take yet.
             context.writeAndFlush(NIOAny(rest ?? ByteBuffer())).assumeIsolated().whenComplete { _ in
@@ -210,7 +234,7 @@ extension AnsweringConnection {
             }
             self.output.reuse(&rest, upTo: Self.idleOutputBytesMax)
         }
-        if self.waitsForReader(context) { self.watchOutput(context) }
+        if self.waitsForReader { self.watchOutput(context) }
         self.resumeReading()
     }
 
@@ -219,13 +243,11 @@ extension AnsweringConnection {
         guard !self.isReadingPaused else { return }
         self.isReadingPaused = true
         try? self.context?.channel.syncOptions?.setOption(.autoRead, value: false)
-        if let context = self.context, self.waitsForReader(context) { self.watchOutput(context) }
+        if let context = self.context, self.waitsForReader { self.watchOutput(context) }
     }
 
     /// Whether nothing goes on until the other side takes answers.
-    private func waitsForReader(_ context: ChannelHandlerContext) -> Bool {
-        self.isReadingPaused && self.output.looksToCome > 0 || !context.channel.isWritable
-    }
+    private var waitsForReader: Bool { self.isReadingPaused && self.output.looksToCome > 0 || !self.isWritable }
 
     /// Reads on, if there is room again.
     func resumeReading() {
@@ -244,7 +266,7 @@ extension AnsweringConnection {
         watch.begin(on: context.eventLoop, span: self.shell.limits.clientStallTimeout) { [weak self] in
             guard let self, let context = self.context else { return nil }
             let pending = context.pendingBytes
-            guard pending > 0, self.isClosing || self.waitsForReader(context) else { return nil }
+            guard pending > 0, self.isClosing || self.waitsForReader else { return nil }
             return self.output.handedBytes - pending
         } onStall: { [weak self] in
             guard let self, let context = self.context else { return }

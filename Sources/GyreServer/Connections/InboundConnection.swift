@@ -44,7 +44,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     private var phase = Phase.handshake
     var output = ConnectionOutput()
     /// What the channel says, kept here since every frame asks for it.
-    private var isWritable = false
+    private(set) var isWritable = false
     var countedBytes = 0
     var isClosing = false
     var isReadingPaused = false
@@ -107,10 +107,11 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         context.fireChannelInactive()
     }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) { self.receive(self.unwrapInboundIn(data)) }
+
+    func receive(_ bytes: ByteBuffer) {
         guard !self.isClosing else { return }
         self.shell.readClock()
-        let bytes = self.unwrapInboundIn(data)
         self.shell.counters.receivedBytes &+= UInt64(bytes.readableBytes)
         self.readFrames(after: bytes)
     }

@@ -51,7 +51,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     /// Whether the client has said that it has no more to say.
     private var isInputClosed = false
     /// What the channel says, kept here since every command asks for it.
-    private var isWritable = false
+    private(set) var isWritable = false
     var countedBytes = 0
     private var farewell: Scheduled<Void>?
     var outputWatch: StallWatch?
@@ -104,10 +104,11 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
         context.fireChannelInactive()
     }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) { self.receive(self.unwrapInboundIn(data)) }
+
+    func receive(_ bytes: ByteBuffer) {
         guard !self.isClosing else { return }
         self.shell.readClock()
-        let bytes = self.unwrapInboundIn(data)
         self.shell.counters.receivedBytes &+= UInt64(bytes.readableBytes)
         self.receivedBytes &+= bytes.readableBytes
         self.parser.append(bytes)
@@ -205,9 +206,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
                 let step =
                     refusal.map { .answer($0) } ?? (self.topics.isEmpty ? nil : self.answerListener(self.parser))
                     ?? self.session.step(self.parser, at: now)
-                let bytes = self.parser.commandBytes
-                self.parser.consume()
-                self.carryOut(step, bytes)
+                self.carryOut(step, self.parser.consume())
             }
         } catch {
             self.refuseBytes("\(error)")
@@ -216,10 +215,9 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
 
     /// Answers a `GET` for which nothing has to be waited for; false for any other command.
     private func readAlone() -> Bool {
-        guard self.pipeline.isEmpty, self.parser.count == 2, self.parser.packedName == Self.get,
-            self.session.queue == nil,
+        guard self.pipeline.isEmpty, let key = self.parser.onlyArgument(of: Self.get), self.session.queue == nil,
             !self.session.isSilent, self.topics.isEmpty, self.shell.readsOne(in: self.session.bucket),
-            let name = try? ObjectName(bucket: self.session.bucket, key: self.parser.argument(1)),
+            let name = try? ObjectName(bucket: self.session.bucket, key: key),
             let response = self.shell.readAlone(name)
         else { return false }
         self.parser.consume()

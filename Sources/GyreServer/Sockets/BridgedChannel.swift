@@ -1,34 +1,44 @@
+import GyreSockets
 import NIOCore
 import Synchronization
 
 /// A connection on the node's loop whose socket belongs to another: its handlers see no difference.
 ///
 /// `@unchecked Sendable`, as every channel is: everything that changes is touched on the node's loop only.
-final class BridgedChannel: Channel, ChannelCore, @unchecked Sendable {
-    /// Fewer bytes in one piece are not worth counting while they are on their way.
-    static let countedBytesMin = 4 << 10
-
+final class BridgedChannel: Channel, ChannelCore, Outlet, @unchecked Sendable {
     let allocator = ByteBufferAllocator()
     let eventLoop: any EventLoop
     let parent: (any Channel)? = nil
-    let localAddress: SocketAddress?
-    let remoteAddress: SocketAddress?
     private(set) lazy var pipeline = ChannelPipeline(channel: self)
     private(set) var isWritable = true
     private(set) var isActive = true
     private let bridge: SocketBridge
     private let ended: EventLoopPromise<Void>
     private var handedBytes = 0
+    /// Up to so many of them there is certainly room, by the last look.
+    private var roomUntil = 0
     private var isReading = true
+    /// The only one in its pipeline, while it is open.
+    private(set) var handler: (any AnsweringConnection)?
+    private let number: Int
+    private let orders: LoopMail<SocketOrder>?
 
-    private init(_ bridge: SocketBridge, _ loop: any EventLoop, _ local: SocketAddress?, _ remote: SocketAddress?) {
-        self.bridge = bridge
-        self.eventLoop = loop
-        self.localAddress = local
-        self.remoteAddress = remote
-        self.ended = loop.makePromise()
+    /// Opens it with its handler, or closes it where there is none.
+    init(_ number: Int, of side: NodeSide, _ bridge: SocketBridge) {
+        (self.number, self.orders, self.bridge) = (number, side.orders, bridge)
+        self.eventLoop = side.loop
+        self.ended = side.loop.makePromise()
+        guard let handler = bridge.make(), (try? self.pipeline.syncOperations.addHandler(handler)) != nil else {
+            self.close(promise: nil)
+            return
+        }
+        self.handler = handler
+        handler.output.outlet = self
+        self.pipeline.syncOperations.fireChannelActive()
     }
 
+    var localAddress: SocketAddress? { self.bridge.local }
+    var remoteAddress: SocketAddress? { self.bridge.remote }
     // swift-format-ignore: NoLeadingUnderscores
     var _channelCore: any ChannelCore { self }
     var closeFuture: EventLoopFuture<Void> { self.ended.futureResult }
@@ -38,35 +48,13 @@ final class BridgedChannel: Channel, ChannelCore, @unchecked Sendable {
 
     // MARK: - What happens at the socket
 
-    /// Takes in what has happened.
-    static func take(_ news: SocketNews) {
-        if case .opened(let local, let remote, let make) = news.what {
-            return self.open(news.bridge, local, remote, make)
-        }
-        if case .received(let bytes, _) = news.what, bytes.readableBytes >= Self.countedBytesMin {
-            news.bridge.desk.memory.give(bytes.readableBytes)
-        }
-        news.bridge.channel?.take(news.what)
-    }
-
-    private static func open(
-        _ bridge: SocketBridge, _ local: SocketAddress?, _ remote: SocketAddress?,
-        _ make: @Sendable () -> (any ChannelHandler)?
-    ) {
-        guard let handler = make() else { return bridge.desk.orders.send(SocketOrder(bridge: bridge, what: .close)) }
-        let channel = BridgedChannel(bridge, bridge.desk.nodeLoop, local, remote)
-        bridge.channel = channel
-        do { try channel.pipeline.syncOperations.addHandler(handler) } catch { return channel.close(promise: nil) }
-        channel.pipeline.syncOperations.fireChannelActive()
-    }
-
-    private func take(_ what: SocketNews.What) {
+    /// Takes in what has happened, but for bytes: those go to the handler straight.
+    func take(_ what: SocketNews.What) {
+        guard self.isActive else { return }
         let pipeline = self.pipeline.syncOperations
         switch what {
-        case .opened: break
-        case .received(let bytes, let isLast):
-            pipeline.fireChannelRead(NIOAny(bytes))
-            if isLast { self.order(.goOn) }
+        case .opened, .receivedShort, .received: break
+        case .waiting: self.order(.goOn)
         case .event(let event): pipeline.fireUserInboundEventTriggered(event)
         case .failed(let error): pipeline.fireErrorCaught(error)
         case .writable:
@@ -78,13 +66,13 @@ final class BridgedChannel: Channel, ChannelCore, @unchecked Sendable {
     }
 
     private func order(_ what: SocketOrder.What) {
-        self.bridge.desk.orders.send(SocketOrder(bridge: self.bridge, what: what))
+        self.orders?.send(SocketOrder(number: self.number, what: what))
     }
 
     private func end() {
         guard self.isActive else { return }
         self.isActive = false
-        self.bridge.channel = nil
+        self.handler = nil
         self.pipeline.syncOperations.fireChannelInactive()
         self.pipeline.syncOperations.fireChannelUnregistered()
         // Whoever has closed it may still be on its way through the handlers.
@@ -96,11 +84,30 @@ final class BridgedChannel: Channel, ChannelCore, @unchecked Sendable {
 
     // MARK: - What the handlers want
 
+    var isDrained: Bool { self.bridge.isExact && self.pendingBytes == 0 }
+
+    /// Whether so many more bytes may wait. Looks at the other processor's count only when it has to.
+    private func hasRoom(for bytes: Int) -> Bool {
+        if self.handedBytes + bytes > self.roomUntil {
+            self.roomUntil = self.bridge.sentBytes.load(ordering: .relaxed) + self.bridge.roomBytes
+        }
+        return self.handedBytes + bytes <= self.roomUntil
+    }
+
+    func send(_ bytes: UnsafeRawBufferPointer) -> Int {
+        guard self.isActive, bytes.count < LoopMail<SocketOrder>.longBytes,
+            self.hasRoom(for: bytes.count), let range = self.orders?.enclose(bytes)
+        else { return 0 }
+        self.handedBytes += bytes.count
+        self.order(.writeShort(range))
+        return bytes.count
+    }
+
     func write0(_ data: NIOAny, promise: EventLoopPromise<Void>?) {
         guard self.isActive else { return promise?.fail(ChannelError.ioOnClosedChannel) ?? () }
         let bytes = self.unwrapData(data, as: ByteBuffer.self)
+        let isFull = !self.hasRoom(for: bytes.readableBytes)
         self.handedBytes += bytes.readableBytes
-        let isFull = self.pendingBytes > self.bridge.roomBytes
         self.order(.write(bytes, promise, wantsRoom: isFull))
         guard isFull, self.isWritable else { return }
         self.isWritable = false

@@ -1,3 +1,4 @@
+import GyreSockets
 import GyreTLS
 import NIOCore
 import Synchronization
@@ -13,7 +14,10 @@ final class SocketEnd: ChannelInboundHandler {
     private static let lookInterval = TimeAmount.seconds(1)
 
     private let bridge: SocketBridge
-    private let make: @Sendable () -> (any ChannelHandler)?
+    private let side: SocketSide
+    private let outlet: (any Outlet)?
+    /// What both loops call it, while it is open.
+    private var number: Int?
     private var context: ChannelHandlerContext?
     /// Bytes that came since the node's loop has answered.
     private var unansweredBytes = 0
@@ -29,13 +33,12 @@ final class SocketEnd: ChannelInboundHandler {
     private var unseenBytes = 0
     private var isLooking = false
 
-    init(_ desk: SocketDesk, roomBytes: Int, _ make: @escaping @Sendable () -> (any ChannelHandler)?) {
-        self.bridge = SocketBridge(desk, roomBytes: roomBytes)
-        self.make = make
+    init(_ side: SocketSide, _ bridge: SocketBridge, _ outlet: (any Outlet)?) {
+        (self.side, self.bridge, self.outlet) = (side, bridge, outlet)
     }
 
-    private func tell(_ what: SocketNews.What) {
-        self.bridge.desk.news.send(SocketNews(bridge: self.bridge, what: what))
+    private func tell(_ what: consuming SocketNews.What) {
+        if let number = self.number { self.side.news?.send(SocketNews(number: number, what: what)) }
     }
 
     // MARK: - What happens
@@ -43,29 +46,38 @@ final class SocketEnd: ChannelInboundHandler {
     func channelActive(context: ChannelHandlerContext) {
         self.context = context
         self.isWritable = context.channel.isWritable
-        self.bridge.socket = self
-        self.tell(.opened(local: context.localAddress, remote: context.remoteAddress, self.make))
+        self.number = self.side.add(self)
+        self.tell(.opened(self.bridge))
         context.fireChannelActive()
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         self.context = nil
-        self.bridge.socket = nil
         self.tell(.closed)
+        if let number = self.number.take() { self.side.remove(number) }
         context.fireChannelInactive()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard self.number != nil, let news = self.side.news else { return }
         let bytes = self.unwrapInboundIn(data)
-        let memory = self.bridge.desk.memory
-        if bytes.readableBytes >= BridgedChannel.countedBytesMin { memory.count(bytes.readableBytes) }
+        if bytes.readableBytes < LoopMail<SocketNews>.longBytes {
+            self.tell(.receivedShort(bytes.withUnsafeReadableBytes { news.enclose($0) }))
+        } else {
+            self.side.memory.count(bytes.readableBytes)
+            self.tell(.received(bytes))
+        }
         self.unansweredBytes += bytes.readableBytes
-        let isLast = !self.waitsForAnswer && (self.unansweredBytes >= Self.windowBytes || memory.left == 0)
-        self.tell(.received(bytes, isLast: isLast))
-        guard isLast else { return }
+        guard !self.waitsForAnswer, self.unansweredBytes >= Self.windowBytes || self.side.memory.left == 0 else {
+            return
+        }
+        self.tell(.waiting)
         self.waitsForAnswer = true
         self.setReading()
     }
+
+    /// Nobody stands behind it who would want to know.
+    func channelReadComplete(context: ChannelHandlerContext) {}
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         self.isWritable = context.channel.isWritable
@@ -86,22 +98,17 @@ final class SocketEnd: ChannelInboundHandler {
 
     // MARK: - What is to be done
 
-    /// Does what the node's loop has said in one of its turns.
-    static func carryOut(_ orders: [SocketOrder]) {
-        var dirty: [SocketEnd] = []
-        for order in orders {
-            guard let socket = order.bridge.socket else {
-                if case .write(_, let promise, _) = order.what { promise?.fail(ChannelError.ioOnClosedChannel) }
-                continue
-            }
-            if socket.carryOut(order.what) { dirty.append(socket) }
-        }
-        for socket in dirty { socket.flush() }
-    }
-
     /// True for the first thing to be flushed.
-    private func carryOut(_ order: SocketOrder.What) -> Bool {
+    func carryOut(_ order: SocketOrder.What, _ enclosed: UnsafeRawBufferPointer) -> Bool {
         switch order {
+        case .writeShort(let range):
+            let sent = self.outlet?.send(UnsafeRawBufferPointer(rebasing: enclosed[range])) ?? 0
+            self.writtenBytes += sent
+            guard sent == range.count else {
+                let rest = ByteBuffer(bytes: UnsafeRawBufferPointer(rebasing: enclosed[range.dropFirst(sent)]))
+                return self.carryOut(.write(rest, nil, wantsRoom: false), enclosed)
+            }
+            self.bridge.sentBytes.store(self.writtenBytes, ordering: .relaxed)
         case .write(let bytes, let promise, let wantsRoom):
             self.writtenBytes += bytes.readableBytes
             self.unseenBytes += bytes.readableBytes
@@ -119,6 +126,7 @@ final class SocketEnd: ChannelInboundHandler {
         case .close:
             self.flush()
             self.context?.close(promise: nil)
+        case .forget: break
         }
         return false
     }
@@ -137,10 +145,11 @@ final class SocketEnd: ChannelInboundHandler {
         try? self.context?.channel.syncOptions?.setOption(.autoRead, value: self.isToRead && !self.waitsForAnswer)
     }
 
-    private func flush() {
+    func flush() {
         guard self.isDirty else { return }
         self.isDirty = false
         self.context?.flush()
+        if self.outlet?.isDrained == false { self.mustLook = true }
         // A socket takes short answers at once, unless its client is slow, which shows before long.
         if self.mustLook || !self.isWritable || self.wantsRoom || self.unseenBytes >= ConnectionOutput.lookBytes {
             self.noteProgress()

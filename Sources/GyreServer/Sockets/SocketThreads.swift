@@ -38,7 +38,7 @@ final class SocketThreads: Sendable {
     private init(count: Int, nearMax: Int, _ nodeLoop: any EventLoop, _ memory: MemoryBudget) {
         self.group = MultiThreadedEventLoopGroup(numberOfThreads: count)
         self.desks = self.group.makeIterator().map { SocketDesk($0, nodeLoop, memory) }
-        for (index, desk) in self.desks.enumerated() { ThreadName.set("gyre-io-\(index + 1)", of: desk.loop) }
+        for (index, desk) in self.desks.enumerated() { ThreadName.set("gyre-io-\(index + 1)", of: desk.sockets.loop) }
         self.nodeLoop = nodeLoop
         self.nearMax = nearMax
     }
@@ -58,99 +58,17 @@ final class SocketThreads: Sendable {
         _ = far.setOption(.autoRead, value: change > 0)
     }
 
-    /// The handler for the socket `channel`, on whose loop this is called. `make` is called on the node's loop and makes the handler there; nil
-    /// when nobody is served any more.
-    func handler(
-        for channel: any Channel, roomBytes: Int, _ make: @escaping @Sendable () -> (any ChannelHandler)?
-    ) throws -> any ChannelHandler {
-        if let desk = self.desks.first(where: { $0.loop === channel.eventLoop }) {
-            return SocketEnd(desk, roomBytes: roomBytes, make)
-        }
-        guard let handler = make() else { throw ChannelError.ioOnClosedChannel }
+    /// The side that the new socket `channel` belongs to; nil for one on the node's loop, which is counted.
+    func admit(_ channel: any Channel) -> SocketSide? {
+        if let desk = self.desks.first(where: { $0.sockets.loop === channel.eventLoop }) { return desk.sockets }
         self.countNear(1)
         channel.closeFuture.whenComplete { _ in self.countNear(-1) }
-        return handler
+        return nil
     }
 
     /// Ends them with all their connections. What the node's loop has said before still leaves.
     func close() async {
-        _ = try? await self.nodeLoop.submit { for desk in self.desks { desk.orders.close() } }.get()
+        _ = try? await self.nodeLoop.submit { for desk in self.desks { desk.node.orders?.close() } }.get()
         try? await self.group.shutdownGracefully()
     }
-}
-
-/// What goes between the node's loop and one that has sockets.
-final class SocketDesk: Sendable {
-    /// That of the sockets.
-    let loop: any EventLoop
-    let nodeLoop: any EventLoop
-    /// From the sockets to the node.
-    let news: LoopMail<SocketNews>
-    /// From the node to the sockets.
-    let orders: LoopMail<SocketOrder>
-    /// Where bytes on their way to the node are counted.
-    let memory: MemoryBudget
-
-    init(_ loop: any EventLoop, _ nodeLoop: any EventLoop, _ memory: MemoryBudget) {
-        self.loop = loop
-        self.nodeLoop = nodeLoop
-        self.memory = memory
-        self.news = LoopMail(from: loop, to: nodeLoop) { for news in $0 { BridgedChannel.take(news) } }
-        self.orders = LoopMail(from: nodeLoop, to: loop) { SocketEnd.carryOut($0) }
-    }
-}
-
-/// One connection as both loops know it.
-///
-/// `@unchecked Sendable`: `channel` is touched on the node's loop only, `socket` on the socket's loop only.
-final class SocketBridge: @unchecked Sendable {
-    let desk: SocketDesk
-    /// Bytes that may wait to be sent before the connection counts as not writable.
-    let roomBytes: Int
-    /// The node's side, while it is open.
-    var channel: BridgedChannel?
-    /// The socket's side, while it is open.
-    var socket: SocketEnd?
-    /// Bytes that have left the process, as the socket's side saw it last.
-    let sentBytes = Atomic<Int>(0)
-
-    init(_ desk: SocketDesk, roomBytes: Int) {
-        self.desk = desk
-        self.roomBytes = roomBytes
-    }
-}
-
-/// What happens at a socket.
-struct SocketNews: Sendable {
-    enum What: Sendable {
-        /// It is open; the closure makes the handler.
-        case opened(local: SocketAddress?, remote: SocketAddress?, @Sendable () -> (any ChannelHandler)?)
-        /// Bytes have come. When they are the last until that is answered, the socket waits for a `SocketOrder.What.goOn`.
-        case received(ByteBuffer, isLast: Bool)
-        /// A user event.
-        case event(any Sendable)
-        case failed(any Error)
-        /// There is room to write again.
-        case writable
-        case closed
-    }
-
-    let bridge: SocketBridge
-    let what: What
-}
-
-/// What a socket is to do.
-struct SocketOrder: Sendable {
-    enum What: Sendable {
-        /// Send bytes, and say when there is room again if that is wanted.
-        case write(ByteBuffer, EventLoopPromise<Void>?, wantsRoom: Bool)
-        /// Read on after what was the last.
-        case goOn
-        /// Read, or leave what comes in the socket.
-        case read(Bool)
-        case close
-    }
-
-    let bridge: SocketBridge
-    let what: What
 }
