@@ -168,11 +168,14 @@ package final class NodeConnection {
     private func flush() {
         self.flushIsScheduled = false
         guard self.state == .open, self.out.readableBytes > 0, let channel = self.channel else { return }
-        if !self.out.leave(through: self.outlet) {
-            guard channel.isWritable else { return }
-            channel.writeAndFlush(self.out, promise: nil)
-        }
-        if self.out.capacity <= Self.reusedBufferBytesMax { self.out.clear() } else { self.out = ByteBuffer() }
+        guard self.out.leave(through: self.outlet) || channel.isWritable else { return }
+        // Taken out first: a channel that finds room while it writes asks for more, and would get the same bytes again.
+        var rest = ByteBuffer()
+        swap(&rest, &self.out)
+        if rest.readableBytes > 0 { channel.writeAndFlush(rest, promise: nil) }
+        guard self.out.readableBytes == 0, rest.capacity <= Self.reusedBufferBytesMax else { return }
+        rest.clear()
+        self.out = rest
     }
 
     private func scheduleSweep(at deadline: NIODeadline) {

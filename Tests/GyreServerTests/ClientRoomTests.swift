@@ -55,6 +55,25 @@ private func put(_ key: String) throws -> ClientRequest {
         #expect(node.connectionCount == 1)
     }
 
+    /// A channel that takes a long write at once says that it has room again before the write has returned. With encryption, here one that
+    /// changes nothing, all bytes go through the channel.
+    @Test(arguments: [false, true])
+    func aLongPutIsSentOnce(isEncrypted: Bool) async throws {
+        let node = try await FakeNode(node: 1) { _ in .response(stored) }
+        var options = ClientOptions()
+        options.timeout = .seconds(60)
+        let encryption = isEncrypted ? ConnectionEncryption(handlers: { _ in [] }, reason: { _ in nil }) : nil
+        let client = try GyreClient(nodes: [node.address.description], options: options, encryption: encryption)
+        let sizes = [70_000, 100_000, 300_000, 1 << 20, 3 << 20, 7 << 20, 0]
+        for size in sizes {
+            try await client.put(
+                bucket: "b", key: "k", value: ByteBuffer(repeating: 1, count: size), options: overwrite)
+        }
+        await client.close()
+        #expect(node.requests.map(\.valueBytes) == sizes)
+        #expect(node.connectionCount == 1)
+    }
+
     @Test func aNodeAtALimitIsAskedAgainUntilItHasRoom() async throws {
         let refusals = NIOLockedValueBox(12)
         let node = try await FakeNode(node: 1) { request in
