@@ -1,6 +1,4 @@
-import Glibc
 import NIOCore
-import Synchronization
 
 /// What one loop has to say to another, handed over once a turn, so that a thread is woken for a whole batch.
 ///
@@ -11,29 +9,23 @@ final class LoopMail<Message: Sendable> {
     /// From so many bytes on a piece goes in a buffer of its own.
     static var longBytes: Int { 4 << 10 }
 
-    private final class Receipt: Sendable {
-        /// Batches that the receiver is done with.
-        let count = Atomic<Int>(0)
-    }
-
     private let sender: any EventLoop
     private let receiver: any EventLoop
     private let take: Take
-    private let rests: Bool
+    private let didPost: () -> Void
     private var waiting: [Message] = []
     private var enclosed: [UInt8] = []
     private var isClosed = false
-    private let receipt = Receipt()
-    private var posted = 0
-    /// When each batch left that the receiver is not done with.
-    private var times = CircularBuffer<NIODeadline>()
 
-    /// `take` is called on the receiving loop. A sender that `rests` does so for a moment whenever the receiver is behind.
-    init(from sender: any EventLoop, to receiver: any EventLoop, rests: Bool, take: @escaping Take) {
+    /// `take` is called for each batch on the receiving loop, and `didPost` on the sending one.
+    init(
+        from sender: any EventLoop, to receiver: any EventLoop, take: @escaping Take,
+        didPost: @escaping () -> Void = {}
+    ) {
         self.sender = sender
         self.receiver = receiver
-        self.rests = rests
         self.take = take
+        self.didPost = didPost
     }
 
     /// Keeps `message` until the sender's turn ends.
@@ -65,21 +57,7 @@ final class LoopMail<Message: Sendable> {
         self.waiting.reserveCapacity(batch.count)
         // Batches differ in size, and one that outgrows its room is copied.
         self.enclosed.reserveCapacity(max(enclosed.count, min(enclosed.capacity, 28 << 10)))
-        self.receiver.execute { [take, receipt] in
-            enclosed.withUnsafeBytes { take(batch, $0) }
-            receipt.count.wrappingAdd(1, ordering: .relaxed)
-        }
-        if self.rests { self.rest() }
-    }
-
-    /// Blocks the loop for half the time that the receiver is behind, a quarter of a millisecond at most. What comes meanwhile would wait there
-    /// anyway, and being woken for each socket costs as much as serving it.
-    private func rest() {
-        let now = NIODeadline.now()
-        self.posted += 1
-        self.times.append(now)
-        self.times.removeFirst(self.times.count - (self.posted - self.receipt.count.load(ordering: .relaxed)))
-        let microseconds = (now - (self.times.first ?? now)).nanoseconds / 1_000
-        if microseconds > 100 { usleep(UInt32(min(microseconds / 2, 250))) }
+        self.receiver.execute { [take] in enclosed.withUnsafeBytes { take(batch, $0) } }
+        self.didPost()
     }
 }

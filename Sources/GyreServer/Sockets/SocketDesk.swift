@@ -1,3 +1,4 @@
+import Glibc
 import NIOCore
 import Synchronization
 
@@ -9,9 +10,10 @@ struct SocketDesk: Sendable {
 
     init(_ loop: any EventLoop, _ nodeLoop: any EventLoop, _ memory: MemoryBudget) {
         let (sockets, node) = (SocketSide(loop, memory), NodeSide(nodeLoop, memory))
-        sockets.news = LoopMail(from: loop, to: nodeLoop, rests: true) { node.take($0, $1) }
-        // Weak, or each side would keep the other for ever.
-        node.orders = LoopMail(from: nodeLoop, to: loop, rests: false) { [weak sockets] in sockets?.carryOut($0, $1) }
+        // Weak, or the sides would keep themselves and each other for ever.
+        sockets.news = LoopMail(
+            from: loop, to: nodeLoop, take: { node.take($0, $1) }, didPost: { [weak sockets] in sockets?.rest() })
+        node.orders = LoopMail(from: nodeLoop, to: loop) { [weak sockets] in sockets?.carryOut($0, $1) }
         (self.sockets, self.node) = (sockets, node)
     }
 }
@@ -22,6 +24,7 @@ final class SocketSide: @unchecked Sendable {
     /// Where bytes on their way to the node are counted.
     let memory: MemoryBudget
     fileprivate(set) var news: LoopMail<SocketNews>?
+    var pace = ReadingPace()
     private var ends: [SocketEnd?] = []
     private var free: [Int] = []
 
@@ -36,6 +39,12 @@ final class SocketSide: @unchecked Sendable {
 
     /// A socket is closed. Orders for it may be on their way, so nobody gets its number before the node has said that there are no more.
     func remove(_ number: Int) { self.ends[number] = nil }
+
+    /// Blocks the loop for a moment where that pays.
+    fileprivate func rest() {
+        let microseconds = self.pace.handOver(at: Int(NIODeadline.now().uptimeNanoseconds / 1_000))
+        if microseconds > 0 { usleep(UInt32(microseconds)) }
+    }
 
     /// Does what the node's loop has said in one of its turns.
     fileprivate func carryOut(_ orders: [SocketOrder], _ enclosed: UnsafeRawBufferPointer) {
@@ -61,22 +70,30 @@ final class NodeSide: @unchecked Sendable {
     private var channels: [BridgedChannel?] = []
     /// The short bytes that came last; new memory is needed only while a handler still has some of them.
     private var short = ByteBuffer()
+    private static let sharedBytes = 2 << 10
 
     fileprivate init(_ loop: any EventLoop, _ memory: MemoryBudget) { (self.loop, self.memory) = (loop, memory) }
 
     /// Takes in what has happened in one turn of the sockets' loop.
     fileprivate func take(_ batch: [SocketNews], _ enclosed: UnsafeRawBufferPointer) {
         var shell: NodeShell?
+        var copied = 0..<0
         for news in batch {
             if news.number == self.channels.count { self.channels.append(nil) }
             let handler = self.channels[news.number]?.handler
             if shell == nil { shell = handler?.shell }
             switch news.what {
             case .receivedShort(let range):
-                if self.short.capacity > 4 * range.count { self.short = ByteBuffer() }
-                self.short.clear(minimumCapacity: range.count)
-                self.short.writeBytes(UnsafeRawBufferPointer(rebasing: enclosed[range]))
-                handler?.receive(self.short)
+                if range.upperBound > copied.upperBound {
+                    // Those of the next few along: one buffer for all, and so small that it hurts nobody when a request keeps it.
+                    copied = (range.lowerBound..<enclosed.count).prefix(max(range.count, Self.sharedBytes))
+                    if self.short.capacity > 4 * copied.count { self.short = ByteBuffer() }
+                    self.short.clear(minimumCapacity: copied.count)
+                    self.short.writeBytes(UnsafeRawBufferPointer(rebasing: enclosed[copied]))
+                }
+                if let bytes = self.short.getSlice(at: range.lowerBound - copied.lowerBound, length: range.count) {
+                    handler?.receive(bytes)
+                }
             case .received(let bytes):
                 self.memory.give(bytes.readableBytes)
                 handler?.receive(bytes)

@@ -59,7 +59,8 @@ final class SocketEnd: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard self.number != nil, let news = self.side.news else { return }
+        guard let number = self.number, let news = self.side.news else { return }
+        self.side.pace.noteRead(of: number)
         let bytes = self.unwrapInboundIn(data)
         if bytes.readableBytes < LoopMail<SocketNews>.longBytes {
             self.tell(.receivedShort(bytes.withUnsafeReadableBytes { news.enclose($0) }))
