@@ -19,6 +19,8 @@ struct ReadingPaceTests {
     @Test(arguments: [
         // A crowd that asks 50,000 times a second; a smaller one, each of which asks every 640 µs.
         (clients: 64, batch: 1, step: 20, sleep: 200), (clients: 32, batch: 1, step: 20, sleep: 110),
+        // What one rest has gathered does not keep the thread from the next.
+        (clients: 64, batch: 15, step: 300, sleep: 200),
         // Few clients, however fast.
         (clients: 1, batch: 1, step: 20, sleep: 0), (clients: 16, batch: 1, step: 20, sleep: 0),
         // A crowd that asks 10,000 times a second.

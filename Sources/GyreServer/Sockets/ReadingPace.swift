@@ -48,7 +48,7 @@ package struct ReadingPace {
             (self.span, self.spanBegan, self.connections, self.reads) = (self.span + 1, now, 0, 0)
         }
         self.readsHanded = self.reads
-        // A thread that finds as much without a rest has no time for one.
-        return self.gain >= Self.gainLeast && found < self.gain ? max(0, self.rest - Self.slack) : 0
+        // A thread that finds as much again as its last rest has gathered has no time for the next.
+        return self.gain >= Self.gainLeast && found < 2 * self.gain ? max(0, self.rest - Self.slack) : 0
     }
 }
