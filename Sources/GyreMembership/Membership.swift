@@ -242,23 +242,23 @@ package struct Membership: Sendable {
         }
         switch message {
         case .ping(let sequence, let gossip):
-            self.absorb(gossip, at: now, into: &effects)
+            self.absorb(gossip, from: node, at: now, into: &effects)
             effects.append(.send(to: node, .ack(sequence: sequence, gossip: self.takeNews(for: node))))
             if self.index(of: node) == nil { effects.append(.send(to: node, .stateRequest(self.members))) }
         case .ack(let sequence, let gossip):
-            self.absorb(gossip, at: now, into: &effects)
+            self.absorb(gossip, from: node, at: now, into: &effects)
             self.noteAck(sequence, at: now, into: &effects)
         case .pingRequest(let sequence, let target, let gossip):
-            self.absorb(gossip, at: now, into: &effects)
+            self.absorb(gossip, from: node, at: now, into: &effects)
             self.relay(sequence, from: node, to: target, at: now, into: &effects)
         case .nack(let sequence): self.noteNack(sequence)
         case .accusations(let accusations): self.absorb(accusations, at: now, into: &effects)
         case .stateRequest(let records):
-            self.absorb(records, at: now, into: &effects)
+            self.absorb(records, from: node, at: now, into: &effects)
             effects.append(.send(to: node, .state(self.members)))
             self.noteExchange(with: node, into: &effects)
         case .state(let records):
-            self.absorb(records, at: now, into: &effects)
+            self.absorb(records, from: node, at: now, into: &effects)
             self.noteExchange(with: node, into: &effects)
         }
     }

@@ -2,8 +2,10 @@ internal import GyreBase
 
 /// How records come in, change what is known, and go out again (SWIM §4.1).
 extension Membership {
-    /// Merges records from outside into what is known.
-    mutating func absorb(_ records: [MemberRecord], at now: Instant, into effects: inout [MembershipEffect]) {
+    /// Merges the records that `teller` has sent into what is known.
+    mutating func absorb(
+        _ records: [MemberRecord], from teller: NodeID, at now: Instant, into effects: inout [MembershipEffect]
+    ) {
         for record in records.prefix(MembershipOptions.membersMax) {
             guard let valid = try? record.validated() else {
                 self.recordsRefused += 1
@@ -12,7 +14,11 @@ extension Membership {
             if valid.node == self.me.node {
                 self.absorbAboutMe(valid, at: now, into: &effects)
             } else if let index = self.index(of: valid.node) {
-                self.replace(index, with: self.peers[index].record.merged(with: valid), at: now, into: &effects)
+                var merged = self.peers[index].record.merged(with: valid)
+                if merged.liveness == .dead, valid.node != teller, self.isHeard(index, at: now) {
+                    merged.liveness = .suspect
+                }
+                self.replace(index, with: merged, at: now, into: &effects)
             } else if self.peers.count + 1 < MembershipOptions.membersMax {
                 self.absorbNew(valid, at: now, into: &effects)
             } else {

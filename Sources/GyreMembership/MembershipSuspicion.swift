@@ -112,6 +112,12 @@ extension Membership {
         for peer in self.peers { self.wake(at: min(peer.deadAt, peer.pingAt)) }
     }
 
+    /// Whether a peer has spoken so lately that another's word cannot make it dead. A node that was cut off holds all others dead when it comes back.
+    func isHeard(_ index: Int, at now: Instant) -> Bool {
+        guard self.peers[index].record.liveness != .dead, self.peers[index].link != nil else { return false }
+        return self.peers[index].heardAt.map { now.since($0) < self.suspicionLeast } ?? false
+    }
+
     /// A suspect that still sends something is not dead, even if its refutation was lost; it gets more time.
     private mutating func isHeardDuringSuspicion(_ index: Int, at now: Instant) -> Bool {
         guard self.options.isLifeguardOn, let heardAt = self.peers[index].heardAt else { return false }

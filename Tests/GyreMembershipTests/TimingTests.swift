@@ -66,6 +66,21 @@ import Testing
         }
     }
 
+    /// The one that comes back holds all others dead, and says so.
+    @Test(arguments: [3, 5, 9])
+    func theEndOfAPartitionMakesNobodyDeadOnTheOtherSide(count: Int) {
+        for seed in UInt64(0)..<10 {
+            var world = self.cluster(count, seed)
+            for other in 1..<count { world.cut(0, other) }
+            world.run(for: .seconds(30))
+            let before = world.nodes.dropFirst().map(\.deaths.count)
+            world.cuts = []
+            world.run(for: .seconds(5))
+            #expect(world.allNormal, "seed \(seed)")
+            #expect(world.nodes.dropFirst().map(\.deaths.count) == before, "seed \(seed)")
+        }
+    }
+
     @Test func onePathThatFailsMakesNobodyDead() {
         for seed in UInt64(0)..<10 {
             var world = self.cluster(5, seed)
