@@ -330,6 +330,8 @@ package struct Node: ~Copyable {
     }
 
     private mutating func onTick(random: inout SeededRandom) {
+        // A node that has stood still may not have read yet what peers have said.
+        if self.now.instant.since(self.clocks.lastTick) >= QuietPeers.most / 2 { self.peers.quiet = QuietPeers() }
         self.expireOperations()
         if !self.traces.isEmpty { self.traces.retain(self.traces.tags.filter { self.isInFlight($0) }) }
         self.requestLog.expire(at: self.now.instant)

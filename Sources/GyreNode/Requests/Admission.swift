@@ -131,8 +131,7 @@ extension Node {
         let candidates = places.map { replicas.node(at: $0) }
             .filter { $0 != self.me && $0 != refuser && self.isReachable($0) }
         let now = self.now.instant
-        guard let owner = candidates.first(where: { !self.peers.quiet.contains($0, at: now) }) ?? candidates.first
-        else {
+        guard let owner = candidates.first(where: { !self.peers.quiet.contains($0) }) ?? candidates.first else {
             self.counters.unavailable += 1
             return self.answer(
                 target, .failed(isFull ? .diskFull : .unavailable(needed: needed, got: 0)))
@@ -199,25 +198,22 @@ extension Node {
         }
     }
 
-    /// So long a write waits for an owner that says nothing: 2 s in all.
-    private static let quietMost = TimeSpan.milliseconds(1_500)
-
-    /// An owner lets a request wait. One that says nothing to anybody here is not waited for any longer: another owner is asked to read, and
+    /// An owner lets a request wait. One that says nothing to anybody here is not waited for any longer: one more owner is asked to read, and
     /// of a write nobody knows whether it was done. False when the request goes on waiting.
     private mutating func passByQuietOwner(_ index: Int) -> Bool {
         let operation = self.forwards[index]
         let now = self.now.instant
         self.forwards[index].lookAt = now.advanced(by: QuietPeers.patience)
         let span = self.peers.quiet.look(at: operation.to, now)
-        if operation.isWrite {
-            guard span >= Self.quietMost else { return false }
+        if operation.isWrite || operation.isSecond {
+            guard span >= QuietPeers.most else { return false }
             _ = self.forwards.remove(index)
             self.counters.timeouts += 1
             self.noteSlow(operation, isDone: false)
-            self.answer(operation.target, .failed(.unknown(needed: operation.needed, got: 0)))
+            self.answer(operation.target, .failed(operation.unanswered))
             return true
         }
-        guard span >= QuietPeers.patience, !operation.isSecond, let name = operation.request.name else { return false }
+        guard span >= QuietPeers.patience, let name = operation.request.name else { return false }
         _ = self.forwards.remove(index)
         self.forward(
             operation.request, operation.target,

@@ -27,18 +27,18 @@ struct ClaimTable {
     /// Whether nobody holds anything.
     var isEmpty: Bool { self.lines.isEmpty }
 
-    /// Puts a claim in line; one that comes twice is answered twice.
-    mutating func ask(_ claim: Claim, for name: ObjectName) -> Answer {
+    /// Puts a claim in line; one that comes twice is answered twice, and if it still waits, told for whom.
+    mutating func ask(_ claim: Claim, for name: ObjectName) -> (Answer, stillBehind: NodeID?) {
         Self.enter(claim, in: &self.lines[name, default: []])
     }
 
-    private static func enter(_ claim: Claim, in line: inout [Claim]) -> Answer {
+    private static func enter(_ claim: Claim, in line: inout [Claim]) -> (Answer, stillBehind: NodeID?) {
         if let place = line.firstIndex(where: { $0.tag == claim.tag && $0.holder == claim.holder }) {
-            return place == 0 ? .holds : .waits
+            return place == 0 ? (.holds, nil) : (.waits, line[0].holder)
         }
-        guard line.count < Self.lineMax else { return .refused }
+        guard line.count < Self.lineMax else { return (.refused, nil) }
         line.append(claim)
-        return line.count == 1 ? .holds : .waits
+        return (line.count == 1 ? .holds : .waits, nil)
     }
 
     /// Ends a claim, or one that waits; returns who holds the object from now on, if that is somebody new.

@@ -14,7 +14,7 @@ extension Node {
             let span = min(.milliseconds(Int64(milliseconds)), self.options.timeoutMost)
             let claim = ClaimTable.Claim(holder: node, tag: tag, until: self.now.instant.advanced(by: span))
             let answer: ClaimMessage =
-                switch self.holds.claims.ask(claim, for: name) {
+                switch self.admit(claim, for: name) {
                 case .holds: .granted(tag: tag)
                 case .waits: .waits(tag: tag)
                 case .refused: .refused(tag: tag)
@@ -25,6 +25,16 @@ extension Node {
         case .granted(let tag): self.onClaimAnswer(from: node, tag, .holds)
         case .refused(let tag): self.onClaimAnswer(from: node, tag, .refused)
         }
+    }
+
+    /// Puts a claim in line. One that asks again is refused behind a holder that has said nothing for a second: that one may still write, and keeps the object
+    /// for seconds. A holder whose connection is lost gives way soon.
+    mutating func admit(_ claim: ClaimTable.Claim, for name: ObjectName) -> ClaimTable.Answer {
+        let (answer, holder) = self.holds.claims.ask(claim, for: name)
+        guard let holder, holder != self.me, self.peers.connected.contains(holder),
+            self.peers.quiet.look(at: holder, self.now.instant) >= HoldOperation.lineInterval * 2
+        else { return answer }
+        return .refused
     }
 
     /// Lets go of an object; whoever is next in line has it now.

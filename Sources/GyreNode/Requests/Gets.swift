@@ -197,13 +197,13 @@ extension Node {
         return .found(record: (hidesJournals ? shown.withoutJournals() : shown).encoded)
     }
 
-    /// Ends what is past its deadline and hedges what is late.
+    /// Ends what is past its deadline, hedges what is late, and goes past silent replicas.
     mutating func expireGets() {
         let now = self.now
         self.found.removeAll(keepingCapacity: true)
         let least = self.options.hedgeDelayLeast
         self.gets.indices(into: &self.found) { operation in
-            now.instant >= operation.deadline
+            now.instant >= min(operation.deadline, operation.lookAt)
                 || (!operation.hedged && now.instant.since(operation.started) >= least)
         }
         for index in self.found {
@@ -215,12 +215,27 @@ extension Node {
                 let failure = Failure.unavailable(needed: UInt8(machine.needed), got: UInt8(got))
                 self.answer(operation.target, .failed(failure))
                 self.noteSlow(operation, isDone: false)
+            } else if now.instant >= self.gets[index].lookAt {
+                self.passByQuietReaders(index)
             } else if self.isLate(index, at: now.instant) {
                 self.gets[index].hedged = true
                 let step = self.gets[index].machine.onSlow()
                 if step != .wait { self.counters.hedges += 1 }
                 self.follow(index, step)
             }
+        }
+    }
+
+    /// Replicas that have said nothing for too long count as failed.
+    private mutating func passByQuietReaders(_ index: Int) {
+        let (now, tag) = (self.now.instant, self.gets.tag(index))
+        self.gets[index].lookedAt = now
+        for slot in self.gets[index].machine.waiting where slot != self.gets[index].ownPlace {
+            guard self.peers.quiet.look(at: self.gets[index].replicas.node(at: slot), now) >= QuietPeers.most else {
+                continue
+            }
+            self.follow(index, self.gets[index].machine.onFailure(slot))
+            if self.gets.index(of: tag) == nil { return }
         }
     }
 

@@ -49,6 +49,15 @@ struct HoldTable: ~Copyable {
     }
 }
 
+/// A claim that its owner could not be told is over.
+struct ReleaseOwed {
+    let node: NodeID
+    let tag: UInt64
+    let name: ObjectName
+    /// Then it has ended by itself.
+    let until: Instant
+}
+
 /// An object that is being held at its owners, or is held, for one request of this node's clients.
 struct HoldOperation {
     /// What goes on.
@@ -96,6 +105,8 @@ struct HoldOperation {
     var unfit: [NodeID] = []
     /// How often all owners were tried in vain: slow ones get more time each round.
     var rounds = 0
+    /// When it first found somebody before it.
+    var inLineSince: Instant?
     /// The trace that the request belongs to.
     let trace: TraceContext?
     /// Further callers that sent the same request meanwhile.
@@ -106,7 +117,7 @@ extension HoldOperation {
     /// How long an owner may say nothing at first.
     private static let patience = TimeSpan.milliseconds(150)
     /// How often an owner is asked again where somebody else was first: the word that it is free may have been lost.
-    private static let lineInterval = TimeSpan.milliseconds(500)
+    static let lineInterval = TimeSpan.milliseconds(500)
 
     /// How long a read is known that did not write in time, so that its write is not taken for one that needs no hold.
     private static let memory = TimeSpan.seconds(10)
@@ -120,6 +131,19 @@ extension HoldOperation {
         case .asking(let since, let isInLine):
             now >= self.deadline || now.since(since) >= (isInLine ? Self.lineInterval : self.patience)
         case .reading(let since): now >= self.deadline || now.since(since) >= self.patience
+        }
+    }
+
+    /// Whether there is no time left to stand in line at other owners.
+    func hasQueuedLong(at now: Instant) -> Bool {
+        self.inLineSince.map { now.since($0) >= Self.lineInterval * 2 } ?? false
+    }
+
+    /// Whether it has tried all owners in vain, and still waits for some.
+    var isLookingAgain: Bool {
+        switch self.phase {
+        case .looking, .asking: self.rounds > 0 && !self.isHeldByFew
+        case .reading, .held, .writing: false
         }
     }
 

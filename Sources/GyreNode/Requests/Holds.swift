@@ -64,7 +64,7 @@ extension Node {
     private mutating func chooseOwners(_ index: Int) {
         let token = self.holds[index].name.token
         let replicas = self.replicaSet(of: token, isSloppy: false, isRead: false)
-        let overlap = self.options.quorum.replicas - self.standardWrites(of: self.holds[index].name.bucket) + 1
+        let overlap = self.overlap(in: self.holds[index].name.bucket)
         var readers: [NodeID] = []
         readers.reserveCapacity(replicas.owners.count)
         var isLonely = true
@@ -90,6 +90,11 @@ extension Node {
         }
         // Owners that everybody takes for dead decide nothing. What they still do, if they are not, is merged later.
         guard suffices || isLonely && !chosen.isEmpty else {
+            if isLonely { return self.failHold(index) }
+            // A cut that breaks connections is no better than a silent one.
+            for node in replicas.owners where !self.isReachable(node) && self.membership.isAlive(node) {
+                self.peers.quiet.look(at: node, self.now.instant)
+            }
             self.holds[index].unfit = []
             self.holds[index].rounds += 1
             self.holds[index].phase = .looking(again: self.now.instant.advanced(by: Self.lookInterval))
@@ -100,6 +105,11 @@ extension Node {
         self.holds[index].owners = owners
         self.holds[index].readers = readers
         self.askNext(index)
+    }
+
+    /// So many owners have one among them that has every acknowledged write.
+    private mutating func overlap(in bucket: ByteBuffer) -> Int {
+        self.options.quorum.replicas - self.standardWrites(of: bucket) + 1
     }
 
     /// The place of an owner in the order that all nodes agree on, whatever they know of the ring.
@@ -122,7 +132,7 @@ extension Node {
             let milliseconds = UInt32(clamping: until.since(self.now.instant).wholeMilliseconds)
             return self.send(node, .claim(.hold(tag: tag, milliseconds: milliseconds, name: name)))
         }
-        let answer = self.holds.claims.ask(ClaimTable.Claim(holder: self.me, tag: tag, until: until), for: name)
+        let answer = self.admit(ClaimTable.Claim(holder: self.me, tag: tag, until: until), for: name)
         self.onClaimAnswer(from: self.me, tag, answer)
     }
 
@@ -132,7 +142,10 @@ extension Node {
             self.holds[index].owners[self.holds[index].granted] == node
         else { return }
         switch answer {
-        case .waits: self.holds[index].phase = .asking(since: since, isInLine: true)
+        case .waits:
+            self.holds[index].phase = .asking(since: since, isInLine: true)
+            self.holds[index].inLineSince = self.holds[index].inLineSince ?? self.now.instant
+        case .refused where self.holds[index].hasQueuedLong(at: self.now.instant): self.failHold(index)
         case .refused: self.chooseOthers(index, than: node)
         case .holds:
             self.holds[index].granted += 1
@@ -382,23 +395,49 @@ extension Node {
             case .writing: continue
             case .held where !self.holds[index].owners.isEmpty: self.letGo(index)
             case .held: self.endHold(index, nil)
-            case _ where now.instant >= self.holds[index].deadline:
-                self.counters.unavailable += 1
-                let needed = UInt8(clamping: max(self.holds[index].owners.count, self.options.quorum.majority))
-                let got = UInt8(clamping: min(self.holds[index].granted, Int(needed) - 1))
-                self.endHold(index, .failed(.unavailable(needed: needed, got: got)))
+            case _ where now.instant >= self.holds[index].deadline: self.failHold(index)
             case .looking: self.chooseOwners(index)
             case .asking(_, isInLine: true): self.askNext(index)
             case .asking:
                 let silent = self.holds[index].owners[self.holds[index].granted]
+                self.peers.quiet.look(at: silent, now.instant)
                 self.chooseOthers(index, than: silent)
             case .reading: self.passBySilentReaders(index)
             }
         }
+        if !self.peers.quiet.isEmpty { self.failHoldsCutOff() }
+    }
+
+    /// Ends what has found too few owners, once the others have been silent for too long.
+    private mutating func failHoldsCutOff() {
+        self.found.removeAll(keepingCapacity: true)
+        self.holds.indices(into: &self.found) { $0.isLookingAgain }
+        for index in self.found {
+            let name = self.holds[index].name
+            let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: false)
+            let alive = replicas.reachablePlaces { self.membership.isAlive($0) }
+            let heard = alive.intersection(
+                replicas.reachablePlaces { !self.peers.quiet.isLost($0, at: self.now.instant) })
+            if heard != alive, !replicas.suffices(heard, overlap: self.overlap(in: name.bucket)) {
+                self.failHold(index)
+            }
+        }
+    }
+
+    /// Too few owners hold the object, and the client waits no longer.
+    private mutating func failHold(_ index: Int) {
+        self.counters.unavailable += 1
+        let needed = UInt8(clamping: max(self.holds[index].owners.count, self.options.quorum.majority))
+        let got = UInt8(clamping: min(self.holds[index].granted, Int(needed) - 1))
+        self.endHold(index, .failed(.unavailable(needed: needed, got: got)))
     }
 
     /// Whoever holds the object must be heard; other owners are asked in case they know more.
     private mutating func passBySilentReaders(_ index: Int) {
+        for (node, answer) in zip(self.holds[index].readers, self.holds[index].answers)
+        where answer == nil && node != self.me {
+            self.peers.quiet.look(at: node, self.now.instant)
+        }
         if let silent = self.holds[index].silentOwner {
             return self.chooseOthers(index, than: silent)
         }
@@ -436,25 +475,5 @@ extension Node {
         guard self.holds[index].answers[place] == nil else { return }
         self.holds[index].answers[place] = .overloaded
         self.compareHeld(index)
-    }
-}
-
-/// A claim that its owner could not be told is over.
-struct ReleaseOwed {
-    let node: NodeID
-    let tag: UInt64
-    let name: ObjectName
-    /// Then it has ended by itself.
-    let until: Instant
-}
-
-extension ReplicaSet {
-    /// Whether those at `places` share one with any other such set, and at least `overlap` less one owners are not among them, so that
-    /// they have met every acknowledged write: in both rings while the ring changes.
-    fileprivate func suffices(_ places: SlotSet, overlap: Int) -> Bool {
-        func suffices(in list: SlotSet) -> Bool {
-            places.intersection(list).count >= max(list.count / 2 + 1, min(overlap, list.count))
-        }
-        return self.lists.map { suffices(in: $0.0) && suffices(in: $0.1) } ?? suffices(in: self.all)
     }
 }

@@ -59,6 +59,9 @@ struct PutOperation {
     var deadline: Instant
     /// When replicas that have not answered are sent the record once more.
     var resendAt: Instant
+    /// When it is looked whether they have said anything meanwhile, and whether others were asked in the place of some that have not.
+    var lookAt = Instant.distantFuture
+    var hasPassedBy = false
     var machine: PutMachine
     /// The state of the ring that it was begun under.
     let generation: UInt64
@@ -79,9 +82,13 @@ struct GetOperation {
     let started: Instant
     let deadline: Instant
     var hedged = false
+    /// When it was last looked whether replicas that have not answered say anything.
+    var lookedAt: Instant?
     /// How long the own disk took, once it has answered.
     var ownDisk: TimeSpan?
     var machine: GetMachine
+
+    var lookAt: Instant { (self.lookedAt ?? self.started).advanced(by: QuietPeers.patience) }
 }
 
 /// A client's operation handed to an owner.
@@ -100,6 +107,11 @@ struct ForwardOperation {
     var lookAt = Instant.distantFuture
     let isWrite: Bool
     let needed: UInt8
+
+    /// What its client is told when no answer will come. A write may have reached the owner.
+    var unanswered: Failure {
+        self.isWrite ? .unknown(needed: self.needed, got: 0) : .unavailable(needed: self.needed, got: 0)
+    }
 }
 
 /// A corrupt record being fetched from every other owner.

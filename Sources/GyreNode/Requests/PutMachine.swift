@@ -68,6 +68,9 @@ package struct PutMachine: Sendable {
     /// The deadline has passed.
     package mutating func onDeadline() -> Verdict { self.verdict(expired: true) }
 
+    /// Whether W cannot be reached without the replicas at `slots`.
+    package func needs(_ slots: SlotSet) -> Bool { !self.isEnough(self.acked.union(self.waiting.subtracting(slots))) }
+
     private mutating func verdict(expired: Bool) -> Verdict {
         assert(self.acked.subtracting(self.waiting) == self.acked, "an acknowledged replica is waited for")
         if self.answered { return .pending }

@@ -106,6 +106,7 @@ extension Node {
                 self.writes.answeredBytes += record.readableBytes
                 self.puts[index].deadline = self.now.instant.advanced(by: self.options.lateWriteTimeout)
             }
+            self.puts[index].lookAt = self.now.instant.advanced(by: QuietPeers.patience)
             let verdict = self.puts[index].machine.onAck(self.puts[index].ownPlace)
             self.conclude(index, verdict)
             for place in self.puts[index].replicas.all where place != self.puts[index].ownPlace {
@@ -141,21 +142,54 @@ extension Node {
     /// a hint, which does not count for W but lets the owner catch up when it is back.
     private mutating func onPlaceFailed(_ index: Int, _ place: Int) {
         guard self.puts[index].machine.waiting.contains(place) else { return }
-        // Each place may have one that refuses as well; without an end, nodes that are all overloaded would be asked for ever.
-        if !self.puts[index].machine.isAnswered, self.puts[index].isSloppy,
-            self.puts[index].fallbacks < self.options.quorum.replicas,
-            let fallback = self.fallback(besides: self.puts[index].replicas, for: self.puts[index].name.token)
-        {
-            self.puts[index].replicas.replace(place, by: fallback)
-            self.puts[index].machine.onFallback(place)
-            self.puts[index].fallbacks += 1
-            self.counters.fallbacks += 1
-            if !self.puts[index].replicas.readPlaces.contains(place) { self.visit(.standInForNewOwner) }
-            return self.sendRecord(index, place)
-        }
+        if self.askFallback(index, place) { return }
         let verdict = self.puts[index].machine.onFailure(place)
         self.leaveHint(index, place)
         self.conclude(index, verdict)
+    }
+
+    /// Lets another node stand in at `place`; false where none may.
+    private mutating func askFallback(_ index: Int, _ place: Int) -> Bool {
+        // Each place may have one that refuses as well; without an end, nodes that are all overloaded would be asked for ever.
+        guard !self.puts[index].machine.isAnswered, self.puts[index].isSloppy,
+            self.puts[index].fallbacks < self.options.quorum.replicas,
+            let fallback = self.fallback(besides: self.puts[index].replicas, for: self.puts[index].name.token)
+        else { return false }
+        self.puts[index].replicas.replace(place, by: fallback)
+        self.puts[index].machine.onFallback(place)
+        self.puts[index].fallbacks += 1
+        self.counters.fallbacks += 1
+        if !self.puts[index].replicas.readPlaces.contains(place) { self.visit(.standInForNewOwner) }
+        self.sendRecord(index, place)
+        return true
+    }
+
+    /// Others stand in for replicas that have said nothing for so long, which is more than from one probe to the next.
+    private static let standInAfter = TimeSpan.milliseconds(750)
+    /// So long may they say nothing in their turn.
+    private static let standInMost = TimeSpan.milliseconds(500)
+
+    /// Goes past silent replicas without which W cannot be reached. Where that does not help the client is told so, and the write goes on.
+    private mutating func passByQuietReplicas(_ index: Int) {
+        let now = self.now.instant
+        let machine = self.puts[index].machine
+        self.puts[index].lookAt = machine.isAnswered ? .distantFuture : now.advanced(by: QuietPeers.patience)
+        guard !machine.isAnswered else { return }
+        let most = self.puts[index].hasPassedBy ? Self.standInMost : QuietPeers.most
+        var (quiet, lost) = (SlotSet(), SlotSet())
+        for place in machine.waiting {
+            let span = self.peers.quiet.look(at: self.puts[index].replicas.node(at: place), now)
+            if span >= Self.standInAfter { quiet.insert(place) }
+            if span >= most { lost.insert(place) }
+        }
+        if !self.puts[index].hasPassedBy, machine.primariesNeeded == 0, machine.needs(quiet) {
+            for place in quiet where self.askFallback(index, place) { self.puts[index].hasPassedBy = true }
+            if self.puts[index].hasPassedBy { return self.endIfComplete(index) }
+        }
+        guard machine.needs(lost) else { return }
+        self.counters.timeouts += 1
+        self.conclude(index, self.puts[index].machine.onDeadline())
+        self.endIfComplete(index)
     }
 
     /// Keeps what the owner at `place` missed.
@@ -269,11 +303,11 @@ extension Node {
         _ = self.puts.remove(index)
     }
 
-    /// Ends what is past its deadline and sends late records once more.
+    /// Ends what is past its deadline, sends late records once more, and goes past silent replicas.
     mutating func expirePuts() {
         let now = self.now
         self.found.removeAll(keepingCapacity: true)
-        self.puts.indices(into: &self.found) { now.instant >= $0.resendAt || now.instant >= $0.deadline }
+        self.puts.indices(into: &self.found) { now.instant >= min($0.resendAt, $0.lookAt, $0.deadline) }
         let late = self.found
         for index in late {
             if now.instant >= self.puts[index].deadline {
@@ -286,6 +320,8 @@ extension Node {
                     self.puts[index].deadline = .distantFuture
                     self.puts[index].resendAt = .distantFuture
                 }
+            } else if now.instant >= self.puts[index].lookAt {
+                self.passByQuietReplicas(index)
             } else if self.puts[index].stored != nil {
                 self.puts[index].resendAt = .distantFuture
                 for place in self.puts[index].machine.waiting where place != self.puts[index].ownPlace {

@@ -75,6 +75,15 @@ struct ReplicaSet {
         return places
     }
 
+    /// Whether those at `places` share one with any other such set, and at least `overlap` less one owners are not among them, so that
+    /// they have met every acknowledged write: in both rings while the ring changes.
+    func suffices(_ places: SlotSet, overlap: Int) -> Bool {
+        func suffices(in list: SlotSet) -> Bool {
+            places.intersection(list).count >= max(list.count / 2 + 1, min(overlap, list.count))
+        }
+        return self.lists.map { suffices(in: $0.0) && suffices(in: $0.1) } ?? suffices(in: self.all)
+    }
+
     /// Who is asked for a place.
     func node(at place: Int) -> NodeID {
         self.replaced.contains(place) ? self.fallbacks[place] : self.owners.node(at: place)

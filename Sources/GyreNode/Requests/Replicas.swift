@@ -253,11 +253,7 @@ extension Node {
                     deadline: operation.deadline, besides: node)
                 continue
             }
-            // A write may have reached the owner before the connection broke.
-            let failure: Failure =
-                operation.isWrite
-                ? .unknown(needed: operation.needed, got: 0) : .unavailable(needed: operation.needed, got: 0)
-            self.answer(operation.target, .failed(failure))
+            self.answer(operation.target, .failed(operation.unanswered))
         }
         self.found.removeAll(keepingCapacity: true)
         self.healing.heals.indices(into: &self.found) { $0.owners.slot(of: node) != nil }

@@ -1,15 +1,20 @@
 import GyreBase
 
 /// Peers that let requests wait and say nothing at all meanwhile. They may have lost the network, long before anybody takes them for dead, so
-/// others are asked first.
+/// requests go past them (docs/internals/hinted-handoff.md). One that is merely slow answers probes, and is waited for.
 struct QuietPeers {
-    /// So long may a peer say nothing while it is waited for.
+    /// How often a request that waits looks whether its peers say anything.
     static let patience = TimeSpan.milliseconds(250)
+    /// So long is a peer waited for where nobody can stand in for it. With the first look, a request is answered within 2 s.
+    static let most = TimeSpan.milliseconds(1_500)
 
     /// When each was first found waited for, since it last said anything.
     private var since: [NodeID: Instant] = [:]
 
-    /// A request waits for `node`; returns for how long that has said nothing, as far as anybody has looked.
+    var isEmpty: Bool { self.since.isEmpty }
+
+    /// A request has waited for `node`; returns for how long that has said nothing, as far as anybody has looked.
+    @discardableResult
     mutating func look(at node: NodeID, _ now: Instant) -> TimeSpan {
         let since = self.since[node, default: now]
         self.since[node] = since
@@ -17,8 +22,11 @@ struct QuietPeers {
     }
 
     /// Whether others should be asked first.
-    func contains(_ node: NodeID, at now: Instant) -> Bool {
-        self.since[node].map { now.since($0) >= Self.patience } ?? false
+    func contains(_ node: NodeID) -> Bool { self.since[node] != nil }
+
+    /// Whether it is waited for no longer.
+    func isLost(_ node: NodeID, at now: Instant) -> Bool {
+        self.since[node].map { now.since($0) >= Self.most } ?? false
     }
 
     /// A peer says something, or is gone.
