@@ -47,29 +47,6 @@ struct StorageThreadsTests {
         }
     }
 
-    /// The time slice of the calling thread in nanoseconds, where Linux shows it and lets threads choose.
-    private static var slice: Int? {
-        let release = (try? String(contentsOfFile: "/proc/sys/kernel/osrelease", encoding: .utf8)) ?? ""
-        guard release.compare("6.12", options: .numeric) != .orderedAscending else { return nil }
-        let lines = (try? String(contentsOfFile: "/proc/thread-self/sched", encoding: .utf8))?.split(separator: "\n")
-        return lines?.first { $0.hasPrefix("se.slice") }?.split(separator: " ").last.flatMap { Int($0) }
-    }
-
-    @Test(.enabled(if: Self.slice != nil))
-    func writerRunsInShortSlices() throws {
-        let (inbox, seen) = (Inbox(), NIOLockedValueBox<Int?>(nil))
-        let threads = try StorageThreads(
-            try self.open(),
-            onReplies: { replies in
-                seen.withLockedValue { $0 = Self.slice }
-                inbox.receive(replies)
-            }, onFailure: { inbox.fail($0) })
-        defer { threads.close() }
-        #expect(threads.submit(try self.puts(1...1)) == .queued)
-        #expect(inbox.wait(1))
-        #expect(seen.withLockedValue { $0 } == 100_000)
-    }
-
     @Test(arguments: Durability.allCases)
     func everyRequestIsAnsweredOnceAndWritesInOrder(_ durability: Durability) throws {
         var options = LevelDBOptions()

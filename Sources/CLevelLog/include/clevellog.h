@@ -64,10 +64,6 @@ int gyre_write_out(int descriptor, bool waits);
 /// failing, which LevelDB never forgets. Not before the database is open, and no longer when it is to be closed. Any thread.
 void gyre_log_env_set_waits(leveldb_env_t *env, bool waits);
 
-/// Has the calling thread run in slices of so many nanoseconds, and not those that it starts. With a shorter one it gets a processor sooner when it wakes, and no
-/// more of it (Linux's Documentation/scheduler/sched-eevdf.rst). Does nothing before Linux 6.12, or where the system declines.
-void gyre_ask_for_slice(uint64_t nanoseconds);
-
 /// Asks the processor for memory that is needed soon, without waiting for it.
 static inline void gyre_prefetch(const void *address) { __builtin_prefetch(address); }
 

@@ -1,4 +1,3 @@
-import CLevelLog
 import Glibc
 package import GyreStorage
 import NIOCore
@@ -116,11 +115,7 @@ package final class StorageThreads: Sendable {
 
     // MARK: - On the writer's thread
 
-    /// The shortest that Linux gives, in nanoseconds. The writer wakes several times for each commit, and all writes wait until it runs.
-    private static let writerSlice: UInt64 = 100_000
-
     private func serveWrites() {
-        gyre_ask_for_slice(Self.writerSlice)
         let interval =
             self.engine.options.durability == .interval
             ? Int64(self.engine.options.syncIntervalMilliseconds) * 1_000_000 : nil
