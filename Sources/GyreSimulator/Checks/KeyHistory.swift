@@ -137,11 +137,12 @@ struct KeyHistory: Sendable {
 
     /// INV 15: the puts that stored `write` are dated later than those of `earlier`, which were acknowledged before it began, and so are
     /// not hidden by them where the last write wins. Only the first `count` puts of the key can have been acknowledged by then.
-    func checkOrder(of write: UInt64, after earlier: [UInt64], among count: Int) throws(Violation) {
+    /// What a node that `isAlone` no longer shows cannot come back, and so hides nothing.
+    func checkOrder(of write: UInt64, after earlier: [UInt64], among count: Int, isAlone: Bool) throws(Violation) {
         for old in earlier.flatMap({ self.indices(of: $0) }) where old < count && !self.entries[old].lost {
             for new in self.indices(of: write) where !self.entries[new].superseded.contains(old) {
                 let (a, b) = (self.entries[old], self.entries[new])
-                guard (a.time, a.dot) > (b.time, b.dot) else { continue }
+                guard (a.time, a.dot) > (b.time, b.dot), !isAlone || b.siblings.contains(old) else { continue }
                 throw Violation(
                     "INV 15",
                     "write \(write) of \(self.text) is dated \(b.time.wall.milliseconds) ms by \(b.dot), and is hidden by \(a.dot) of "

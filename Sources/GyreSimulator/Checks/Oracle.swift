@@ -343,9 +343,11 @@ struct Oracle: Sendable {
     }
 
     /// INV 15: a write that was acknowledged is dated later than those that were acknowledged before it began.
-    func checkOrder(of write: UInt64, name: ObjectName, after earlier: [UInt64], among count: Int) throws(Violation) {
+    func checkOrder(
+        of write: UInt64, name: ObjectName, after earlier: [UInt64], among count: Int, isAlone: Bool
+    ) throws(Violation) {
         guard let key = self.keyIndices[name] else { return }
-        try self.keys[key].checkOrder(of: write, after: earlier, among: count)
+        try self.keys[key].checkOrder(of: write, after: earlier, among: count, isAlone: isAlone)
     }
 
     /// A client is told that a delete is stored.

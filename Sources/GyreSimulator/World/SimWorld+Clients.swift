@@ -100,7 +100,8 @@ extension SimWorld {
                 // A node that answers alone may have heard of nobody's clock yet.
                 if self.plan.keepsOrder, needed > 1 || self.nodes.count == 1 {
                     try self.oracle.checkOrder(
-                        of: write, name: name, after: operation.before.map(\.write), among: operation.putsBefore)
+                        of: write, name: name, after: operation.before.map(\.write), among: operation.putsBefore,
+                        isAlone: self.nodes.count == 1)
                 }
                 // A fallback's copy is one that a read of owners need not meet.
                 self.acknowledge(
