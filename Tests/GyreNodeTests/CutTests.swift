@@ -117,6 +117,33 @@ struct CutTests {
         guard case .failed(.unavailable)? = cluster.latestAnswer(waiter) else { return #expect(Bool(false)) }
     }
 
+    /// Each node asks again as soon as it is answered, as for a counter that many clients share.
+    @Test(arguments: [3, 5])
+    func nobodyWaitsLongWhoComesLaterBehindAHolderThatIsCutOff(nodes: Int) throws {
+        for (holder, key) in (0..<nodes).flatMap({ holder in (0..<4).map { (holder, $0) } }) {
+            let cluster = try TestCluster(count: nodes)
+            var get = GetRequest(name: try cluster.name("k\(key)"), hold: RequestID(client: 7, sequence: 0))
+            cluster.ask(holder, .get(get), timeout: .seconds(10))
+            cluster.silent = [cluster.ids[holder]]
+            var asked: [Int: (id: RequestID, at: Instant)] = [:]
+            var longest = TimeSpan.zero
+            for step in 0..<120 {
+                for waiter in cluster.nodes.indices where waiter != holder {
+                    if let (id, at) = asked[waiter] {
+                        longest = max(longest, cluster.now.instant.since(at))
+                        guard cluster.nodes[waiter].answers.popLast() != nil else { continue }
+                        cluster.deliver(waiter, .release(id))
+                    }
+                    let id = RequestID(client: 8, sequence: UInt64(step * nodes + waiter))
+                    (get.hold, asked[waiter]) = (id, (id, cluster.now.instant))
+                    cluster.ask(waiter, .get(get), timeout: .seconds(10))
+                }
+                cluster.advance(.milliseconds(50))
+            }
+            #expect(longest < .seconds(2), "k\(key) is held by \(holder)")
+        }
+    }
+
     @Test func nothingIsWaitedForWhereAllOwnersAreDead() throws {
         let cluster = try TestCluster(count: 5)
         let owners = try self.owners(cluster)

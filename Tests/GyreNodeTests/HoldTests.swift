@@ -119,6 +119,26 @@ import Testing
         #expect(values(cluster.ask(1, .get(GetRequest(name: try cluster.name("k"))))) == ["v"])
     }
 
+    /// The word that it holds the object has waited in its socket, and the owners have long let somebody else in.
+    @Test(arguments: 0..<3)
+    func aNodeThatStoodStillDoesNotGoByAnOldGrant(late: Int) throws {
+        let cluster = try TestCluster(count: 3)
+        let ids = (0..<2).map { RequestID(client: 7, sequence: $0) }
+        let other = (late + 1) % 3
+        _ = try self.hold(cluster, other, ids[0], "k")
+        #expect(try self.hold(cluster, late, ids[1], "k") == nil)
+        cluster.silent = [cluster.ids[late]]
+        cluster.sent = []
+        cluster.deliver(other, .release(ids[0]))
+        cluster.advance(.seconds(6))
+        cluster.silent = []
+        for (from, to, message) in cluster.sent where to == cluster.ids[late] {
+            if case .claim = message { cluster.deliver(late, .peer(from, message)) }
+        }
+        let put = PutRequest(id: ids[1], name: try cluster.name("k"), seen: .overwrite, value: ByteBuffer(string: "v"))
+        #expect(cluster.ask(late, .put(put)) == .failed(.overloaded))
+    }
+
     /// Only one owner knows of it, and two others could outvote it.
     @Test func aWriteThatStandInsTookIsSeen() throws {
         let cluster = try TestCluster(count: 5)

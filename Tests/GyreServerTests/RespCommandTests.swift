@@ -75,33 +75,37 @@ extension TestServer {
     }
 
     /// Runs `body` against a node that serves Redis clients and needs another one for every read and write, which `body` can silence
-    /// for some seconds. There is a value under `k`.
+    /// for some seconds. There is a value under `k`. With three `nodes` only writes need it.
     static func withSilentReplica(
-        limits: ShellLimits = ShellLimits(), inFlightMax: Int = 16_384,
+        limits: ShellLimits = ShellLimits(), inFlightMax: Int = 16_384, nodes: Int = 2,
         _ body: (TestServer, _ silence: (_ seconds: Double) -> Void) async throws -> Void
     ) async throws {
         func three(_ options: inout ServerOptions) {
             options.resp = PeerAddress(host: "127.0.0.1", port: 0)
-            (options.replicas, options.reads, options.writes) = (3, 2, 2)
+            (options.replicas, options.reads, options.writes) = (3, 2, nodes)
             options.inFlightMax = inFlightMax
         }
         try await TestServer.with(limits: limits, three) { first in
-            let second = try await TestServer.start {
-                three(&$0)
-                $0.name = "second"
-                $0.seeds = [first.server.listen]
+            var others: [TestServer] = []
+            for number in 2...nodes {
+                others.append(
+                    try await TestServer.start {
+                        three(&$0)
+                        $0.name = number == 2 ? "second" : "third"
+                        $0.seeds = [first.server.listen]
+                    })
             }
             let socket = try RespSocket(port: first.resp)
             for _ in 0..<500 {
                 if try socket.ask("SET", "k", "v") == ok { break }
                 try await Task.sleep(for: .milliseconds(20))
             }
-            let loop = try await second.server.makeLocalClient().loop
+            let loop = try await others[0].server.makeLocalClient().loop
             do { try await body(first) { seconds in loop.execute { usleep(UInt32(seconds * 1e6)) } } } catch {
-                try await second.stop()
+                for other in others { try await other.stop() }
                 throw error
             }
-            try await second.stop()
+            for other in others { try await other.stop() }
         }
     }
 }

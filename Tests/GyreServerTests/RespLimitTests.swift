@@ -30,6 +30,21 @@ struct RespLimitTests {
         }
     }
 
+    @Test("does not wait for a silent node once more behind a write that has done so")
+    func commandsBehindAWriteWithoutAnswer() async throws {
+        try await TestServer.withSilentReplica(nodes: 3) { first, silence in
+            let (early, late) = (try RespSocket(port: first.resp), try RespSocket(port: first.resp))
+            #expect(try early.ask("INCR", "counter") == .integer(1))
+            silence(2.8)
+            try early.send("INCR", "counter")
+            try await Task.sleep(for: .milliseconds(900))
+            #expect(
+                try late.ask("INCR", "counter")
+                    == .error("UNAVAILABLE the write before this one to the key got no answer; nothing was done"))
+            #expect(try early.receive() == .error("UNKNOWN needed 3 got 2; the write may yet take effect"))
+        }
+    }
+
     @Test("is read no further when the answers that wait for an earlier one are many bytes")
     func echoesAreBounded() async throws {
         try await TestServer.withSilentReplica { first, silence in

@@ -83,7 +83,7 @@ struct HoldOperation {
     let put: WriteRequest?
     var wish: ReadWish
     /// Until then the client waits.
-    let deadline: Instant
+    var deadline: Instant
     var phase = Phase.looking(again: .start)
     /// Who holds the object, in the order in which everybody asks the owners of this object: so no two wait for each other.
     var owners: [NodeID] = []
@@ -134,9 +134,10 @@ extension HoldOperation {
         }
     }
 
-    /// Whether there is no time left to stand in line at other owners.
-    func hasQueuedLong(at now: Instant) -> Bool {
-        self.inLineSince.map { now.since($0) >= Self.lineInterval * 2 } ?? false
+    /// One that is sent out of a line has little hope at other owners: the same holder is likely to be there.
+    mutating func noteRefusal() {
+        guard let since = self.inLineSince else { return }
+        self.deadline = min(self.deadline, since.advanced(by: Self.lineInterval * 2))
     }
 
     /// Whether it has tried all owners in vain, and still waits for some.

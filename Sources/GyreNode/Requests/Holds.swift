@@ -120,7 +120,9 @@ extension Node {
     /// Asks the next owner to hold the object, or reads it when all do.
     private mutating func askNext(_ index: Int) {
         guard self.holds[index].granted < self.holds[index].owners.count else {
-            self.holds[index].writeBy = self.now.instant.advanced(by: self.options.claimLease)
+            // The owners count from the deadline, however late their word is read.
+            let from = min(self.now.instant, self.holds[index].deadline)
+            self.holds[index].writeBy = from.advanced(by: self.options.claimLease)
             return self.readHeld(index)
         }
         let tag = self.holds.tag(index)
@@ -145,8 +147,10 @@ extension Node {
         case .waits:
             self.holds[index].phase = .asking(since: since, isInLine: true)
             self.holds[index].inLineSince = self.holds[index].inLineSince ?? self.now.instant
-        case .refused where self.holds[index].hasQueuedLong(at: self.now.instant): self.failHold(index)
-        case .refused: self.chooseOthers(index, than: node)
+        case .refused:
+            self.holds[index].noteRefusal()
+            guard self.now.instant < self.holds[index].deadline else { return self.failHold(index) }
+            self.chooseOthers(index, than: node)
         case .holds:
             self.holds[index].granted += 1
             self.askNext(index)

@@ -27,6 +27,10 @@ final class KeySteps {
         init(_ name: ObjectName, _ first: Part) { (self.name, self.waiting) = (name, [first]) }
     }
 
+    /// Who has waited so long for a write that failed would wait as long again for its own.
+    private static let patience = TimeSpan.seconds(1)
+    private static let notBegun = "UNAVAILABLE the write before this one to the key got no answer; nothing was done"
+
     private unowned let shell: NodeShell
     private let cells: CellStore
     /// A key is there while a step is under way.
@@ -61,7 +65,15 @@ final class KeySteps {
                 line.news = cell.news(line.name)
                 // A put that is done lets go of the key by itself.
                 let puts = cell.isChanged && cell.value != nil
-                self.cells.write(cell, line.name, id) { self.end(line, puts && $0 == nil ? nil : id, $0) }
+                let began = self.shell.now.instant
+                self.cells.write(cell, line.name, id) { failure in
+                    var refused: [Part] = []
+                    if failure != nil, self.shell.now.instant.since(began) >= Self.patience {
+                        swap(&refused, &line.waiting)
+                    }
+                    self.end(line, puts && failure == nil ? nil : id, failure)
+                    for part in refused { part.done(.error(Self.notBegun)) }
+                }
             }
         }
     }
