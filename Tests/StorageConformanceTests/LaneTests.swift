@@ -95,4 +95,21 @@ struct LaneTests {
             #expect(CRC32C.of(UnsafeRawBufferPointer(rebasing: bytes[3..<3])) == 0)
         }
     }
+
+    /// Nobody counts it any more.
+    @Test func aWriteThatWasTakenIsNotKeptWhileOthersWait() throws {
+        var record = ByteBuffer(repeating: 7, count: StorageRequest.largePieceBytes)
+        let name = try ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "k"))
+        var lane = Lane()
+        lane.append(.merge(StorageTag(rawValue: 1), name, record: record, isPatient: false))
+        for tag in UInt64(2)...9 { lane.append(try self.write(tag, "other")) }
+        var requests: [StorageRequest] = []
+        lane.movePiece(into: &requests, weightMax: 1) { _ in 1 }
+        #expect(requests.map(\.tag.rawValue) == [1])
+        requests = []
+        // Bytes that somebody else has too are copied before they are changed.
+        let before = record.withUnsafeReadableBytes { Int(bitPattern: $0.baseAddress) }
+        #expect(record.withUnsafeMutableReadableBytes { Int(bitPattern: $0.baseAddress) } == before)
+        #expect(lane.hasPiece(passed: 0))
+    }
 }

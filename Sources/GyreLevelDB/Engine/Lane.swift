@@ -1,20 +1,18 @@
 import GyreStorage
+import NIOCore
 
 /// Requests that others overtake. They wait in their order and are taken in pieces.
 struct Lane {
-    private var waiting: [(request: StorageRequest, after: Int)] = []
-    /// Where in `waiting` the next piece begins.
-    private var next = 0
+    private var waiting = CircularBuffer<(request: StorageRequest, after: Int)>()
     /// How many were ever taken.
     private(set) var taken = 0
 
     var isEmpty: Bool { self.waiting.isEmpty }
-    var count: Int { self.waiting.count - self.next }
     /// How many were ever appended.
-    var appended: Int { self.taken + self.count }
+    var appended: Int { self.taken + self.waiting.count }
 
     /// Whether one may be taken when `passed` have left the other lane.
-    func hasPiece(passed: Int) -> Bool { self.next < self.waiting.count && self.waiting[self.next].after <= passed }
+    func hasPiece(passed: Int) -> Bool { self.waiting.first.map { $0.after <= passed } ?? false }
 
     /// Appends a request; it is not taken before another lane has let `after` go.
     mutating func append(_ request: StorageRequest, after: Int = 0) { self.waiting.append((request, after)) }
@@ -25,17 +23,12 @@ struct Lane {
         into requests: inout [StorageRequest], weightMax: Int, passed: Int = 0, weight: (StorageRequest) -> Int?
     ) {
         var sum = 0
-        while self.hasPiece(passed: passed) {
-            let request = self.waiting[self.next].request
+        while let (request, after) = self.waiting.first, after <= passed {
             guard let own = weight(request), sum == 0 || sum + own <= weightMax else { break }
             sum += own
             requests.append(request)
-            self.next += 1
+            self.waiting.removeFirst(1)
             self.taken += 1
         }
-        // What was taken makes room when it is all, or as much as is left.
-        guard self.next > 0, self.next * 2 >= self.waiting.count else { return }
-        self.waiting.removeFirst(self.next)
-        self.next = 0
     }
 }
