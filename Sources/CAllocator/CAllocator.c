@@ -1,12 +1,21 @@
 #include "CAllocator.h"
 
 #include <stddef.h>
+#include <stdint.h>
 
 // Weak: `build_release` in cluster/lib.sh links jemalloc, and any other build does without.
 int mallctl(const char *name, void *old, size_t *old_size, void *new, size_t new_size) __attribute__((weak));
 
+// jemalloc(3): pieces of 8 MiB and more would go back to the system at once. Then each large value lies in new pages, and the faults keep the
+// event loop from other clients for milliseconds.
+const char *malloc_conf = "oversize_threshold:0";
+
 bool gyre_return_unused_memory(void) {
+    if (!mallctl) return false;
+    // jemalloc 5.3 makes its first arena before it goes by that option. Where the name is unknown, only time is lost.
+    size_t never = SIZE_MAX;
+    mallctl("arena.0.oversize_threshold", NULL, NULL, &never, sizeof never);
     // At run time: jemalloc(3) warns of the option that does it at the start.
     bool is_on = true;
-    return mallctl && mallctl("background_thread", NULL, NULL, &is_on, sizeof is_on) == 0;
+    return mallctl("background_thread", NULL, NULL, &is_on, sizeof is_on) == 0;
 }
