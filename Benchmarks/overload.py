@@ -70,7 +70,7 @@ def main() -> None:
     selector = selectors.DefaultSelector()
     for connection in connections:
         selector.register(connection.socket, selectors.EVENT_READ, connection)
-    in_time, refusals, issued = 0, [], 0
+    in_time, refusals, issued, last_late = 0, [], 0, 0.0
     turns = zip(itertools.cycle(connections), itertools.cycle(batches))
     began = time.monotonic()
     while (now := time.monotonic()) < began + seconds + 2:
@@ -86,10 +86,13 @@ def main() -> None:
             count, refused, late = ready.data.receive()
             in_time += (count - refused) * (late <= 1)
             refusals.append((late, refused))
+            if refused and late > 0.1:
+                last_late = now - began
     refused = sum(count for _, count in refusals)
     print(
         f"offered {issued / seconds:.0f}/s, answered within a second {in_time / seconds:.0f}/s, refused {refused / seconds:.0f}/s,"
-        f" half of them within {share(refusals, 0.5) * 1e3:.0f} ms, 99 % within {share(refusals, 0.99) * 1e3:.0f} ms"
+        f" half of them within {share(refusals, 0.5) * 1e3:.0f} ms, 99 % within {share(refusals, 0.99) * 1e3:.0f} ms,"
+        f" all within 100 ms from {last_late:.1f} s on"
     )
 
 

@@ -30,6 +30,29 @@ struct RespLimitTests {
         }
     }
 
+    @Test("has its long commands read to their end while others ask, whoever else leaves", arguments: [0, 1])
+    func longCommandsBesideShortOnes(socketThreads: Int) async throws {
+        try await TestServer.withResp(socketThreads: socketThreads) { test in
+            let short = try RespSocket(port: test.resp)
+            var long: [RespSocket?] = try (0..<4).map { _ in try RespSocket(port: test.resp) }
+            let values = long.indices.map { [UInt8](repeating: UInt8($0), count: 3 * Self.mebibyte) }
+            let commands = long.indices.map { RespSocket.command([Array("SET".utf8), [UInt8(48 + $0)], values[$0]]) }
+            for start in stride(from: 0, to: commands[0].count, by: Self.mebibyte / 2) {
+                for (socket, command) in zip(long, commands) {
+                    #expect(try short.ask("PING") == .simple("PONG"))
+                    try socket?.send(command.dropFirst(start).prefix(Self.mebibyte / 2))
+                }
+                if start == Self.mebibyte { long[0] = nil }
+            }
+            long[1]?.finishSending()
+            for index in 1..<4 {
+                #expect(try long[index]?.receive() == .simple("OK"))
+                #expect(try short.ask("GET", "\(index)") == .bulk(ByteBuffer(bytes: values[index])))
+            }
+            #expect(try short.ask("GET", "0") == .null)
+        }
+    }
+
     @Test("does not wait for a silent node once more behind a write that has done so")
     func commandsBehindAWriteWithoutAnswer() async throws {
         try await TestServer.withSilentReplica(nodes: 3) { first, silence in

@@ -24,10 +24,13 @@ final class RedisSide {
     var notices = KeyNotices()
     /// Who waits for something to take.
     let waiters: Waiters
+    /// Whose long command is read when.
+    let longCommands: LongCommands
 
     init(_ shell: NodeShell) {
         self.cells = CellStore(shell)
         self.waiters = Waiters(shell)
+        self.longCommands = LongCommands(shell)
         self.keySteps = KeySteps(shell, self.cells)
         self.scripts = ScriptStore(shell)
         self.topics = Topics()

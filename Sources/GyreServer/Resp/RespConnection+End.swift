@@ -24,6 +24,16 @@ extension RespConnection {
         self.endAfterAnswers()
     }
 
+    /// So many bytes have come, and the commands that they made whole are begun.
+    func noteInput(_ bytes: Int, beginsCommand: Bool) {
+        let held = self.parser.bytesHeld
+        if held == 0, beginsCommand {
+            self.shell.redis.longCommands.noteShort()
+        } else if held >= LongCommands.stepBytes, !self.isReadingPaused {
+            self.shell.redis.longCommands.note(bytes, from: self)
+        }
+    }
+
     /// Closes the connection when its client does not end the command that it has begun.
     func watchCommand() {
         guard self.parser.bytesHeld > 0, let context = self.context else { return }

@@ -31,6 +31,8 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     private(set) var certified = Requester.unknown
     /// Whether something is under way beside which nothing is begun: a secret is being checked, or what a transaction watches.
     var isHeldUp = false
+    /// Whether it stands in the line of `LongCommands`.
+    var waitsForTurn = false
     var parser: RespParser
     private(set) var context: ChannelHandlerContext?
     var output = ConnectionOutput()
@@ -112,7 +114,10 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
         self.shell.counters.receivedBytes &+= UInt64(bytes.readableBytes)
         self.receivedBytes &+= bytes.readableBytes
         self.parser.append(bytes)
-        if self.isReadingPaused { self.chargeCommands() } else { self.readOn() }
+        guard !self.isReadingPaused else { return self.chargeCommands() }
+        let beginsCommand = self.parser.bytesHeld == bytes.readableBytes
+        self.readOn()
+        self.noteInput(bytes.readableBytes, beginsCommand: beginsCommand)
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
@@ -168,10 +173,9 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
 
     var hasRoom: Bool {
         let limits = self.shell.limits
-        guard !self.isHeldUp, self.pipeline.count < limits.requestsInFlightMax, self.isWritable, self.context != nil
-        else {
-            return false
-        }
+        guard !self.isHeldUp, !self.waitsForTurn, self.pipeline.count < limits.requestsInFlightMax, self.isWritable,
+            self.context != nil
+        else { return false }
         let outputBytes = self.output.unsentBytes
         let room = self.shell.answerRoom
         if self.pipeline.isEmpty { return outputBytes < max(room, 1) }
