@@ -117,30 +117,39 @@ struct CutTests {
         guard case .failed(.unavailable)? = cluster.latestAnswer(waiter) else { return #expect(Bool(false)) }
     }
 
-    /// Each node asks again as soon as it is answered, as for a counter that many clients share.
-    @Test(arguments: [3, 5])
-    func nobodyWaitsLongWhoComesLaterBehindAHolderThatIsCutOff(nodes: Int) throws {
+    /// Each node asks again as soon as it is answered, as for a counter that many clients share. The cut comes while one of them holds the object.
+    @Test(arguments: [(3, 2), (5, 2), (5, 3), (5, 4)])
+    func nobodyWaitsLongForAnObjectThatAllWant(nodes: Int, together: Int) throws {
         for (holder, key) in (0..<nodes).flatMap({ holder in (0..<4).map { (holder, $0) } }) {
             let cluster = try TestCluster(count: nodes)
-            var get = GetRequest(name: try cluster.name("k\(key)"), hold: RequestID(client: 7, sequence: 0))
-            cluster.ask(holder, .get(get), timeout: .seconds(10))
-            cluster.silent = [cluster.ids[holder]]
-            var asked: [Int: (id: RequestID, at: Instant)] = [:]
-            var longest = TimeSpan.zero
-            for step in 0..<120 {
-                for waiter in cluster.nodes.indices where waiter != holder {
-                    if let (id, at) = asked[waiter] {
-                        longest = max(longest, cluster.now.instant.since(at))
-                        guard cluster.nodes[waiter].answers.popLast() != nil else { continue }
-                        cluster.deliver(waiter, .release(id))
-                    }
-                    let id = RequestID(client: 8, sequence: UInt64(step * nodes + waiter))
-                    (get.hold, asked[waiter]) = (id, (id, cluster.now.instant))
-                    cluster.ask(waiter, .get(get), timeout: .seconds(10))
-                }
-                cluster.advance(.milliseconds(50))
+            let name = try cluster.name("k\(key)")
+            var asked: [Int: (id: RequestID, at: Instant, hasRead: Bool)] = [:]
+            var sequence: UInt64 = 0
+            func hold(at node: Int) {
+                sequence += 1
+                let id = RequestID(client: 7, sequence: sequence)
+                asked[node] = (id, cluster.now.instant, false)
+                cluster.ask(node, .get(GetRequest(name: name, hold: id)), timeout: .seconds(10))
             }
-            #expect(longest < .seconds(2), "k\(key) is held by \(holder)")
+            for node in 0..<nodes { hold(at: (holder + node) % nodes) }
+            cluster.silent = Set(cluster.ids.dropFirst(together))
+            var longest = TimeSpan.zero
+            for _ in 0..<300 {
+                for node in 0..<together {
+                    let (id, at, hasRead) = try #require(asked[node])
+                    longest = max(longest, cluster.now.instant.since(at))
+                    switch cluster.nodes[node].answers.popLast()?.1 {
+                    case nil: continue
+                    case .failed: hold(at: node)
+                    case _ where hasRead: hold(at: node)
+                    default:
+                        asked[node]?.hasRead = true
+                        cluster.ask(node, .put(PutRequest(id: id, name: name, seen: .overwrite, value: name.key)))
+                    }
+                }
+                cluster.advance(.milliseconds(20))
+            }
+            #expect(longest <= .seconds(2), "k\(key) is held by \(holder)")
         }
     }
 

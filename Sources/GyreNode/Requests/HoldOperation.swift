@@ -82,6 +82,7 @@ struct HoldOperation {
     /// The put that is done where nothing is there; nil for a read whose client goes on by itself.
     let put: WriteRequest?
     var wish: ReadWish
+    let began: Instant
     /// Until then the client waits.
     var deadline: Instant
     var phase = Phase.looking(again: .start)
@@ -138,6 +139,14 @@ extension HoldOperation {
     mutating func noteRefusal() {
         guard let since = self.inLineSince else { return }
         self.deadline = min(self.deadline, since.advanced(by: Self.lineInterval * 2))
+    }
+
+    /// Whether it has waited for so long, and the client does not know yet what is there.
+    func hasWaited(_ span: TimeSpan, at now: Instant) -> Bool {
+        switch self.phase {
+        case .looking, .asking, .reading: now.since(self.began) >= span
+        case .held, .writing: false
+        }
     }
 
     /// Whether it has tried all owners in vain, and still waits for some.

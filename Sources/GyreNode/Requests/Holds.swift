@@ -53,7 +53,7 @@ extension Node {
         let deadline = self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), Self.waitMost))
         let index = self.holds.place(
             HoldOperation(
-                id: id, name: name, target: target, put: put, wish: wish, deadline: deadline,
+                id: id, name: name, target: target, put: put, wish: wish, began: self.now.instant, deadline: deadline,
                 trace: self.traces.incoming))
         self.chooseOwners(index)
     }
@@ -108,7 +108,7 @@ extension Node {
     }
 
     /// So many owners have one among them that has every acknowledged write.
-    private mutating func overlap(in bucket: ByteBuffer) -> Int {
+    mutating func overlap(in bucket: ByteBuffer) -> Int {
         self.options.quorum.replicas - self.standardWrites(of: bucket) + 1
     }
 
@@ -401,7 +401,9 @@ extension Node {
             case .held: self.endHold(index, nil)
             case _ where now.instant >= self.holds[index].deadline: self.failHold(index)
             case .looking: self.chooseOwners(index)
-            case .asking(_, isInLine: true): self.askNext(index)
+            case .asking(_, isInLine: true):
+                self.lookAtOwners(index)
+                self.askNext(index)
             case .asking:
                 let silent = self.holds[index].owners[self.holds[index].granted]
                 self.peers.quiet.look(at: silent, now.instant)
@@ -412,24 +414,8 @@ extension Node {
         if !self.peers.quiet.isEmpty { self.failHoldsCutOff() }
     }
 
-    /// Ends what has found too few owners, once the others have been silent for too long.
-    private mutating func failHoldsCutOff() {
-        self.found.removeAll(keepingCapacity: true)
-        self.holds.indices(into: &self.found) { $0.isLookingAgain }
-        for index in self.found {
-            let name = self.holds[index].name
-            let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: false)
-            let alive = replicas.reachablePlaces { self.membership.isAlive($0) }
-            let heard = alive.intersection(
-                replicas.reachablePlaces { !self.peers.quiet.isLost($0, at: self.now.instant) })
-            if heard != alive, !replicas.suffices(heard, overlap: self.overlap(in: name.bucket)) {
-                self.failHold(index)
-            }
-        }
-    }
-
     /// Too few owners hold the object, and the client waits no longer.
-    private mutating func failHold(_ index: Int) {
+    mutating func failHold(_ index: Int) {
         self.counters.unavailable += 1
         let needed = UInt8(clamping: max(self.holds[index].owners.count, self.options.quorum.majority))
         let got = UInt8(clamping: min(self.holds[index].granted, Int(needed) - 1))

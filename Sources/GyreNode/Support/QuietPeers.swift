@@ -24,10 +24,8 @@ struct QuietPeers {
     /// Whether others should be asked first.
     func contains(_ node: NodeID) -> Bool { self.since[node] != nil }
 
-    /// Whether it is waited for no longer.
-    func isLost(_ node: NodeID, at now: Instant) -> Bool {
-        self.since[node].map { now.since($0) >= Self.most } ?? false
-    }
+    /// For how long it has said nothing, as far as anybody has looked.
+    func silence(of node: NodeID, at now: Instant) -> TimeSpan { self.since[node].map { now.since($0) } ?? .zero }
 
     /// A peer says something, or is gone.
     mutating func forget(_ node: NodeID) {
