@@ -69,10 +69,12 @@ enum Files {
     static func makeDirectory(_ path: String) throws(SystemError) {
         if self.isDirectory(path) { return }
         let parent = self.parent(of: path)
-        if mkdir(path, 0o755) != 0 {
+        // Another node may make it in the same moment.
+        func make() -> Bool { mkdir(path, 0o755) == 0 || errno == EEXIST && self.isDirectory(path) }
+        if !make() {
             guard errno == ENOENT, parent != path else { throw SystemError("mkdir", path) }
             try self.makeDirectory(parent)
-            guard mkdir(path, 0o755) == 0 else { throw SystemError("mkdir", path) }
+            guard make() else { throw SystemError("mkdir", path) }
         }
         try self.syncDirectory(parent)
     }
