@@ -63,7 +63,8 @@ struct RespLimitTests {
             try await Task.sleep(for: .milliseconds(900))
             #expect(
                 try late.ask("INCR", "counter")
-                    == .error("UNAVAILABLE the write before this one to the key got no answer; nothing was done"))
+                    == .error(
+                        "UNAVAILABLE an earlier write to this key got no answer; this command was not run, try again"))
             #expect(try early.receive() == .error("UNKNOWN needed 3 got 2; the write may yet take effect"))
         }
     }

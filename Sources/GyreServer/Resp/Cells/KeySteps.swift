@@ -29,7 +29,8 @@ final class KeySteps {
 
     /// Who has waited so long for a write that failed would wait as long again for its own.
     private static let patience = TimeSpan.seconds(1)
-    private static let notBegun = "UNAVAILABLE the write before this one to the key got no answer; nothing was done"
+    private static let notBegun =
+        "UNAVAILABLE an earlier write to this key got no answer; this command was not run, try again"
 
     private unowned let shell: NodeShell
     private let cells: CellStore
