@@ -211,6 +211,7 @@ package struct Node: ~Copyable {
             } else {
                 self.peers.connected.append(node)
             }
+            self.peers.quiet.forget(node)
             self.greetWithClocks(node)
             if !self.holds.releasesOwed.isEmpty { self.sendReleasesOwed(to: node) }
             self.ringKeeper.witnesses[node] = nil
@@ -448,6 +449,7 @@ package struct Node: ~Copyable {
             case .dial(let address): self.effects.append(.dial(address))
             case .memberChanged(let node, let old, let new):
                 self.event(.member(node, new))
+                if new == .dead { self.peers.quiet.forget(node) }
                 // One that stops says so, is never suspected, and still answers what it has done.
                 if old == .suspect, new == .dead { dead.append(node) }
             case .ringChanged: ringChanged = true

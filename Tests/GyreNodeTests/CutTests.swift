@@ -41,6 +41,18 @@ struct CutTests {
         }
     }
 
+    /// The system gives a connection up after some seconds of a cut, and its peer is not dead at once.
+    @Test(arguments: [400, 800, 1_200, 1_400])
+    func silenceStillCountsWhenTheConnectionIsLost(after milliseconds: Int64) throws {
+        let cluster = try TestCluster(count: 3)
+        cluster.silent = [cluster.ids[1], cluster.ids[2]]
+        cluster.ask(0, try self.request(.putIfAbsent, 0, cluster), timeout: .seconds(10))
+        cluster.advance(.milliseconds(milliseconds))
+        for peer in cluster.ids.dropFirst() { cluster.deliver(0, .peerDown(peer)) }
+        cluster.advance(.milliseconds(1_900 - milliseconds))
+        guard case .failed(.unavailable)? = cluster.latestAnswer(0) else { return #expect(Bool(false)) }
+    }
+
     @Test func othersStandInForSilentOwners() throws {
         let cluster = try TestCluster(count: 5)
         let (owners, name) = (try self.owners(cluster), try cluster.name("k0"))

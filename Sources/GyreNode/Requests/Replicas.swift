@@ -235,7 +235,6 @@ extension Node {
     /// Ends or redirects every operation that waits for `node`.
     mutating func giveUpOn(_ node: NodeID) {
         self.peers.latencies.forget(node)
-        self.peers.quiet.forget(node)
         self.failPuts(at: node)
         self.failGets(at: node)
         self.failLists(at: node)

@@ -27,7 +27,7 @@ struct QuietPeers {
     /// For how long it has said nothing, as far as anybody has looked.
     func silence(of node: NodeID, at now: Instant) -> TimeSpan { self.since[node].map { now.since($0) } ?? .zero }
 
-    /// A peer says something, or is gone.
+    /// A peer says something, or is dead. A connection that is lost does not end its silence.
     mutating func forget(_ node: NodeID) {
         // Asked with every message.
         if !self.since.isEmpty { self.since[node] = nil }
