@@ -241,4 +241,26 @@ struct RespConnectionTests {
             #expect(try socket.ask("GET", "k") == .text("v"))
         }
     }
+
+    @Test("reads on behind more commands without answers than it begins at once", arguments: ["SET", "APPEND"])
+    func manyWithoutReplies(command: String) async throws {
+        var limits = ShellLimits()
+        limits.requestsInFlightMax = 8
+        try await TestServer.withResp(limits: limits) { test in
+            let socket = try RespSocket(port: test.resp)
+            let writes = (0..<100).map { "\(command) k\($0) v\r\n" }.joined()
+            try socket.send("CLIENT REPLY OFF\r\n\(writes)CLIENT REPLY ON\r\n".utf8)
+            #expect(try socket.receive() == .simple("OK"))
+            #expect(try socket.ask("GET", "k99") == .text("v"))
+        }
+    }
+
+    @Test("closes when the last command without an answer is done")
+    func endsWithoutReplies() async throws {
+        try await TestServer.withResp { test in
+            let socket = try RespSocket(port: test.resp)
+            try socket.send("CLIENT REPLY OFF\r\nSET k v\r\nQUIT\r\n".utf8)
+            #expect(try socket.isClosed())
+        }
+    }
 }

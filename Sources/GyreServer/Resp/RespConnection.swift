@@ -401,7 +401,8 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
         let followers = slot.followers
         let written = followers.isEmpty ? nil : slot.written
         if index == 0 {
-            if !slot.isSilent { self.write(state, slot.shape, slot.version) }
+            // Only a flush reads on, or closes.
+            if slot.isSilent { self.announceOutput() } else { self.write(state, slot.shape, slot.version) }
             self.removeFirst()
             self.writeHeld()
         } else {
