@@ -20,6 +20,42 @@ struct RespEndTests {
         }
     }
 
+    @Test(
+        "takes nothing more for a client that was waiting", arguments: [0, 1],
+        ["BLPOP q 0", "BRPOP other q 30", "BLMOVE q other LEFT LEFT 0"])
+    func workerIsGone(_ threads: Int, _ command: String) async throws {
+        try await TestServer.withResp(socketThreads: threads) { test in
+            let other = try RespSocket(port: test.resp)
+            for pause in [0, 200] {
+                let worker = try RespSocket(port: test.resp)
+                try worker.send("SET k v\r\n\(command)\r\nDEL k\r\n".utf8)
+                try await Task.sleep(for: .milliseconds(pause))
+                worker.finishSending()
+                #expect(try worker.receive() == .simple("OK"))
+                #expect(try worker.isClosed())
+            }
+            #expect(try other.ask("RPUSH", "q", "job") == .integer(1))
+            #expect(try other.ask("GET", "k") == .text("v"))
+            // What is there already is given to whoever asks.
+            let last = try RespSocket(port: test.resp)
+            try last.send("BLPOP q 0\r\n".utf8)
+            last.finishSending()
+            #expect(try last.receive() == .array([.text("q"), .text("job")]))
+        }
+    }
+
+    @Test("comes at once for a waiting client that is killed")
+    func workerIsKilled() async throws {
+        try await TestServer.withResp { test in
+            let (worker, other) = (try RespSocket(port: test.resp), try RespSocket(port: test.resp))
+            guard case .integer(let id) = try worker.ask("CLIENT", "ID") else { return #expect(Bool(false)) }
+            try worker.send("BLPOP", "q", "0")
+            try await Task.sleep(for: .milliseconds(200))
+            #expect(try other.ask("CLIENT", "KILL", "ID", "\(id)") == .integer(1))
+            #expect(try worker.isClosed())
+        }
+    }
+
     @Test("waits for the answers to what a client asked before it said that this is all", arguments: [0, 1])
     func halfClosed(_ threads: Int) async throws {
         try await TestServer.withResp(socketThreads: threads) { test in

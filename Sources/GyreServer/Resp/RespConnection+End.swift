@@ -58,6 +58,7 @@ extension RespConnection {
         self.parser = RespParser(limits: self.shell.limits.resp)
         self.chargeCommands()
         self.announceOutput()
+        self.waiter?.leave()
     }
 
     /// Ends the connection of a browser: a web page anywhere can make its visitors' browsers send lines of its choice here, in the

@@ -78,13 +78,16 @@ extension RespConnection {
             guard let self else { return }
             self.waiter = nil
             self.isHeldUp = false
-            guard let answer else { return self.close() }
-            self.complete(number, .done(answer))
+            if answer == nil, let index = self.pipeline.index(of: number) {
+                self.pipeline[index].isSilent = true
+                self.endAfterAnswers()
+            }
+            self.complete(number, .done(answer ?? .null))
             self.resumeReading()
         }
         self.waiter = waiter
         waiter.begin()
-        if self.shell.isStopping { waiter.hurry() }
+        if self.hasClientLeft { waiter.leave() } else if self.shell.isStopping { waiter.hurry() }
     }
 
     private var information: RespInformation {

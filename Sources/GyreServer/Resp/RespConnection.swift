@@ -38,7 +38,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     var output = ConnectionOutput()
     var isClosing = false
     var isReadingPaused = false
-    private var pipeline = RespPipeline()
+    var pipeline = RespPipeline()
     private var requestBytes = 0
     private var pace = AnswerPace()
     /// Values that are likely to be in the answers that are waited for.
@@ -50,7 +50,8 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     /// Bytes that came from the client.
     private(set) var receivedBytes = 0
     var commandWatch: StallWatch?
-    /// Whether the client has said that it has no more to say.
+    /// Whether the client has said that it has no more to say, and whether nothing more is read for this or another reason.
+    private(set) var hasClientLeft = false
     private var isInputClosed = false
     /// What the channel says, kept here since every command asks for it.
     private(set) var isWritable = false
@@ -128,7 +129,11 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if case .some(.inputClosed) = event as? ChannelEvent { self.onInputClosed(context) }
+        if case .some(.inputClosed) = event as? ChannelEvent {
+            self.hasClientLeft = true
+            self.waiter?.leave()
+            self.onInputClosed(context)
+        }
         if let security = event as? ConnectionSecurity {
             self.certified = self.shell.tls?.requester(security) ?? .unknown
             self.access.become(self.certified, self.shell.access)

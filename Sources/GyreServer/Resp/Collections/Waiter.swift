@@ -27,8 +27,11 @@ final class Waiter {
     let since: UInt64
     /// Whether it has looked and found nothing.
     private(set) var hasWaited = false
+    private var isLeft = false
+    /// What is taken for a client that is gone is lost.
+    private var mayTake: Bool { self.done != nil && !(self.isLeft && self.hasWaited) }
 
-    /// `done` is called once, on the loop; without an answer when the node stops and the client waits for one for ever.
+    /// `done` is called once, on the loop; without an answer when the client has left, or waits for one for ever and the node stops.
     init(
         _ shell: NodeShell, _ group: RespGroup, _ names: [ObjectName], nextID: @escaping () -> RequestID,
         done: @escaping (RespAnswer?) -> Void
@@ -52,6 +55,12 @@ final class Waiter {
     func cancel() {
         guard self.done != nil else { return }
         self.finish { _ in }
+    }
+
+    /// Its connection ends, and it gets only what is there at once. A client that has closed its side looks the same as one that was killed.
+    func leave() {
+        self.isLeft = true
+        if !self.isLooking { self.finish { $0(nil) } }
     }
 
     /// Looks a last time; the node stops.
@@ -85,12 +94,12 @@ final class Waiter {
         // A client that is gone by the time the keys are read takes nothing.
         guard self.distinct.count > 1 else {
             let part = KeySteps.Part(
-                id: self.nextID(), run: { cell in self.done == nil ? .null : group.run { _, body in body(&cell) } },
+                id: self.nextID(), run: { cell in self.mayTake ? group.run { _, body in body(&cell) } : .null },
                 done: self.onAnswer)
             return self.shell.redis.keySteps.add(part, to: names[0])
         }
         let plan = RespPlan.cells(self.distinct.map { (name: $0, id: self.nextID()) }) { cells in
-            self.done == nil ? .null : group.run { key, body in cells.change(names[key], body) }
+            self.mayTake ? group.run { key, body in cells.change(names[key], body) } : .null
         }
         RespJob(plan).begin(on: self.shell, done: self.onAnswer)
     }
@@ -99,6 +108,7 @@ final class Waiter {
         self.isLooking = false
         guard self.done != nil else { return }
         guard answer == .null else { return self.finish(mayBeFilled: true) { $0(answer) } }
+        if self.isLeft { return self.finish(mayBeFilled: true) { $0(nil) } }
         if self.isWoken { return self.look() }
         let now = self.shell.now.instant
         if let end = self.end, now >= end { return self.finish { $0(self.isForever ? nil : .null) } }
