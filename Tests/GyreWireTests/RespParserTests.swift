@@ -127,6 +127,25 @@ struct RespParserTests {
         }
         #expect(names[0] == names[1] && names[0] != 0 && names[2] == 0)
     }
+
+    /// No piece ends where a command does, as with `redis-cli --pipe`.
+    @Test(arguments: [100, 100_000])
+    func aLongStreamLeavesNothingBehind(valueBytes: Int) throws {
+        let command = Array(
+            "*2\r\n$4\r\nECHO\r\n$\(valueBytes)\r\n\(String(repeating: "v", count: valueBytes))\r\n".utf8)
+        var parser = RespParser()
+        var most = 0
+        parser.append(ByteBuffer(bytes: command[..<20]))
+        for _ in 0..<200 {
+            parser.append(ByteBuffer(bytes: command[20...] + command[..<20]))
+            try #require(try parser.next())
+            #expect(parser.argument(1).readableBytes == valueBytes)
+            most = max(most, parser.argument(1).storageCapacity)
+            parser.consume()
+            #expect(try !parser.next())
+        }
+        #expect(most <= 4 * command.count)
+    }
 }
 
 @Suite("An encoder of the Redis protocol")

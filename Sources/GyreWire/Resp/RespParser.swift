@@ -69,8 +69,17 @@ package struct RespParser {
         if self.buffer.readableBytes == 0 {
             self.buffer = bytes
         } else {
+            self.makeRoom(for: bytes.readableBytes)
             self.buffer.writeImmutableBuffer(bytes)
         }
+    }
+
+    /// Leaves consumed commands behind: a buffer that grows keeps them, and copies them while their arguments are in use.
+    private mutating func makeRoom(for count: Int) {
+        guard self.buffer.readerIndex > 0 else { return self.buffer.reserveCapacity(minimumWritableBytes: count) }
+        var rest = ByteBufferAllocator().buffer(capacity: self.buffer.readableBytes + count)
+        rest.writeImmutableBuffer(self.buffer)
+        self.buffer = rest
     }
 
     /// Looks for a whole command; true when there is one, which `argument` then shows until `consume`. Asked again, it says the same.
@@ -106,9 +115,7 @@ package struct RespParser {
             guard self.position + count + 2 <= self.buffer.readableBytes else {
                 // Room for all at once, since growing copies megabytes; but not for who only says that much will come.
                 let missing = self.position + count + 2 - self.buffer.readableBytes
-                if missing / 16 < self.buffer.readableBytes {
-                    self.buffer.reserveCapacity(minimumWritableBytes: missing)
-                }
+                if missing / 16 < self.buffer.readableBytes { self.makeRoom(for: missing) }
                 self.position = header
                 return false
             }
@@ -128,6 +135,9 @@ package struct RespParser {
     package var commandBytes: Int {
         self.position > 0 ? self.position : self.inline.reduce(0) { $0 + $1.readableBytes + 6 }
     }
+
+    /// The same as `argument`, in memory of its own: a slice keeps all that was received with it.
+    package func copy(_ index: Int) -> ByteBuffer { ByteBuffer(bytes: self.argument(index).readableBytesView) }
 
     /// One argument of the command that `next` found, 0 for its name: a slice.
     package func argument(_ index: Int) -> ByteBuffer {
