@@ -36,6 +36,8 @@ final class PeerLink: ChannelInboundHandler {
     private var isWritable = false
     /// Bytes that the peer has not taken, as the shell knows them.
     private var countedBytes = 0
+    /// Bytes of short messages that were taken since the link is full.
+    private var squeezedBytes = 0
     private var values: WaitingValues
     /// Whether the connection is encrypted, and whose certificate was shown.
     private var security = ConnectionSecurity(isEncrypted: false)
@@ -225,7 +227,17 @@ final class PeerLink: ChannelInboundHandler {
             return self.values.append(record, tag: tag, at: self.shell.now.instant)
                 || self.send(.forwarded(tag: tag, .failed(.overloaded)))
         }
-        return self.isWritable && self.output.bytes.readableBytes < self.outputMost && self.speak(message)
+        guard self.isWritable, self.output.bytes.readableBytes < self.outputMost else { return self.squeeze(message) }
+        self.squeezedBytes = 0
+        return self.speak(message)
+    }
+
+    /// The link is full. Short messages have some more room, so that long ones cannot keep them out.
+    private func squeeze(_ message: PeerMessage) -> Bool {
+        guard message.isShort, self.squeezedBytes < self.outputMost / 8 else { return false }
+        let before = self.output.bytes.readableBytes
+        defer { self.squeezedBytes += self.output.bytes.readableBytes - before }
+        return self.speak(message)
     }
 
     /// Whether long values wait. Then so much is to be written that `onWritten` is certain to follow.

@@ -1,0 +1,17 @@
+import GyreMessages
+import NIOCore
+
+extension PeerMessage {
+    /// Whether it belongs to a client's request or to membership, and carries no long value.
+    var isShort: Bool {
+        switch self {
+        case .replicate(_, _, let record), .hint(_, _, _, let record), .fetched(_, .record(let record)),
+            .forwarded(_, .found(let record)):
+            record.readableBytes < WaitingValues.bytesLeast
+        case .forward(_, _, let request): request.valueBytes < WaitingValues.bytesLeast
+        case .traced(_, let message): message.isShort
+        case .replicated, .fetch, .fetchTail, .fetchHint, .behind, .fetched, .forwarded, .claim, .membership: true
+        default: false
+        }
+    }
+}
