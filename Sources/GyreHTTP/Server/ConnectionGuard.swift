@@ -76,6 +76,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
 
     private let gate: ConnectionGate
     private let tls: ServerTLS?
+    private let memory: MemoryBudget
     private let timeout: TimeAmount
     private var isRefused = false
     /// Requests whose heads came and whose answers have not ended.
@@ -83,8 +84,9 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private var arrival: Scheduled<Void>?
     private var departure: Scheduled<Void>?
 
-    init(_ gate: ConnectionGate, _ limits: HTTPLimits, _ tls: ServerTLS?) {
+    init(_ gate: ConnectionGate, _ limits: HTTPLimits, _ tls: ServerTLS?, _ memory: MemoryBudget) {
         self.gate = gate
+        self.memory = memory
         self.tls = tls
         self.timeout = .nanoseconds(limits.receiveTimeout.nanoseconds)
     }
@@ -132,6 +134,13 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         switch self.unwrapOutboundIn(data) {
         case .head(let head): return context.write(self.wrapOutboundOut(.head(Self.dated(head))), promise: promise)
+        case .body(let body) where body.readableBytes > MemoryBudget.shortAnswerBytes:
+            // Whoever writes goes on as soon as the channel has it, long before the client does.
+            let (memory, bytes) = (self.memory, body.readableBytes)
+            let written = promise ?? context.eventLoop.makePromise()
+            memory.count(bytes)
+            written.futureResult.whenComplete { _ in memory.give(bytes) }
+            return context.write(data, promise: written)
         case .body: break
         case .end:
             self.unanswered = max(0, self.unanswered - 1)

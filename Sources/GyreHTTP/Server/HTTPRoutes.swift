@@ -20,7 +20,7 @@ struct HTTPRoutes: Sendable {
     private let limits: HTTPLimits
     private let budget: BodyBudget
     /// Where answers count until their clients have taken them.
-    private let memory: MemoryBudget
+    let memory: MemoryBudget
     private let trace: RequestTrace
     private let hosts: HostNames
     private let log: Logger
