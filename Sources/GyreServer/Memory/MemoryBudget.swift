@@ -7,6 +7,9 @@ package final class MemoryBudget: Sendable {
     /// An answer of so many bytes is always sent: whoever takes little is served, and a full node can be looked at.
     package static let shortAnswerBytes = 64 << 10
 
+    /// About what it takes to keep a key or an argument, besides its bytes.
+    static let wordBytes = 128
+
     /// The setting `--memory`.
     package let most: Int
     private let taken = Atomic<Int>(0)

@@ -20,7 +20,7 @@ extension RespConnection {
         let isTooMuch = self.shell.requestBytes > self.shell.limits.requestBytesMax
         guard bytes > 0, isTooMuch, !self.isReadingPaused else { return }
         self.shell.counters.record(.other, .overloaded, took: .zero)
-        self.answer(.error(RespFailure.text(.overloaded)))
+        self.answer(.overloaded)
         self.endAfterAnswers()
     }
 

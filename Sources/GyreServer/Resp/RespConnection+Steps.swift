@@ -9,7 +9,7 @@ extension RespConnection {
     /// Answers the command, or gives it a place in the pipeline.
     func carryOut(_ step: RespStep, _ commandBytes: Int) {
         switch step {
-        case .answer(let answer): self.answer(answer)
+        case .answer(let answer): self.answer(self.shell.bounded(answer))
         case .ask(let request, let shape, let access):
             let slot = RespSlot(
                 shape: shape, access: access, operation: OperationLabel.of(request), version: self.session.version,
@@ -53,8 +53,8 @@ extension RespConnection {
         case .time:
             let now = self.shell.clusterTime.milliseconds
             self.answer(.array([.text("\(now / 1_000)"), .text("\(now % 1_000 * 1_000)")]))
-        case .transaction(let commands, let watch): self.execute(commands, watch)
-        case .block(let group, let names, _): self.wait(for: group, names)
+        case .transaction(let commands, let watch): self.execute(commands, watch, commandBytes)
+        case .block(let group, let names, _): self.wait(for: group, names, commandBytes)
         case .login(let login): self.logIn(login)
         case .acl(let words): self.carryOut(acl: words)
         case .reset:
@@ -69,9 +69,10 @@ extension RespConnection {
     }
 
     /// Lets the client wait until there is something to take; meanwhile nothing else of it is begun.
-    private func wait(for group: RespGroup, _ names: [ObjectName]) {
+    private func wait(for group: RespGroup, _ names: [ObjectName], _ bytes: Int) {
+        guard self.shell.hasRoom(forRequest: bytes) else { return self.answer(.overloaded) }
         self.isHeldUp = true
-        let number = self.reserve(version: self.session.version)
+        let number = self.reserve(version: self.session.version, bytes: bytes)
         let waiter = Waiter(self.shell, group, names) { [weak self] in
             self?.session.nextID() ?? RequestID(client: 0, sequence: 0)
         } done: { [weak self] answer in

@@ -12,32 +12,57 @@ extension RespConnection {
     /// Hands the client something that it did not ask for now.
     func push(_ parts: [RespAnswer]) {
         guard !self.isClosing, let context = self.context else { return }
-        guard self.output.bytes.readableBytes + context.pendingBytes <= Self.behindMax else {
+        let message = RespAnswer.push(parts)
+        guard self.mayBeBehind(self.output.bytes.readableBytes + context.pendingBytes, before: message) else {
             self.shell.counters.slowReaders += 1
             self.shell.notice("client does not read its messages", ["remote": "\(self.remote)"])
             self.isClosing = true
             return context.close(promise: nil)
         }
-        self.note(self.output.append(.done(.push(parts)), .value, self.session.version))
+        self.note(self.output.append(.done(message), .value, self.session.version))
+    }
+
+    /// A message cannot wait or be refused, so without memory for it those go who have more than their share.
+    private func mayBeBehind(_ behind: Int, before message: RespAnswer) -> Bool {
+        let (memory, bytes) = (self.shell.memory, message.bytesExpected)
+        guard bytes > memory.left else { return behind <= Self.behindMax }
+        let share = memory.most / max(1, self.shell.connections.count)
+        return behind + bytes <= min(max(share, MemoryBudget.shortAnswerBytes), Self.behindMax)
+    }
+
+    private func bytes(of topic: Topics.Topic) -> Int { topic.name.readableBytes + 4 * MemoryBudget.wordBytes }
+
+    private func chargeTopics(_ change: Int) {
+        self.topicBytes += change
+        self.charge(change)
     }
 
     /// Listens to topics, and says so for each.
     func listen(to topics: [Topics.Topic]) {
+        defer { self.shell.noteNotices() }
         for topic in topics {
             guard self.topics.count < Self.topicsMax else {
                 return self.answer(.error("ERR at most \(Self.topicsMax) channels and patterns"))
             }
-            if self.topics.insert(topic).inserted { self.shell.redis.topics.add(self, to: topic) }
+            guard self.shell.hasRoom(forRequest: self.bytes(of: topic), after: self.topicBytes) else {
+                return self.answer(.overloaded)
+            }
+            if self.topics.insert(topic).inserted {
+                self.shell.redis.topics.add(self, to: topic)
+                self.chargeTopics(self.bytes(of: topic))
+            }
             let isPattern = if case .pattern = topic { true } else { false }
             self.answer(self.note(isPattern ? "psubscribe" : "subscribe", topic.name))
         }
-        self.shell.noteNotices()
     }
 
     /// Stops listening to topics, or to all of a kind.
     func leave(_ topics: [Topics.Topic], _ word: String) {
         for topic in topics {
-            if self.topics.remove(topic) != nil { self.shell.redis.topics.remove(self, from: topic) }
+            if self.topics.remove(topic) != nil {
+                self.shell.redis.topics.remove(self, from: topic)
+                self.chargeTopics(-self.bytes(of: topic))
+            }
             self.answer(self.note(word, topic.name))
         }
         if topics.isEmpty { self.answer(self.note(word, nil)) }
@@ -52,6 +77,7 @@ extension RespConnection {
     func leaveAll() {
         for topic in self.topics { self.shell.redis.topics.remove(self, from: topic) }
         self.topics = []
+        self.chargeTopics(-self.topicBytes)
         self.shell.noteNotices()
     }
 

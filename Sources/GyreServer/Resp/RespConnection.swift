@@ -44,9 +44,12 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     /// Values that are likely to be in the answers that are waited for.
     private var valuesWaiting = 0 { didSet { self.shell.coming.count(self.valuesWaiting, inPlaceOf: oldValue) } }
     /// Bytes of answers that are known and wait for an earlier one.
-    private var answerBytesHeld = 0
+    var answerBytesHeld = 0
     /// Bytes of commands that are not whole or not begun, as far as they are charged.
     var commandBytesHeld = 0
+    /// What is charged for commands that wait for `EXEC`, and for topics.
+    var queuedBytes = 0
+    var topicBytes = 0
     /// Bytes that came from the client.
     private(set) var receivedBytes = 0
     var commandWatch: StallWatch?
@@ -203,8 +206,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
                     return self.isInputClosed ? self.endAfterAnswers() : self.watchCommand()
                 }
                 self.session.beginCommand()
-                if self.shell.sheds(behind: self.pipeline.count), RespCommand(self.parser)?.permissions != nil {
-                    self.parser.consume()
+                if self.isTooMuch {
                     self.refuseAtOnce()
                     continue
                 }
@@ -215,7 +217,10 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
                 let step =
                     refusal.map { .answer($0) } ?? (self.topics.isEmpty ? nil : self.answerListener(self.parser))
                     ?? self.session.step(self.parser, at: now)
-                self.carryOut(step, self.parser.consume())
+                // What has waited for `EXEC` is its own from now on.
+                let bytes = self.parser.keptBytes + self.chargeQueue()
+                self.parser.consume()
+                self.carryOut(step, bytes)
             }
         } catch {
             self.refuseBytes("\(error)")
@@ -239,7 +244,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     /// Begins a command, or lets it wait for an earlier one.
     func enter(_ slot: RespSlot, _ step: RespStep) {
         guard self.shell.hasRoom(forRequest: slot.bytes) else {
-            return self.answer(.error(RespFailure.text(.overloaded)))
+            return self.answer(.overloaded)
         }
         let number = self.append(slot)
         self.valuesWaiting += slot.values
@@ -309,10 +314,8 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
             },
             done: { [weak self, isCounted = job.countsAnswers] answer in
                 guard !isCounted else { return self?.complete(number, .done(answer)) ?? () }
-                let bytes = answer.bytesExpected
-                self?.pace.note(bytes)
-                self?.complete(
-                    number, .done(shell.hasRoom(for: bytes) ? answer : .error(RespFailure.text(.overloaded))))
+                self?.pace.note(answer.bytesExpected)
+                self?.complete(number, .done(shell.bounded(answer)))
             })
     }
 
@@ -338,10 +341,11 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     }
 
     /// Keeps the place of an answer that comes later.
-    func reserve(version: RespVersion) -> UInt32 {
-        self.append(
+    func reserve(version: RespVersion, bytes: Int = 0) -> UInt32 {
+        self.charge(bytes)
+        return self.append(
             RespSlot(
-                shape: .value, access: .none, operation: .other, version: version, bytes: 0, values: 0,
+                shape: .value, access: .none, operation: .other, version: version, bytes: bytes, values: 0,
                 started: self.shell.now.instant))
     }
 
@@ -364,7 +368,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
         }
         // It waits for the earlier ones. A client can have anything sent back to it, so this is charged like a value.
         let isTooMuch = !self.shell.hasRoom(forRequest: answer.bytesExpected)
-        let state = RespSlot.State.done(isTooMuch ? .error(RespFailure.text(.overloaded)) : answer)
+        let state = RespSlot.State.done(isTooMuch ? .overloaded : answer)
         let slot = RespSlot(
             shape: .value, access: .none, operation: .other, version: self.session.version, bytes: state.bytes,
             values: 0, started: self.shell.now.instant)
@@ -453,32 +457,6 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
             }
             self.removeFirst()
         }
-    }
-
-    private static let overloaded: ByteBuffer = {
-        var bytes = ByteBuffer()
-        RespEncoder.error(RespFailure.text(.overloaded), into: &bytes)
-        return bytes
-    }()
-
-    /// Refuses a command for which the node has no room. When it comes to this there are many, so each costs as little as can be: otherwise the
-    /// node would do nothing else.
-    private func refuseAtOnce() {
-        self.shell.counters.record(.other, .overloaded, took: .zero)
-        self.session.queue?.isBroken = true
-        guard !self.session.isSilent else { return }
-        guard !self.pipeline.isEmpty else { return self.note(self.output.append(Self.overloaded, times: 1)) }
-        self.pipeline.noteRefused()
-        self.answerBytesHeld += Self.overloaded.readableBytes
-    }
-
-    /// Forgets the first command, which is answered, and answers those that were refused behind it.
-    private func removeFirst() {
-        let refused = self.pipeline[0].refusedBehind
-        self.pipeline.removeFirst()
-        guard refused > 0 else { return }
-        self.answerBytesHeld -= refused * Self.overloaded.readableBytes
-        self.note(self.output.append(Self.overloaded, times: refused))
     }
 
     private func write(_ state: RespSlot.State, _ shape: RespShape, _ version: RespVersion) {

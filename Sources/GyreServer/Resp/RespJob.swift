@@ -11,6 +11,8 @@ enum RespPlan {
     case ask(ClientRequest, then: (ClientResponse, _ now: WallTime) -> RespPlan)
     /// Something is done elsewhere, which hands over on the loop how it goes on.
     case wait((CellStore, @escaping (RespPlan) -> Void) -> Void)
+    /// So many more bytes are kept until the answer is there; `then` is told whether there is room for them.
+    case keep(Int, then: (Bool) -> RespPlan)
     /// Others may want to hear what was done.
     indirect case tell([RespNews], then: RespPlan)
     /// The last step of an `update`: lets go of its objects, and answers.
@@ -36,6 +38,7 @@ enum RespPlan {
         case .answer(let answer): .release([id], answer)
         case .ask(let request, let then): .ask(request) { then($0, $1).releasing(id) }
         case .wait(let start): .wait { cells, resume in start(cells) { resume($0.releasing(id)) } }
+        case .keep(let bytes, let then): .keep(bytes) { then($0).releasing(id) }
         case .tell(let news, let then): .tell(news, then: then.releasing(id))
         case .release(let ids, let answer): .release(ids + [id], answer)
         }
@@ -63,6 +66,11 @@ enum RespPlan {
             guard case .stored = response else { return .failure(response) }
             return news.isEmpty ? .answer(answer) : .tell(news, then: .answer(answer))
         }
+    }
+
+    /// Goes on if there is memory for so many more bytes, and refuses otherwise. Nothing may have been changed yet.
+    static func keeping(_ bytes: Int, then: @escaping () -> RespPlan) -> RespPlan {
+        .keep(bytes) { $0 ? then() : .answer(.overloaded) }
     }
 
     /// Asks for a page of names.
@@ -207,6 +215,13 @@ final class RespJob {
         case .tell(let news, let then):
             self.shell?.tell(news)
             self.follow(then, part)
+        case .keep(let bytes, let then):
+            let hasRoom = self.taken + bytes <= MemoryBudget.shortAnswerBytes || bytes <= self.memory?.left ?? .max
+            if hasRoom {
+                self.memory?.count(bytes)
+                self.taken += bytes
+            }
+            self.follow(then(hasRoom), part)
         case .answer(let answer):
             self.running -= 1
             self.keep(answer, of: part)
@@ -223,6 +238,8 @@ final class RespJob {
     }
 
     private func keep(_ answer: RespAnswer, of part: Int) {
+        // This is the answer of the whole, and a node that is full has better things to do than to refuse each other part.
+        if case .error = answer, answer == .overloaded { self.next = self.count }
         if let bytesMax = self.bytesMax {
             let bytes = answer.bytesExpected
             self.bytes += bytes
@@ -261,8 +278,9 @@ final class RespJob {
         self.done = nil
         self.ask = nil
         self.shell = nil
+        if !self.countsAnswers { self.giveBack() }
         if !self.hasRoomForAll {
-            done(.error(RespFailure.text(.overloaded)))
+            done(.overloaded)
         } else if let bytesMax = self.bytesMax, self.bytes > bytesMax {
             done(.error("TOOLARGE the values have more than \(bytesMax) bytes; use GET"))
         } else {
@@ -295,6 +313,9 @@ extension RespJob {
 }
 
 extension RespAnswer {
+    /// Nothing was done, since the node has no room for it.
+    static var overloaded: RespAnswer { .error(RespFailure.text(.overloaded)) }
+
     /// About how many bytes it has when it is written.
     var bytesExpected: Int {
         switch self {

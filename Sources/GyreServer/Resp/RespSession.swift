@@ -156,7 +156,7 @@ struct RespSession {
         // Any node answers for any key, as a single server does.
         case .cluster: throw RespRefusal("ERR This instance has cluster support disabled")
         case .publish, .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .pubsub:
-            return .topics(command, (0..<words.count).map { ByteBuffer(bytes: words.argument($0).readableBytesView) })
+            return .topics(command, (0..<words.count).map { words.copy($0) })
         default:
             if let action = try RespAction(command, words, at: now) { return try self.act(command, action) }
             guard let group = try RespGroup(command, words) else { throw Self.unknown(words) }

@@ -92,6 +92,9 @@ struct RespRefusal: Error {
 
 /// The words of the command that a parser holds.
 extension RespParser {
+    /// About how much memory it takes while it waits or is under way.
+    var keptBytes: Int { self.commandBytes + (self.count + 1) * MemoryBudget.wordBytes }
+
     /// An argument as a whole number.
     func integer(_ index: Int) throws(RespRefusal) -> Int64 {
         let bytes = self.argument(index)

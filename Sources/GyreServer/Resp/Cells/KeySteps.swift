@@ -21,6 +21,8 @@ final class KeySteps {
         let name: ObjectName
         var running: [Part] = []
         var answers: [RespAnswer] = []
+        /// What is counted for long ones among them.
+        var answerBytes = 0
         var news: RespNews?
         var waiting: [Part]
 
@@ -46,7 +48,7 @@ final class KeySteps {
             self.lines[name] = line
             return self.begin(line)
         }
-        guard line.waiting.count < CellStore.waitingMax else { return part.done(.error(RespFailure.text(.overloaded))) }
+        guard line.waiting.count < CellStore.waitingMax else { return part.done(.overloaded) }
         line.waiting.append(part)
     }
 
@@ -62,7 +64,7 @@ final class KeySteps {
             switch result {
             case .failure(let refusal): self.end(line, id, refusal.answer)
             case .success(var cell):
-                for part in line.running { line.answers.append(part.run(&cell)) }
+                for part in line.running { line.answers.append(self.run(part, on: &cell, line)) }
                 line.news = cell.news(line.name)
                 // A put that is done lets go of the key by itself.
                 let puts = cell.isChanged && cell.value != nil
@@ -79,11 +81,27 @@ final class KeySteps {
         }
     }
 
+    /// A command that hands a long value back is not done where there is no memory for that.
+    private func run(_ part: Part, on cell: inout RespCell, _ line: Line) -> RespAnswer {
+        guard cell.kind == nil, cell.bytes > MemoryBudget.shortAnswerBytes else { return part.run(&cell) }
+        let before = self.shell.hasRoom(for: cell.bytes) ? nil : cell
+        let answer = part.run(&cell)
+        let bytes = answer.bytesExpected
+        if let before, !self.shell.hasRoom(for: bytes) {
+            cell = before
+            return .overloaded
+        }
+        self.shell.memory.count(bytes)
+        line.answerBytes += bytes
+        return answer
+    }
+
     private func end(_ line: Line, _ held: RequestID?, _ failure: RespAnswer?) {
         if let held { self.shell.deliver(.release(held)) }
         if let news = line.news.take(), failure == nil { self.shell.tell([news]) }
         for (place, part) in line.running.enumerated() { part.done(failure ?? line.answers[place]) }
-        (line.running, line.answers) = ([], [])
+        if line.answerBytes > 0 { self.shell.memory.give(line.answerBytes) }
+        (line.running, line.answers, line.answerBytes) = ([], [], 0)
         self.begin(line)
     }
 }

@@ -70,9 +70,12 @@ extension RespPlan {
     ) -> RespPlan {
         guard let (name, id) = keys.first else { return then(cells) }
         let plan = RespPlan.cell(GetRequest(name: name, hold: isHeld ? id : nil)) { cell in
-            var cells = cells
-            cells.take(cell, name, id)
-            return self.hold(keys.dropFirst(), cells, isHeld: isHeld, then: then)
+            // Journals are shared, and `CellStore` counts them.
+            .keeping(cell.isJournal ? 0 : cell.bytes) {
+                var cells = cells
+                cells.take(cell, name, id)
+                return self.hold(keys.dropFirst(), cells, isHeld: isHeld, then: then)
+            }
         }
         return isHeld ? plan.releasing(id) : plan
     }

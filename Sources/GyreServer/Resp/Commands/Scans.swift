@@ -57,20 +57,29 @@ extension RespSession {
 
     func keys(_ words: RespParser) throws(RespRefusal) -> RespStep {
         let pattern = try RespPattern(checking: words.argument(1))
-        var keys: [RespAnswer] = []
-        var bytes = 0
-        let plan = self.walk(pattern.prefix) { page in
-            guard let found = pattern.filter(page.names) else { return Self.costlyPattern }
-            for key in found {
-                keys.append(.bulk(key))
-                bytes += key.readableBytes + 16
+        var pages: [ByteBuffer] = []
+        var (count, bytes) = (0, 0)
+        let plan = self.walk(pattern.prefix) { names, next in
+            guard let found = pattern.filter(names) else { return .answer(Self.costlyPattern) }
+            // As they will be sent: each key by itself would take several times its bytes, and keep its page.
+            var page = ByteBuffer()
+            for key in found { RespEncoder.bulk(key, into: &page) }
+            pages.append(page)
+            count += found.count
+            bytes += found.reduce(0) { $0 + $1.readableBytes + 16 }
+            guard bytes <= RespJob.answerBytesMax else {
+                return .answer(.error("TOOLARGE the keys have more than \(RespJob.answerBytesMax) bytes; use SCAN"))
             }
-            if bytes > RespJob.answerBytesMax {
-                return .error("TOOLARGE the keys have more than \(RespJob.answerBytesMax) bytes; use SCAN")
-            }
-            return page.next == nil ? .array(keys) : nil
+            return .keeping(page.capacity) { next ?? .answer(Self.array(of: count, pages)) }
         }
         return .run(plan, .everything, .other, values: Self.walkValues)
+    }
+
+    private static func array(of count: Int, _ pages: [ByteBuffer]) -> RespAnswer {
+        var all = ByteBufferAllocator().buffer(capacity: pages.reduce(32) { $0 + $1.readableBytes })
+        RespEncoder.array(count: count, into: &all)
+        for page in pages { all.writeImmutableBuffer(page) }
+        return .raw(all)
     }
 
     /// `RANDOMKEY`: the first key behind a place that the name of the next write decides.
@@ -89,23 +98,21 @@ extension RespSession {
 
     func count() -> RespStep {
         var count: Int64 = 0
-        let plan = self.walk(ByteBuffer()) { page in
-            count += Int64(page.names.count)
-            return page.next == nil ? .integer(count) : nil
+        let plan = self.walk(ByteBuffer()) { names, next in
+            count += Int64(names.count)
+            return next ?? .answer(.integer(count))
         }
         return .run(plan, .everything, .other, values: Self.walkValues)
     }
 
     private static let costlyPattern = RespAnswer.error("ERR the pattern takes too long to match; use a shorter one")
 
-    /// Goes through all keys of the database page by page until `take` answers.
-    private func walk(_ prefix: ByteBuffer, _ take: @escaping (ListedNames) -> RespAnswer?) -> RespPlan {
+    /// Goes through all keys of the database page by page; `take` gets the way to the next page, nil behind the last.
+    private func walk(_ prefix: ByteBuffer, _ take: @escaping ([ByteBuffer], RespPlan?) -> RespPlan) -> RespPlan {
         let bucket = self.bucket
         func page(from position: ListPosition) -> RespPlan {
             .list(ListRequest(bucket: bucket, prefix: prefix, from: position, limit: 5_000)) { listed in
-                if let answer = take(listed) { return .answer(answer) }
-                guard let next = listed.next else { return .answer(.error(RespFailure.nonsense)) }
-                return page(from: next)
+                take(listed.names, listed.next.map(page))
             }
         }
         return page(from: .start)

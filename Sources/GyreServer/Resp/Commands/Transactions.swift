@@ -13,10 +13,19 @@ struct RespQueue {
 
     var commands: [RespParser] = []
     var bytes = 0
-    /// Whether one of them was refused; then `EXEC` does nothing.
-    var isBroken = false
+    /// What they take in memory.
+    var keptBytes = 0
+    /// Whether one of them was refused; then `EXEC` does nothing, and none is kept.
+    var isBroken = false { didSet { (self.commands, self.keptBytes) = ([], 0) } }
     /// The database that a `SELECT` among them goes to: what follows needs its permissions there.
     var bucket: ByteBuffer?
+
+    fileprivate mutating func append(_ words: RespParser) {
+        guard !self.isBroken else { return }
+        self.commands.append(RespParser(words: (0..<words.count).map { words.copy($0) }))
+        self.bytes += words.commandBytes
+        self.keptBytes += words.keptBytes
+    }
 }
 
 /// What was there under the keys that a client watches. Filled in by the reads that `WATCH` causes, while its session goes on.
@@ -72,8 +81,7 @@ extension RespSession {
         guard command.mayBeQueued else {
             throw RespRefusal("ERR \(command.rawValue.uppercased()) inside MULTI is not allowed")
         }
-        self.queue?.commands.append(RespParser(words: (0..<words.count).map { words.argument($0) }))
-        self.queue?.bytes += bytes
+        self.queue?.append(words)
         if command == .select {
             var later = self
             if (try? later.select(words)) != nil { self.queue?.bucket = later.bucket }

@@ -9,10 +9,11 @@ import NIOPosix
 extension RespConnection {
     /// Keeps a script under its hash, which is the answer.
     func loadScript(_ body: ByteBuffer) {
+        guard self.shell.hasRoom(forRequest: body.readableBytes) else { return self.answer(.overloaded) }
         if let reason = ScriptHost.objection(to: body) {
             return self.answer(.error("ERR Error compiling script (new function): \(reason)"))
         }
-        let number = self.reserve(version: self.session.version)
+        let number = self.reserve(version: self.session.version, bytes: body.readableBytes)
         self.shell.redis.scripts.add(body) { [weak self] result in
             switch result {
             case .success(let hash): self?.complete(number, .done(.text(hash)))
@@ -65,7 +66,7 @@ extension NodeShell {
 
     /// Holds the keys of a script, runs it on another thread, and writes what it leaves.
     func run(_ script: RespScript, _ body: ByteBuffer, then: @escaping (RespAnswer) -> Void) {
-        guard self.redis.scriptsRunning < Self.scriptsMax else { return then(.error(RespFailure.text(.overloaded))) }
+        guard self.redis.scriptsRunning < Self.scriptsMax else { return then(.overloaded) }
         var names: [ObjectName] = []
         // Libraries pass prefixes in KEYS, the empty one too. What names nothing is refused when a command uses it.
         for key in script.keys {
@@ -102,7 +103,8 @@ extension NodeShell {
                                 "ERR the script took too long or too much memory and was stopped; it has changed nothing"
                             )))
                 }
-                bound.value.resume(.writes(host.cells, news: host.published, answer: answer))
+                bound.value.resume(
+                    .keeping(answer.bytesExpected) { .writes(host.cells, news: host.published, answer: answer) })
             }
         }
     }

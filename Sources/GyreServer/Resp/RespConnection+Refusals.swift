@@ -1,0 +1,46 @@
+import GyreBase
+import GyreMessages
+import GyreWire
+import NIOCore
+
+/// Commands for which the node has no room.
+extension RespConnection {
+    private static let overloaded: ByteBuffer = {
+        var bytes = ByteBuffer()
+        RespEncoder.error(RespFailure.text(.overloaded), into: &bytes)
+        return bytes
+    }()
+
+    /// From so many words on it is work to find out what a command means.
+    private static let manyWords = 1_024
+
+    /// Whether the command that has come is refused before it is looked at.
+    var isTooMuch: Bool {
+        if self.shell.sheds(behind: self.pipeline.count), RespCommand(self.parser)?.permissions != nil { return true }
+        let waitsForExec = self.session.queue?.isBroken == false && RespCommand(self.parser)?.isQueued == true
+        guard waitsForExec || self.parser.count >= Self.manyWords else { return false }
+        return !self.shell.hasRoom(forRequest: self.parser.keptBytes, after: self.queuedBytes)
+    }
+
+    /// Refuses the command that has come. When it comes to this there are many, so each costs as little as can be: otherwise the
+    /// node would do nothing else.
+    func refuseAtOnce() {
+        self.parser.consume()
+        self.shell.counters.record(.other, .overloaded, took: .zero)
+        self.session.queue?.isBroken = true
+        self.chargeQueue()
+        guard !self.session.isSilent else { return }
+        guard !self.pipeline.isEmpty else { return self.note(self.output.append(Self.overloaded, times: 1)) }
+        self.pipeline.noteRefused()
+        self.answerBytesHeld += Self.overloaded.readableBytes
+    }
+
+    /// Forgets the first command, which is answered, and answers those that were refused behind it.
+    func removeFirst() {
+        let refused = self.pipeline[0].refusedBehind
+        self.pipeline.removeFirst()
+        guard refused > 0 else { return }
+        self.answerBytesHeld -= refused * Self.overloaded.readableBytes
+        self.note(self.output.append(Self.overloaded, times: refused))
+    }
+}
