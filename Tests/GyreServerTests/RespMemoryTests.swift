@@ -53,6 +53,17 @@ struct RespMemoryTests {
         }
     }
 
+    /// A refusal in the place of `OK` would leave the client in a transaction that it knows nothing of.
+    @Test func whatWasDoneIsToldThoughRequestsHaveNoRoom() async throws {
+        var limits = ShellLimits()
+        limits.requestBytesMax = 16_000
+        try await TestServer.withResp(limits: limits) { test in
+            let socket = try RespSocket(port: test.resp)
+            try socket.send("SET k \(self.long.prefix(17_000))\r\nMULTI\r\nDISCARD\r\n".utf8)
+            for _ in 0..<3 { #expect(try socket.receive() == .simple("OK")) }
+        }
+    }
+
     @Test(arguments: ["ECHO", "SUBSCRIBE"])
     func longWords(command: String) async throws {
         try await self.withCrowd { _, _, crowd in

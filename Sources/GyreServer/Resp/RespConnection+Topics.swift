@@ -34,7 +34,7 @@ extension RespConnection {
 
     private func chargeTopics(_ change: Int) {
         self.topicBytes += change
-        self.charge(change)
+        self.shell.memory.count(change)
     }
 
     /// Listens to topics, and says so for each.
@@ -44,12 +44,13 @@ extension RespConnection {
             guard self.topics.count < Self.topicsMax else {
                 return self.answer(.error("ERR at most \(Self.topicsMax) channels and patterns"))
             }
-            guard self.shell.hasRoom(forRequest: self.bytes(of: topic), after: self.topicBytes) else {
+            let bytes = self.bytes(of: topic)
+            guard self.topicBytes + bytes <= MemoryBudget.shortAnswerBytes || bytes <= self.shell.memory.left else {
                 return self.answer(.overloaded)
             }
             if self.topics.insert(topic).inserted {
                 self.shell.redis.topics.add(self, to: topic)
-                self.chargeTopics(self.bytes(of: topic))
+                self.chargeTopics(bytes)
             }
             let isPattern = if case .pattern = topic { true } else { false }
             self.answer(self.note(isPattern ? "psubscribe" : "subscribe", topic.name))

@@ -53,8 +53,9 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     /// Bytes that came from the client.
     private(set) var receivedBytes = 0
     var commandWatch: StallWatch?
-    /// Whether the client has said that it has no more to say, and whether nothing more is read for this or another reason.
+    /// Whether the client has said that it has no more to say.
     private(set) var hasClientLeft = false
+    /// Whether nothing more is read, for that reason or since the node stops.
     private var isInputClosed = false
     /// What the channel says, kept here since every command asks for it.
     private(set) var isWritable = false
@@ -366,8 +367,10 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
             if !self.session.isSilent { self.write(.done(answer), .value, self.session.version) }
             return
         }
-        // It waits for the earlier ones. A client can have anything sent back to it, so this is charged like a value.
-        let isTooMuch = !self.shell.hasRoom(forRequest: answer.bytesExpected)
+        // It waits for the earlier ones. A client can have anything sent back to it, so this is charged like a value. What tells of
+        // something that was done, such as `QUEUED` or the head of an `EXEC`, is no longer than a refusal and always goes out.
+        let bytes = answer.bytesExpected
+        let isTooMuch = bytes > MemoryBudget.wordBytes && !self.shell.hasRoom(forRequest: bytes)
         let state = RespSlot.State.done(isTooMuch ? .overloaded : answer)
         let slot = RespSlot(
             shape: .value, access: .none, operation: .other, version: self.session.version, bytes: state.bytes,
