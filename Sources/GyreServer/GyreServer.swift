@@ -75,14 +75,15 @@ package final class GyreServer: Sendable {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         ThreadName.set("gyre-node", of: group.next())
         let memory = MemoryBudget(most: limits.memoryMax)
+        let inbox = LoopInbox(group.next())
         let sockets = SocketThreads(
             count: options.socketThreads, processors: System.coreCount, isEncrypted: security.tls != nil,
-            for: group.next(), memory)
+            for: inbox, memory)
         do {
             let (directory, presence) = try await Self.openAsked(
                 &options, tablesOpenMax: tables, security.tls, group.next(), log)
             return try await GyreServer(
-                options, limits, memory, directory, presence, group, sockets, tracer, security, log)
+                options, limits, memory, directory, presence, group, inbox, sockets, tracer, security, log)
         } catch {
             await sockets?.close()
             try? await group.shutdownGracefully()
@@ -92,7 +93,7 @@ package final class GyreServer: Sendable {
 
     private init(
         _ options: ServerOptions, _ limits: ShellLimits, _ memory: MemoryBudget, _ directory: DataDirectory,
-        _ presence: PresenceKeeper, _ group: MultiThreadedEventLoopGroup, _ sockets: SocketThreads?,
+        _ presence: PresenceKeeper, _ group: MultiThreadedEventLoopGroup, _ inbox: LoopInbox, _ sockets: SocketThreads?,
         _ tracer: FileTracer?, _ security: ShellSecurity, _ log: Logger
     ) async throws(ServerError) {
         let loop = group.next()
@@ -124,12 +125,12 @@ package final class GyreServer: Sendable {
                     if bytes > MemoryBudget.shortAnswerBytes {
                         unseen.count(bytes)
                         // Behind the answers themselves.
-                        loop.execute { unseen.give(bytes) }
+                        inbox.submit { unseen.give(bytes) }
                     }
                     return unseen.left > 0
                 },
-                onReplies: { replies in loop.execute { shell.value?.onStorage(replies) } },
-                onFailure: { failure in loop.execute { shell.value?.onStorageFailure(failure) } })
+                onReplies: { replies in inbox.submit { shell.value?.onStorage(replies) } },
+                onFailure: { failure in inbox.submit { shell.value?.onStorageFailure(failure) } })
             self.disk = Mutex(Disk(directory: directory, storage: storage))
             try await loop.flatSubmit {
                 do {

@@ -6,11 +6,14 @@ import NIOCore
 final class LoopMail<Message: Sendable> {
     typealias Take = @Sendable ([Message], _ enclosed: UnsafeRawBufferPointer) -> Void
 
+    /// Has work done on the receiving loop.
+    typealias Receiver = (@escaping @Sendable () -> Void) -> Void
+
     /// From so many bytes on a piece goes in a buffer of its own.
     static var longBytes: Int { 4 << 10 }
 
     private let sender: any EventLoop
-    private let receiver: any EventLoop
+    private let receiver: Receiver
     private let take: Take
     private let didPost: () -> Void
     private var waiting: [Message] = []
@@ -19,7 +22,7 @@ final class LoopMail<Message: Sendable> {
 
     /// `take` is called for each batch on the receiving loop, and `didPost` on the sending one.
     init(
-        from sender: any EventLoop, to receiver: any EventLoop, take: @escaping Take,
+        from sender: any EventLoop, to receiver: @escaping Receiver, take: @escaping Take,
         didPost: @escaping () -> Void = {}
     ) {
         self.sender = sender
@@ -57,7 +60,7 @@ final class LoopMail<Message: Sendable> {
         self.waiting.reserveCapacity(batch.count)
         // Batches differ in size, and one that outgrows its room is copied.
         self.enclosed.reserveCapacity(max(enclosed.count, min(enclosed.capacity, 28 << 10)))
-        self.receiver.execute { [take] in enclosed.withUnsafeBytes { take(batch, $0) } }
+        self.receiver { [take] in enclosed.withUnsafeBytes { take(batch, $0) } }
         self.didPost()
     }
 }

@@ -8,12 +8,12 @@ struct SocketDesk: Sendable {
     let sockets: SocketSide
     let node: NodeSide
 
-    init(_ loop: any EventLoop, _ nodeLoop: any EventLoop, _ memory: MemoryBudget) {
-        let (sockets, node) = (SocketSide(loop, memory), NodeSide(nodeLoop, memory))
+    init(_ loop: any EventLoop, _ inbox: LoopInbox, _ memory: MemoryBudget) {
+        let (sockets, node) = (SocketSide(loop, memory), NodeSide(inbox.loop, memory))
         // Weak, or the sides would keep themselves and each other for ever.
         sockets.news = LoopMail(
-            from: loop, to: nodeLoop, take: { node.take($0, $1) }, didPost: { [weak sockets] in sockets?.rest() })
-        node.orders = LoopMail(from: nodeLoop, to: loop) { [weak sockets] in sockets?.carryOut($0, $1) }
+            from: loop, to: inbox.submit, take: { node.take($0, $1) }, didPost: { [weak sockets] in sockets?.rest() })
+        node.orders = LoopMail(from: inbox.loop, to: loop.execute) { [weak sockets] in sockets?.carryOut($0, $1) }
         (self.sockets, self.node) = (sockets, node)
     }
 }

@@ -24,22 +24,22 @@ final class SocketThreads: Sendable {
     /// The listener of the node's loop, and the same one on these threads: one of them accepts.
     private let listeners = Mutex<(near: any Channel, far: any Channel)?>(nil)
 
-    /// Starts `count` threads for the node on `nodeLoop`, or as many as suit the machine; nil for none.
+    /// Starts `count` threads for the node behind `inbox`, or as many as suit the machine; nil for none.
     convenience init?(
-        count: Int?, processors: Int, isEncrypted: Bool, for nodeLoop: any EventLoop, _ memory: MemoryBudget
+        count: Int?, processors: Int, isEncrypted: Bool, for inbox: LoopInbox, _ memory: MemoryBudget
     ) {
         let hasMany = processors >= Self.processorsMin
         let suited = hasMany ? min(processors / 4, 4) : isEncrypted ? 1 : 0
         guard count ?? suited > 0 else { return nil }
         self.init(
-            count: count ?? suited, nearMax: count == nil && !hasMany ? Self.fewConnections : 0, nodeLoop, memory)
+            count: count ?? suited, nearMax: count == nil && !hasMany ? Self.fewConnections : 0, inbox, memory)
     }
 
-    private init(count: Int, nearMax: Int, _ nodeLoop: any EventLoop, _ memory: MemoryBudget) {
+    private init(count: Int, nearMax: Int, _ inbox: LoopInbox, _ memory: MemoryBudget) {
         self.group = MultiThreadedEventLoopGroup(numberOfThreads: count)
-        self.desks = self.group.makeIterator().map { SocketDesk($0, nodeLoop, memory) }
+        self.desks = self.group.makeIterator().map { SocketDesk($0, inbox, memory) }
         for (index, desk) in self.desks.enumerated() { ThreadName.set("gyre-io-\(index + 1)", of: desk.sockets.loop) }
-        self.nodeLoop = nodeLoop
+        self.nodeLoop = inbox.loop
         self.nearMax = nearMax
     }
 
