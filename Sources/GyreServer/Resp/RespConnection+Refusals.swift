@@ -14,12 +14,11 @@ extension RespConnection {
     /// From so many words on it is work to find out what a command means.
     private static let manyWords = 1_024
 
-    /// Whether the command that has come is refused before it is looked at.
-    var isTooMuch: Bool {
-        if self.shell.sheds(behind: self.pipeline.count), RespCommand(self.parser)?.permissions != nil { return true }
-        let waitsForExec = self.session.queue?.isBroken == false && RespCommand(self.parser)?.isQueued == true
-        guard waitsForExec || self.parser.count >= Self.manyWords else { return false }
-        return !self.shell.hasRoom(forRequest: self.parser.keptBytes, after: self.queuedBytes)
+    /// Whether the command that has come, of so many bytes, is refused before it is looked at.
+    func lacksRoom(for bytes: Int) -> Bool {
+        guard !self.shell.hasRoom(forRequest: bytes, after: self.queuedBytes) else { return false }
+        return self.parser.count >= Self.manyWords
+            || self.session.queue?.isBroken == false && RespCommand(self.parser)?.isQueued == true
     }
 
     /// Refuses the command that has come. When it comes to this there are many, so each costs as little as can be: otherwise the

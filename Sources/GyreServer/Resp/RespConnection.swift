@@ -207,7 +207,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
                     return self.isInputClosed ? self.endAfterAnswers() : self.watchCommand()
                 }
                 self.session.beginCommand()
-                if self.isTooMuch {
+                if self.shell.sheds(behind: self.pipeline.count), RespCommand(self.parser)?.permissions != nil {
                     self.refuseAtOnce()
                     continue
                 }
@@ -215,13 +215,17 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
                     self.shell.watchesAccess ? RespCommand(self.parser).flatMap(self.refusal) : nil
                 if refusal != nil { self.session.queue?.isBroken = true }
                 if refusal == nil, self.readAlone() { continue }
+                let bytes = self.parser.keptBytes
+                if refusal == nil, self.lacksRoom(for: bytes) {
+                    self.refuseAtOnce()
+                    continue
+                }
                 let step =
                     refusal.map { .answer($0) } ?? (self.topics.isEmpty ? nil : self.answerListener(self.parser))
                     ?? self.session.step(self.parser, at: now)
-                // What has waited for `EXEC` is its own from now on.
-                let bytes = self.parser.keptBytes + self.chargeQueue()
                 self.parser.consume()
-                self.carryOut(step, bytes)
+                // What has waited for `EXEC` is its own from now on.
+                self.carryOut(step, bytes + self.chargeQueue())
             }
         } catch {
             self.refuseBytes("\(error)")
