@@ -13,9 +13,13 @@ extension RespConnection {
     func push(_ parts: [RespAnswer]) {
         guard !self.isClosing, let context = self.context else { return }
         let message = RespAnswer.push(parts)
-        guard self.mayBeBehind(self.output.bytes.readableBytes + context.pendingBytes, before: message) else {
+        let behind = self.output.bytes.readableBytes + context.pendingBytes
+        guard self.mayBeBehind(behind, before: message) else {
             self.shell.counters.slowReaders += 1
-            self.shell.notice("client does not read its messages", ["remote": "\(self.remote)"])
+            self.shell.notice(
+                behind > Self.behindMax
+                    ? "client does not read its messages" : "--memory is used up, subscriber's connection closed",
+                ["bytes": "\(behind)", "remote": "\(self.remote)"])
             self.isClosing = true
             return context.close(promise: nil)
         }
