@@ -13,6 +13,8 @@ struct ControlField {
     static let summed = ControlField("\0sum")
     /// The put adds the number behind this name instead of storing its value.
     static let addition = ControlField("\0add")
+    /// The tally that the writer has read. Only on the way to the coordinator's disk.
+    static let read = ControlField("\0read")
     /// The put is the end of a counter or a collection.
     static let end = ControlField("\0end")
     /// The value is a journal, which goes up to this mark.

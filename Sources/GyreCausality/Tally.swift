@@ -158,6 +158,34 @@ package struct Tally: Hashable, Sendable {
         kind.metadata.with([(.end, ByteBuffer())])
     }
 
+    /// The metadata of a put whose writer has read `record` at `now`, with the counter that it has seen there.
+    ///
+    /// The put supersedes all that was read, and its coordinator may hold less than that.
+    package static func carrying(
+        _ record: ByteBuffer, in metadata: VersionMetadata, seen: Seen, at now: WallTime
+    ) -> VersionMetadata {
+        guard case .given = seen, Collection.Kind(metadata) == nil else { return metadata }
+        let read = ((try? Siblings(encoded: record))?.versions ?? []).filter { seen.covers($0.dot) }
+        let own = [ControlField.addition, .end].compactMap { field in metadata.control(field).map { (field, $0) } }
+        guard !own.isEmpty || read.contains(where: { $0.isCounter }) else { return metadata }
+        return metadata.with(own + [(.read, Tally(read, at: now).encoded)])
+    }
+
+    /// What a put supersedes. An increment that does not carry what was read is added to the coordinator's own record, so it must not
+    /// supersede more than that.
+    package static func superseded(by metadata: VersionMetadata, seen: Seen) -> Seen {
+        guard case .given = seen, metadata.control(.addition) != nil, metadata.control(.read) == nil else {
+            return seen
+        }
+        return .overwrite
+    }
+
+    /// The counter that siblings come to; it counts nothing once all of them have expired.
+    private init(_ versions: [Version], at now: WallTime) {
+        for version in versions { self.join(Tally(version)) }
+        if versions.allSatisfy({ $0.isExpired(at: now) }) { self.forget() }
+    }
+
     /// The version as it is stored beside `siblings`, of which its writer had seen the `covered` ones. Others than counters stay as they are.
     package static func version(
         _ version: Version, beside siblings: Siblings, covered: (Version) -> Bool, at now: WallTime
@@ -175,10 +203,11 @@ package struct Tally: Hashable, Sendable {
                 dot: version.dot, time: version.time, expiry: Self.endDate(version.time),
                 metadata: version.metadata.with([]), value: version.value)
         }
-        guard change != nil || isEnd || siblings.versions.contains(where: { $0.isCounter }) else {
+        let read = version.metadata.control(.read).flatMap(Tally.init(encoded:))
+        guard change != nil || isEnd || read != nil || siblings.versions.contains(where: { $0.isCounter }) else {
             return version.withoutControls
         }
-        var tally = Tally()
+        var tally = read ?? Tally()
         guard let change else {
             for held in siblings.versions where covered(held) { tally.join(Tally(held)) }
             tally.forget()
@@ -191,8 +220,12 @@ package struct Tally: Hashable, Sendable {
                     [(.tally, tally.encoded)] + (isEnd ? [(.end, ByteBuffer())] : [])),
                 value: version.value)
         }
-        for held in siblings.versions { tally.join(Tally(held)) }
-        if !siblings.versions.contains(where: { !$0.isExpired(at: now) }) { tally.forget() }
+        if read == nil {
+            tally = Tally(siblings.versions, at: now)
+        } else {
+            // A covered version was read, or had been superseded by then.
+            for held in siblings.versions where !covered(held) { tally.join(Tally(held)) }
+        }
         tally.add(change, by: version.dot)
         return Version(
             dot: version.dot, time: version.time, expiry: version.expiry,

@@ -79,7 +79,8 @@ extension Node {
                 metadata: beginsJournal ? put.metadata.appending(to: .start) : put.metadata,
                 value: put.value)
             return .put(
-                version, seen: put.seen, ifAbsent: put.ifAbsent, now: self.now.wall,
+                version, seen: Tally.superseded(by: put.metadata, seen: put.seen), ifAbsent: put.ifAbsent,
+                now: self.now.wall,
                 collecting: self.clocks.watch.isSteady(at: self.now) ? self.collectedBefore(self.now) : nil,
                 isDated: put.time != nil)
         case .delete(let delete):
