@@ -23,8 +23,10 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
     package static let valueFiles = Self(rawValue: 7)
     /// Large collections are journals, which came with the same version.
     package static let journals = Self.valueFiles
+    /// Owners renew the claims of a node that needs them for longer.
+    package static let renewals = Self(rawValue: 8)
     /// What this program reads, and writes where all members read it.
-    package static let newest = Self.valueFiles
+    package static let newest = Self.renewals
 
     /// Whether a form of this version stays on disks: once one was written, a program that does not read it must not open them.
     package var staysOnDisks: Bool { self == .access || self == .valueFiles || self > .newest }
@@ -37,6 +39,7 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
         case 4: "0d0a198"
         case 5, 6: "9dc2900"
         case 7: "da8d741"
+        case 8: "0000000"
         default: nil
         }
     }

@@ -102,7 +102,7 @@ package enum PeerMessage: Hashable, Sendable {
 
 /// What a node asks of an owner of an object that it reads and then writes as one step.
 package enum ClaimMessage: Hashable, Sendable {
-    /// Hold the object for the sender, for at most so long: answered by one of the last three.
+    /// Hold the object for the sender, for at most so long: answered by `waits`, `granted` or `refused`.
     case hold(tag: UInt64, milliseconds: UInt32, name: ObjectName)
     /// The sender needs it no longer; not answered.
     case release(tag: UInt64, name: ObjectName)
@@ -112,6 +112,10 @@ package enum ClaimMessage: Hashable, Sendable {
     case granted(tag: UInt64)
     /// This node cannot hold anything now.
     case refused(tag: UInt64)
+    /// Go on holding the object for the sender. `round` counts its renewals. Not answered where the claim has ended.
+    case renew(tag: UInt64, round: UInt32, name: ObjectName)
+    /// The object has been held without a break, and is held for another lease.
+    case renewed(tag: UInt64, round: UInt32)
 }
 
 /// The first frame of every connection, from the side that dialled.

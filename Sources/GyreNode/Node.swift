@@ -194,6 +194,7 @@ package struct Node: ~Copyable {
             self.onRequest(request, .client(address), timeout: timeout)
             self.traces.incoming = nil
         case .release(let id): self.release(id)
+        case .renew(let id): self.renew(id)
         case .peer(let node, let message):
             self.onPeer(node, message, random: &random)
         case .storage(let reply):

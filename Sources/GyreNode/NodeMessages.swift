@@ -25,6 +25,8 @@ package enum NodeInput: Sendable {
     indirect case tracedClient(ReplyAddress, ClientRequest, timeout: TimeSpan, TraceContext)
     /// Whoever was answered a get that holds its object is done with it.
     case release(RequestID)
+    /// Whoever was answered such a get needs its object for longer; wanted several times within `NodeOptions.claimLease`.
+    case renew(RequestID)
     /// A peer says something.
     case peer(NodeID, PeerMessage)
     /// A connection to a peer was opened and its handshake accepted.

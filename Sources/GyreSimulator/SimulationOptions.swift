@@ -106,6 +106,8 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case dateByOwnClock
     /// Adding to a counter stores the new sum like any other value.
     case countByValue
+    /// An increment supersedes what was read from all owners, and is added to what its coordinator holds.
+    case countOnOwnRecord
     /// Changing a set stores it like any other value, in place of all that is there.
     case gatherByValue
     /// A write that was handed to an owner is handed to it again over their next connection.

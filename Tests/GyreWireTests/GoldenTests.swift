@@ -104,6 +104,8 @@ enum Golden {
             ("claim-waits", peer(.claim(.waits(tag: 1)))),
             ("claim-granted", peer(.claim(.granted(tag: 1)))),
             ("claim-refused", peer(.claim(.refused(tag: 1)))),
+            ("claim-renew", peer(.claim(.renew(tag: 1, round: 2, name: name)))),
+            ("claim-renewed", peer(.claim(.renewed(tag: 1, round: 2)))),
             ("tombstones-list", peer(.tombstones(.list(round: 1, view: 2, from: Token(rawValue: 3), countMax: 4)))),
             ("tombstones-listed", peer(.tombstones(.listed(round: 1, marks: [mark], last: Token(rawValue: 4))))),
             ("tombstones-finish", peer(.tombstones(.finish(round: 1)))),

@@ -47,7 +47,9 @@ struct RandomFrames {
     }
 
     private mutating func claim() -> PeerMessage {
-        switch self.random.below(6) {
+        switch self.random.below(8) {
+        case 5: .claim(.renew(tag: self.random.next(), round: self.word32(), name: self.name()))
+        case 6: .claim(.renewed(tag: self.random.next(), round: self.word32()))
         case 0: .claim(.hold(tag: self.random.next(), milliseconds: self.word32(), name: self.name()))
         case 4: .claim(.granted(tag: self.random.next()))
         case 3: .claim(.refused(tag: self.random.next()))

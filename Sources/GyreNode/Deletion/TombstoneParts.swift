@@ -100,7 +100,7 @@ extension Node {
     /// Goes on as far as what is under way allows; wanted with every tick.
     mutating func continueTombstones() {
         if !self.tombstones.hintReaders.isEmpty {
-            self.tombstones.hintReaders.removeAll { self.gets.index(of: $0) == nil }
+            self.tombstones.hintReaders.removeAll { self.gets.index(of: $0) ?? self.holds.index(of: $0) == nil }
         }
         self.leadTombstones()
         guard let part = self.tombstones.part else { return }
@@ -147,7 +147,7 @@ extension Node {
             && part.hintsMet == self.tombstones.hintsMet
     }
 
-    /// The get with `tag` was told what a hint says, which may be older than a tombstone that all owners have.
+    /// The get or hold with `tag` was told what a hint says, which may be older than a tombstone that all owners have.
     mutating func noteHintRead(by tag: UInt64) {
         self.tombstones.hintsMet &+= 1
         self.tombstones.hintReaders.append(tag)

@@ -61,9 +61,7 @@ extension Node {
         guard let needs, !self.holdsFirst(request, target, timeout: timeout) else { return }
         let deadline = self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), self.options.timeoutMost))
         // A fallback has nothing to append to.
-        let isSloppy =
-            self.options.isSloppy && !request.isAppending
-            && self.buckets.table.properties(of: name.bucket)?.allowsFallbacks ?? true
+        let isSloppy = !request.isAppending && self.allowsFallbacks(in: name.bucket)
         let isRead = if case .get = request { true } else { false }
         let replicas = self.replicaSet(of: name.token, isSloppy: isSloppy, isRead: isRead)
         guard let ownPlace = self.ownPlace(in: replicas, for: name.token, isPut: request.isPut) else {
@@ -98,6 +96,11 @@ extension Node {
                     primariesNeeded: needs.primaries, deadline: deadline))
         case .list, .admin: break
         }
+    }
+
+    /// Whether other nodes stand in for owners of that bucket's objects.
+    mutating func allowsFallbacks(in bucket: ByteBuffer) -> Bool {
+        self.options.isSloppy && self.buckets.table.properties(of: bucket)?.allowsFallbacks ?? true
     }
 
     /// This node's place: as an owner, or as a fallback when no owner can be reached that could coordinate. None for a put when the disk
@@ -260,7 +263,7 @@ extension Node {
     /// Why `request` cannot be admitted at all, if so.
     private mutating func refusal(of request: ClientRequest, isPossible: Bool) -> Failure? {
         if self.isNoMember { return .notMember }
-        if self.inFlight >= self.options.inFlightMax { return .overloaded }
+        if self.inFlight >= self.options.inFlightMax, !self.isHeld(request) { return .overloaded }
         if !isPossible {
             return .badRequest("r, w, pr and pw must be 1 to n=\(self.options.quorum.replicas)")
         }

@@ -41,6 +41,13 @@ struct ClaimTable {
         return (line.count == 1 ? .holds : .waits, nil)
     }
 
+    /// Lets a claim that holds its object do so until `moment` at least; false for any other.
+    mutating func renew(_ tag: UInt64, of holder: NodeID, for name: ObjectName, until moment: Instant) -> Bool {
+        guard let first = self.lines[name]?.first, first.tag == tag, first.holder == holder else { return false }
+        self.lines[name]?[0].until = max(first.until, moment)
+        return true
+    }
+
     /// Ends a claim, or one that waits; returns who holds the object from now on, if that is somebody new.
     mutating func end(_ tag: UInt64, of holder: NodeID, for name: ObjectName) -> Claim? {
         guard var line = self.lines.removeValue(forKey: name) else { return nil }

@@ -24,6 +24,10 @@ extension Node {
         case .waits(let tag): self.onClaimAnswer(from: node, tag, .waits)
         case .granted(let tag): self.onClaimAnswer(from: node, tag, .holds)
         case .refused(let tag): self.onClaimAnswer(from: node, tag, .refused)
+        case .renew(let tag, let round, let name):
+            guard self.renewClaim(tag, of: node, for: name) else { return }
+            self.send(node, .claim(.renewed(tag: tag, round: round)))
+        case .renewed(let tag, let round): self.onRenewed(from: node, tag, round)
         }
     }
 
@@ -35,6 +39,12 @@ extension Node {
             self.peers.quiet.look(at: holder, self.now.instant) >= HoldOperation.lineInterval * 2
         else { return answer }
         return .refused
+    }
+
+    /// Holds an object for another lease; false where the claim has ended.
+    mutating func renewClaim(_ tag: UInt64, of holder: NodeID, for name: ObjectName) -> Bool {
+        let until = self.now.instant.advanced(by: self.options.claimFarewell)
+        return self.holds.claims.renew(tag, of: holder, for: name, until: until)
     }
 
     /// Lets go of an object; whoever is next in line has it now.

@@ -82,6 +82,8 @@ struct HoldOperation {
     /// The put that is done where nothing is there; nil for a read whose client goes on by itself.
     let put: WriteRequest?
     var wish: ReadWish
+    /// R and PR: so many replicas must have been read, as for a get.
+    let needs: (all: Int, primaries: Int)
     let began: Instant
     /// Until then the client waits.
     var deadline: Instant
@@ -94,10 +96,16 @@ struct HoldOperation {
     var granted = 0
     /// Who is read: these, and all other owners that can be reached.
     var readers: [NodeID] = []
+    /// The fallbacks among the readers, each with the owner whose hint it is asked for.
+    var standIns: [(node: NodeID, owner: NodeID)] = []
     /// What they have, by their place in `readers`; nil while one has not said it.
     var answers: [FetchOutcome?] = []
     /// When the value that was read was written; nil where nothing was there.
     var latest: HybridTime?
+    /// What was read, and when.
+    var read = (record: ByteBuffer(), at: WallTime(milliseconds: 0))
+    /// The latest request for another lease.
+    var renewal: HoldRenewal?
     /// Until then the write must be done: so long no owner forgets whom it holds the object for.
     var writeBy = Instant.start
     /// Whether the write appends to a journal. Where it cannot, the object stays held for a write of the whole.
@@ -178,8 +186,33 @@ extension HoldOperation {
         return (all ?? ByteBuffer(), doDiffer)
     }
 
+    /// The owner that `node` stands in for; nil for an owner.
+    func owner(replacedBy node: NodeID) -> NodeID? { self.standIns.first { $0.node == node }?.owner }
+
+    /// What is missing of R or PR, by the answers so far; nil for nothing.
+    var shortage: Failure? {
+        var (all, primaries) = (0, 0)
+        for (node, answer) in zip(self.readers, self.answers) where answer?.isReading ?? false {
+            all += 1
+            if self.owner(replacedBy: node) == nil { primaries += 1 }
+        }
+        if all < self.needs.all { return .unavailable(needed: UInt8(self.needs.all), got: UInt8(all)) }
+        return primaries < self.needs.primaries
+            ? .unavailable(needed: UInt8(self.needs.primaries), got: UInt8(primaries)) : nil
+    }
+
     /// The first of those that hold the object whose answer is still missing.
     var silentOwner: NodeID? {
         zip(self.readers, self.answers).first { $1 == nil && self.owners.contains($0) }?.0
+    }
+}
+
+extension FetchOutcome {
+    /// Whether it says what the replica has.
+    var isReading: Bool {
+        switch self {
+        case .record, .digest, .absent: true
+        case .corrupt, .overloaded: false
+        }
     }
 }

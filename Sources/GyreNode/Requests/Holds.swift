@@ -22,9 +22,7 @@ extension Node {
         switch request {
         case .get(let get):
             guard let id = get.hold else { return false }
-            self.beginHold(
-                id, get.name, put: nil, ReadWish(headOnly: get.headOnly, journal: get.journal), target, timeout: timeout
-            )
+            self.beginHold(id, get, put: nil, target, timeout: timeout)
         case .write(let write):
             if !self.holds.tags.isEmpty, let tag = self.holds.tags[write.id], let index = self.holds.index(of: tag),
                 self.holds[index].put == nil
@@ -33,16 +31,15 @@ extension Node {
                 return true
             }
             guard case .put(let put) = write, put.ifAbsent else { return false }
-            self.beginHold(put.id, put.name, put: write, ReadWish(headOnly: true), target, timeout: timeout)
+            self.beginHold(put.id, GetRequest(name: put.name, headOnly: true), put: write, target, timeout: timeout)
         case .list, .admin: return false
         }
         return true
     }
 
-    /// Holds the object of `name` for a request, and then answers with what is there, or does the `put` if nothing is.
+    /// Holds the object of `get` for a request, and then answers with what is there, or does the `put` if nothing is.
     private mutating func beginHold(
-        _ id: RequestID, _ name: ObjectName, put: WriteRequest?, _ wish: ReadWish, _ target: ReplyTarget,
-        timeout: TimeSpan
+        _ id: RequestID, _ get: GetRequest, put: WriteRequest?, _ target: ReplyTarget, timeout: TimeSpan
     ) {
         if let tag = self.holds.tags[id], let index = self.holds.index(of: tag) {
             guard put != nil, self.holds[index].followers.count < 16 else {
@@ -51,9 +48,12 @@ extension Node {
             return self.holds[index].followers.append(target)
         }
         let deadline = self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), Self.waitMost))
+        let needs = self.needed(by: .get(get), get.name) ?? (self.options.quorum.reads, 0)
         let index = self.holds.place(
             HoldOperation(
-                id: id, name: name, target: target, put: put, wish: wish, began: self.now.instant, deadline: deadline,
+                id: id, name: get.name, target: target, put: put,
+                wish: ReadWish(headOnly: get.headOnly, journal: get.journal), needs: needs, began: self.now.instant,
+                deadline: deadline,
                 trace: self.traces.incoming))
         self.chooseOwners(index)
     }
@@ -89,8 +89,8 @@ extension Node {
             suffices = replicas.suffices(chosen, overlap: overlap)
         }
         // Owners that everybody takes for dead decide nothing. What they still do, if they are not, is merged later.
-        guard suffices || isLonely && !chosen.isEmpty else {
-            if isLonely { return self.failHold(index) }
+        guard suffices || isLonely && !chosen.isEmpty, self.chooseReaders(index, among: readers) else {
+            if isLonely { return self.failHold(index, got: readers.count) }
             // A cut that breaks connections is no better than a silent one.
             for node in replicas.owners where !self.isReachable(node) && self.membership.isAlive(node) {
                 self.peers.quiet.look(at: node, self.now.instant)
@@ -103,7 +103,6 @@ extension Node {
         self.holds[index].isHeldByFew = !suffices
         if self.holds[index].isHeldByFew { self.counters.heldByFew += 1 }
         self.holds[index].owners = owners
-        self.holds[index].readers = readers
         self.askNext(index)
     }
 
@@ -157,120 +156,11 @@ extension Node {
         }
     }
 
-    // MARK: - Reading
-
-    /// All hold the object: it is read from every owner that can be reached, since a write that fallbacks took is known to one of
-    /// them only.
-    private mutating func readHeld(_ index: Int) {
-        let tag = self.holds.tag(index)
-        let name = self.holds[index].name
-        let readers = self.holds[index].readers
-        self.holds[index].phase = .reading(since: self.now.instant)
-        self.holds[index].answers = Array(repeating: nil, count: readers.count)
-        let wish = self.holds[index].wish
-        // This node is the first, if it is one of them.
-        for (place, node) in readers.enumerated() {
-            self.effects.append(
-                node == self.me
-                    ? .store(.read(StorageTag(rawValue: tag), name, wish.depth))
-                    : .send(node, wish.fetch(tag, name, whole: place == 0)))
-        }
-    }
-
-    /// The own disk has answered.
-    mutating func onHeldRead(_ tag: UInt64, _ outcome: StorageOutcome) {
-        let answer: FetchOutcome =
-            switch outcome {
-            case .record(let record, _): .record(record)
-            case .absent: .absent
-            default: .corrupt
-            }
-        if case .corrupt = answer, let index = self.holds.index(of: tag) {
-            self.beginHeal(self.holds[index].name)
-        }
-        self.onHeld(from: self.me, tag, answer)
-    }
-
-    /// An owner has said what it has.
-    mutating func onHeld(from node: NodeID, _ tag: UInt64, _ outcome: FetchOutcome) {
-        guard let index = self.holds.index(of: tag) else { return }
-        if case .asking = self.holds[index].phase {
-            // It speaks an older version of the protocol, without claims.
-            return self.onClaimAnswer(from: node, tag, .holds)
-        }
-        guard case .reading = self.holds[index].phase, let place = self.holds[index].readers.firstIndex(of: node),
-            case .none = self.holds[index].answers[place]
-        else { return }
-        // A late answer to the question before.
-        if self.holds[index].wish.after == nil, case .record(let record) = outcome, Siblings.isTail(record) { return }
-        let isUseless =
-            switch outcome {
-            case .corrupt, .overloaded: true
-            case .record, .digest, .absent: false
-            }
-        if isUseless, self.holds[index].owners.contains(node) {
-            return self.chooseOthers(index, than: node)
-        }
-        self.holds[index].answers[place] = outcome
-        self.compareHeld(index)
-    }
-
-    /// Fetches whole records from owners whose digest says that they know something else than the one record that is here, and goes on
-    /// once nothing is missing.
-    private mutating func compareHeld(_ index: Int) {
-        guard let base = self.holds[index].answers[0] else { return }
-        guard self.holds[index].readers.count > 1 else { return self.concludeHold(index) }
-        let name = self.holds[index].name
-        var known: UInt64 = 0
-        if case .record(let record) = base { known = RecordDigest(of: record, name: name).rawValue }
-        for (place, node) in self.holds[index].readers.enumerated() {
-            guard case .digest(let digest) = self.holds[index].answers[place], digest != known else { continue }
-            self.holds[index].answers[place] = nil
-            self.send(node, self.holds[index].wish.fetch(self.holds.tag(index), name, whole: true))
-        }
-        if !self.holds[index].answers.contains(where: { $0 == nil }) {
-            self.concludeHold(index)
-        }
-    }
-
-    /// All is known: the client is told, or the put is done.
-    private mutating func concludeHold(_ index: Int) {
-        guard let (record, doDiffer) = self.holds[index].merged else {
-            self.counters.malformedMessages += 1
-            return self.endHold(index, .failed(.corrupt))
-        }
-        let (name, wish, target) = (self.holds[index].name, self.holds[index].wish, self.holds[index].target)
-        guard wish.isMet(by: record) else {
-            self.holds[index].wish.after = nil
-            // All have just answered, and a long journal takes its time.
-            self.holds[index].rounds += 3
-            return self.readHeld(index)
-        }
-        if doDiffer, Siblings.isTail(record) {
-            // The last entry may still be on its way to an owner from another node, and the next one would overtake it.
-            for (node, answer) in zip(self.holds[index].readers, self.holds[index].answers)
-            where answer != .record(record) {
-                self.repair(name, at: node, with: record)
-            }
-        }
-        let response = self.found(record, name, wish, self.now.wall)
-        self.holds[index].phase = .held
-        self.holds[index].answers = []
-        if case .found(let shown) = response { self.holds[index].latest = Siblings.latestTime(of: shown) }
-        guard case .put(var put) = self.holds[index].put else { return self.answer(target, response) }
-        guard case .notFound(let context) = response else {
-            return self.endHold(index, response == .failed(.corrupt) ? response : .failed(.exists))
-        }
-        put.ifAbsent = false
-        put.seen = .given(context)
-        self.writeHeld(index, .put(put), target)
-    }
-
     // MARK: - Writing
 
     /// Does the write that an object is held for, dated after what was read and before any that was under way meanwhile. Whoever holds
     /// it next must meet it, so it goes to as many owners as they count on.
-    private mutating func writeHeld(_ index: Int, _ request: WriteRequest, _ target: ReplyTarget) {
+    mutating func writeHeld(_ index: Int, _ request: WriteRequest, _ target: ReplyTarget) {
         let left = self.holds[index].writeBy.since(self.now.instant)
         guard case .held = self.holds[index].phase, left > .zero else {
             return self.answer(target, .failed(.overloaded))
@@ -291,6 +181,8 @@ extension Node {
         switch request {
         case .put(var put):
             put.time = put.time ?? HybridTime(afterReading: self.holds[index].latest, at: self.now.wall)
+            let read = self.holds[index].read
+            put.metadata = Tally.carrying(read.record, in: put.metadata, seen: put.seen, at: read.at)
             (put.writes, put.primaryWrites) = sizes
             write = .put(put)
         case .delete(var delete):
@@ -335,7 +227,7 @@ extension Node {
     }
 
     /// Answers whoever waits, and lets the owners go.
-    private mutating func endHold(_ index: Int, _ response: ClientResponse?) {
+    mutating func endHold(_ index: Int, _ response: ClientResponse?) {
         self.letGo(index)
         let operation = self.holds.remove(index)
         guard let response else { return }
@@ -377,7 +269,7 @@ extension Node {
         self.holds.releasesOwed.removeAll { $0.node == node }
     }
 
-    private mutating func chooseOthers(_ index: Int, than node: NodeID) {
+    mutating func chooseOthers(_ index: Int, than node: NodeID) {
         self.letGo(index)
         // A new tag: an answer to the claims of before must not be taken for one to those that come.
         var operation = self.holds.remove(index)
@@ -415,26 +307,12 @@ extension Node {
     }
 
     /// Too few owners hold the object, and the client waits no longer.
-    mutating func failHold(_ index: Int) {
+    mutating func failHold(_ index: Int, got: Int? = nil) {
         self.counters.unavailable += 1
-        let needed = UInt8(clamping: max(self.holds[index].owners.count, self.options.quorum.majority))
-        let got = UInt8(clamping: min(self.holds[index].granted, Int(needed) - 1))
+        let needed = UInt8(
+            clamping: max(self.holds[index].owners.count, self.options.quorum.majority, self.holds[index].needs.all))
+        let got = UInt8(clamping: min(got ?? self.holds[index].granted, Int(needed) - 1))
         self.endHold(index, .failed(.unavailable(needed: needed, got: got)))
-    }
-
-    /// Whoever holds the object must be heard; other owners are asked in case they know more.
-    private mutating func passBySilentReaders(_ index: Int) {
-        for (node, answer) in zip(self.holds[index].readers, self.holds[index].answers)
-        where answer == nil && node != self.me {
-            self.peers.quiet.look(at: node, self.now.instant)
-        }
-        if let silent = self.holds[index].silentOwner {
-            return self.chooseOthers(index, than: silent)
-        }
-        for place in self.holds[index].answers.indices where self.holds[index].answers[place] == nil {
-            self.holds[index].answers[place] = .overloaded
-        }
-        self.compareHeld(index)
     }
 
     /// `node` can no longer be reached: whoever still waits for it asks others, and what is held for it ends soon.

@@ -226,6 +226,11 @@ extension SimDisk {
                 dot: version.dot, time: version.time, expiry: nil, metadata: .none,
                 value: ByteBuffer(string: String(sum + 1)))
             return (.update(tag, name, .put(plain, seen: seen, ifAbsent: ifAbsent, now: now)), nil)
+        case (.countOnOwnRecord, .update(let tag, let name, .put(let version, let seen, let ifAbsent, let now, _, _)))
+        where version.isCounter:
+            let bare = Version(
+                dot: version.dot, time: version.time, expiry: nil, metadata: Tally.adding(1), value: version.value)
+            return (.update(tag, name, .put(bare, seen: seen, ifAbsent: ifAbsent, now: now)), nil)
         case (.gatherByValue, .update(let tag, let name, .put(let version, _, let ifAbsent, let now, _, _)))
         where version.collectionKind != nil:
             let all = Seen.given(self.siblings(name).context)

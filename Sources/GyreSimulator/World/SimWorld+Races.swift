@@ -22,6 +22,8 @@ struct Race {
         let id: RequestID
         /// What was read, once it was; then what is there is being changed.
         var context: VersionVector?
+        /// How often it renews its hold before it writes, as a long script does.
+        var renewals = 0
         var isOver = false
         /// Whether it was told for certain what became of its wish.
         var isTold = false
@@ -92,6 +94,10 @@ extension SimWorld {
             request = .put(
                 PutRequest(
                     id: id, name: race.name, seen: .overwrite, value: ByteBuffer(string: "\(runner)"), ifAbsent: true))
+        } else if race.runners[runner].renewals > 0 {
+            self.races[number].runners[runner].renewals -= 1
+            self.queue.schedule(.race(number, runner: runner), after: .milliseconds(500))
+            return try self.feed(node, .renew(id))
         } else if let context = race.runners[runner].context {
             if race.prize == .removal, runner == 0 {
                 request = .put(
@@ -124,6 +130,7 @@ extension SimWorld {
         case .found(let record):
             guard let siblings = try? Siblings(encoded: record) else { return }
             self.races[number].runners[runner].context = siblings.context
+            if self.raceRandom.chance(1, in: 3) { self.races[number].runners[runner].renewals = 10 }
             return self.queue.schedule(
                 .race(number, runner: runner), after: .microseconds(self.raceRandom.within(1...50)))
         case .stored:

@@ -125,6 +125,7 @@ final class SimWorld {
         var countRandom = root.split("counters")
         plan.counts =
             countRandom.chance(1, in: 3) && options.plantedBug == nil || options.plantedBug == .countByValue
+            || options.plantedBug == .countOnOwnRecord
         var gatherRandom = root.split("collections")
         plan.gathers =
             gatherRandom.chance(1, in: 3) && options.plantedBug == nil || options.plantedBug == .gatherByValue

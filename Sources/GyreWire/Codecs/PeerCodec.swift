@@ -209,6 +209,8 @@ extension ClaimMessage {
         static let waits: UInt8 = 3
         static let granted: UInt8 = 4
         static let refused: UInt8 = 5
+        static let renew: UInt8 = 6
+        static let renewed: UInt8 = 7
     }
 
     /// Appends the kind, then the parts in the order of the declaration.
@@ -226,6 +228,13 @@ extension ClaimMessage {
         case .waits(let tag): Self.encode(Kind.waits, tag, into: &buffer)
         case .granted(let tag): Self.encode(Kind.granted, tag, into: &buffer)
         case .refused(let tag): Self.encode(Kind.refused, tag, into: &buffer)
+        case .renew(let tag, let round, let name):
+            Self.encode(Kind.renew, tag, into: &buffer)
+            buffer.writeInteger(round)
+            name.encode(into: &buffer)
+        case .renewed(let tag, let round):
+            Self.encode(Kind.renewed, tag, into: &buffer)
+            buffer.writeInteger(round)
         }
     }
 
@@ -246,6 +255,9 @@ extension ClaimMessage {
         case Kind.waits: self = .waits(tag: tag)
         case Kind.granted: self = .granted(tag: tag)
         case Kind.refused: self = .refused(tag: tag)
+        case Kind.renew:
+            self = .renew(tag: tag, round: try buffer.readFixed(), name: try ObjectName(decoding: &buffer))
+        case Kind.renewed: self = .renewed(tag: tag, round: try buffer.readFixed())
         default: throw .invalid(field: "claim")
         }
     }

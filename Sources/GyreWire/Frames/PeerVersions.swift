@@ -15,6 +15,7 @@ extension PeerMessage {
             return .fetch(tag: tag, name: name, whole: false)
         case .claim where version < WireLimits.claimVersion, .clocks where version < WireLimits.claimVersion:
             return nil
+        case .claim(.renew) where version < FormatVersion.renewals.rawValue: return nil
         case .tombstones where version < WireLimits.deletionVersion,
             .published where version < WireLimits.messageVersion:
             return nil
