@@ -39,7 +39,7 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
         case 4: "0d0a198"
         case 5, 6: "9dc2900"
         case 7: "da8d741"
-        case 8: "0000000"
+        case 8: "aa2cbbf"
         default: nil
         }
     }
