@@ -35,9 +35,10 @@ struct run {
     struct text answer, out;
 };
 
+// The processor time of this thread, in which waiting for the store does not count.
 static int64_t now_milliseconds(void) {
     struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
@@ -155,8 +156,12 @@ static int do_command(lua_State *state, int raises) {
     struct text *answer = &run->answer;
     answer->count = 0;
     run->call(run->caller, count, words, lengths, answer);
-    const char *rest = answer->count ? push_answer(state, answer->bytes, answer->bytes + answer->count, 0) : NULL;
-    int is_error = answer->count && *answer->bytes == '-';
+    if (!answer->count) {
+        run->deadline = 0;
+        look_at_clock(state, NULL);
+    }
+    const char *rest = push_answer(state, answer->bytes, answer->bytes + answer->count, 0);
+    int is_error = *answer->bytes == '-';
     if (!rest) return luaL_error(state, "the answer makes no sense");
     // The error is the table, as callers of pcall expect.
     return is_error && raises ? lua_error(state) : 1;
@@ -289,10 +294,37 @@ static int open_json(lua_State *state) {
     return 1;
 }
 
+// The library counts the results in an `int`.
+static int unpack_fewer(lua_State *state) {
+    luaL_checktype(state, 1, LUA_TTABLE);
+    int64_t first = luaL_optint(state, 2, 1), last = luaL_optint(state, 3, (int)lua_objlen(state, 1));
+    if (last - first >= LUAI_MAXCSTACK) return luaL_error(state, "too many results to unpack");
+    return call_guarded(state);
+}
+
+// The library negates a negative count of digits, which leaves the least `int` as it is.
+static int hex_digits(lua_State *state) {
+    if (!lua_isnoneornil(state, 2)) {
+        // As the library reads a number: the lower 32 bits of its whole part.
+        union { lua_Number number; uint64_t bits; } count = {luaL_checknumber(state, 2) + 0x1.8p52};
+        if ((uint32_t)count.bits == 0x80000000u) {
+            lua_pushinteger(state, -8);
+            lua_replace(state, 2);
+        }
+    }
+    return call_guarded(state);
+}
+
+static int open_bit(lua_State *state) {
+    luaopen_bit(state);
+    guard(state, "tohex", hex_digits);
+    return 1;
+}
+
 // What most scripts do not use, and what takes long to set up, comes into being when a script asks for it.
 static int missing_global(lua_State *state) {
     static const luaL_Reg later[] = {{LUA_TABLIBNAME, luaopen_table}, {LUA_MATHLIBNAME, luaopen_math}, {LUA_OSLIBNAME, open_clock},
-                                     {"cjson", open_json}, {"bit", luaopen_bit}, {"cmsgpack", gyre_open_cmsgpack},
+                                     {"cjson", open_json}, {"bit", open_bit}, {"cmsgpack", gyre_open_cmsgpack},
                                      {"struct", gyre_open_struct}, {NULL, NULL}};
     const char *name = lua_tostring(state, 2);
     for (const luaL_Reg *one = later; name && one->name; one++) {
@@ -324,6 +356,8 @@ static void open_libraries(lua_State *state) {
     }
     lua_pushcfunction(state, load_text);
     lua_setglobal(state, "loadstring");
+    lua_pushvalue(state, LUA_GLOBALSINDEX);
+    guard(state, "unpack", unpack_fewer);
     lua_getglobal(state, LUA_STRLIBNAME);
     lua_pushnil(state);
     lua_setfield(state, -2, "dump");

@@ -232,6 +232,12 @@ final class NodeShell {
     /// Reads the clock; wanted once per event, before the inputs that it brings.
     func readClock() { self.clock = self.clock.reading() }
 
+    /// The longest value that the node stores.
+    var valueBytesMax: Int { self.node.options.valueBytesMax }
+
+    /// For how long the key that was locked under `id` may still be written.
+    func leaseLeft(of id: RequestID) -> TimeSpan { self.node.leaseLeft(of: id, at: self.now.instant) }
+
     /// Lets the node take one input in and carries its effects out. Safe to call from within an effect: the input waits.
     func deliver(_ input: consuming NodeInput) {
         guard !self.isStepping else {
@@ -284,6 +290,7 @@ final class NodeShell {
         // Once a second would be too late: a fast disk takes more than the whole reserve in that time.
         if let room = self.diskRoom?() { self.deliver(.room(room)) }
         self.deliver(.tick)
+        self.redis.onTick(at: self.now.instant)
         self.board.givesRiakContexts.store(self.node.givesRiakContexts, ordering: .relaxed)
         if !self.isReady { self.noticeServing() }
         if !self.flushIsScheduled { self.submitBatch() }

@@ -55,6 +55,21 @@ struct RespTransactionTests {
         }
     }
 
+    @Test("pushes nothing once an earlier write has failed")
+    func stopsAfterAFailure() async throws {
+        try await TestServer.withResp { test in
+            let socket = try RespSocket(port: test.resp)
+            try socket.send("MULTI")
+            try socket.send("SET", "job", String(repeating: "x", count: 9 << 20))
+            try socket.send("RPUSH", "queue", "job")
+            try socket.send("EXEC")
+            for _ in 0..<3 { _ = try socket.receive() }
+            let refusal = "UNAVAILABLE an earlier write of this transaction failed; this command was not run"
+            #expect(try socket.receive() == .array([.error("TOOLARGE above the limit of 8388608"), .error(refusal)]))
+            #expect(try socket.ask("LLEN", "queue") == .integer(0))
+        }
+    }
+
     @Test("with watched keys is one step or nothing: of many that read and write back, none is lost")
     func watches() async throws {
         try await TestServer.withResp { test in

@@ -31,6 +31,8 @@ package struct Collection: Equatable, Sendable {
     private(set) var dots: [Dot] = []
     /// Whether anything was changed since it was read.
     package private(set) var isChanged = false
+    /// How often a member was put since it was read.
+    package private(set) var putCount = 0
     /// What was put, or with nil removed, since it was read from a journal; nil where it has to be written whole.
     private(set) var changes: [ByteBuffer: Member?]?
     /// The keys among them that the trees do not know yet: these are shared with what was read, and a change of them would copy a path.
@@ -233,6 +235,7 @@ package struct Collection: Equatable, Sendable {
         guard old != nil || member != nil else { return nil }
         self.count(member, inPlaceOf: old)
         self.isChanged = true
+        if member != nil { self.putCount += 1 }
         if self.changes != nil {
             self.changes?.updateValue(member, forKey: key)
             self.unsettled.append(key)

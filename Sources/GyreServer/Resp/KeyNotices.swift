@@ -9,8 +9,6 @@ enum RespNews {
     /// A list or a sorted set has come into being, which others may wait for.
     case filled(ObjectName)
     case gone(ObjectName)
-    /// A script speaks.
-    case published(ByteBuffer, channel: ByteBuffer)
 }
 
 /// Notices of deleted and expired keys, for those who listen to Redis's channels for them. Confined to the shell's loop.
@@ -69,7 +67,6 @@ extension NodeShell {
             switch one {
             case .filled(let name): self.redis.waiters.tell(name, isFilled: true)
             case .gone(let name): self.tell("del", [name])
-            case .published(let message, let channel): _ = self.publish(message, on: channel)
             }
         }
     }

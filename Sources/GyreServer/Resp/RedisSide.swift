@@ -1,5 +1,6 @@
 import GyreBase
 import GyreMembership
+import GyreMessages
 import GyreNode
 import NIOCore
 
@@ -13,6 +14,8 @@ final class RedisSide {
     let scripts: ScriptStore
     /// Scripts that run or wait for a thread.
     var scriptsRunning = 0
+    /// The transactions that may have locks.
+    var transactions: [ObjectIdentifier: KeyTransaction] = [:]
     /// The latest requests that took long; their number counts all there were.
     private(set) var slow = CircularBuffer<SlowEntry>()
     private var slowCount: Int64 = 0
@@ -26,14 +29,29 @@ final class RedisSide {
     let waiters: Waiters
     /// Whose long command is read when.
     let longCommands: LongCommands
+    private let client: UInt64
+    /// Far above the names that connections give their writes.
+    private var sequence: UInt64 = 1 << 63
 
     init(_ shell: NodeShell) {
+        self.client = shell.clientNumber
         self.cells = CellStore(shell)
         self.waiters = Waiters(shell)
         self.longCommands = LongCommands(shell)
         self.keySteps = KeySteps(shell, self.cells)
         self.scripts = ScriptStore(shell)
         self.topics = Topics()
+    }
+
+    /// Names a lock or a write that belongs to no connection.
+    func nextID() -> RequestID {
+        self.sequence += 1
+        return RequestID(client: self.client, sequence: self.sequence)
+    }
+
+    /// Keeps the locks of long transactions.
+    func onTick(at now: Instant) {
+        for transaction in self.transactions.values { transaction.renewLocks(at: now) }
     }
 
     /// Looks at what the members read, and lets go of what is old.

@@ -11,19 +11,22 @@ extension RespConnection {
         return bytes
     }()
 
+    private static let watch = RespParser.packed("WATCH")
+
     /// From so many words on it is work to find out what a command means.
     private static let manyWords = 1_024
 
     /// Whether the command that has come, of so many bytes, is refused before it is looked at.
     func lacksRoom(for bytes: Int) -> Bool {
         guard !self.shell.hasRoom(forRequest: bytes, after: self.queuedBytes) else { return false }
-        return self.parser.count >= Self.manyWords
+        return self.parser.count >= Self.manyWords || RespCommand(self.parser) == .watch
             || self.session.queue?.isBroken == false && RespCommand(self.parser)?.isQueued == true
     }
 
     /// Refuses the command that has come. When it comes to this there are many, so each costs as little as can be: otherwise the
     /// node would do nothing else.
     func refuseAtOnce() {
+        if self.parser.packedName == Self.watch, self.session.queue == nil { self.session.breakWatch() }
         self.parser.consume()
         self.shell.counters.record(.other, .overloaded, took: .zero)
         self.session.queue?.isBroken = true

@@ -30,30 +30,21 @@ extension RespConnection {
                     shape: .value, access: RespAccess(.step, name), operation: operation,
                     version: self.session.version,
                     bytes: commandBytes, values: 1, started: self.shell.now.instant), step)
-        case .flush:
-            self.enter(
-                RespSlot(
-                    shape: .value, access: .databases, operation: .delete, version: self.session.version,
-                    bytes: 0, values: 0, started: self.shell.now.instant), step)
+        case .flush: self.enter(step, .databases, 0, as: .delete)
         case .information(let sections): self.answer(.text(self.information.text(sections)))
         case .settings(let patterns): self.answer(self.information.settings(patterns))
-        case .script(let script):
-            let names = script.keys.compactMap { try? RespSession.name(script.bucket, $0) }
-            // One without keys may use any.
-            let access = RespAccess(script.isReadOnly ? .read : .update, names)
-            self.enter(
-                RespSlot(
-                    shape: .value, access: access, operation: .other, version: self.session.version,
-                    bytes: commandBytes,
-                    values: 1, started: self.shell.now.instant), step)
+        case .work(let work, let isExec): self.enter(work, isExec: isExec, commandBytes)
+        case .publish(let message, let channel):
+            guard self.pipeline.isEmpty, self.filling == nil else {
+                return self.enter(step, RespAccess(mode: .publish, token: nil), commandBytes)
+            }
+            self.answer(.integer(Int64(self.shell.publish(message, on: channel))))
         case .inspect(let command, let words): self.inspect(command, words)
         case .topics(let command, let words): self.carryOut(topics: command, words)
         case .loadScript(let body): self.loadScript(body)
-        case .findScripts(let hashes): self.findScripts(hashes)
-        case .time:
-            let now = self.shell.clusterTime.milliseconds
-            self.answer(.array([.text("\(now / 1_000)"), .text("\(now % 1_000 * 1_000)")]))
-        case .transaction(let commands, let watch): self.execute(commands, watch, commandBytes)
+        case .findScripts: self.enter(step, .everything, commandBytes)
+        case .time: self.answer(.time(self.shell.clusterTime))
+        case .transaction(let commands): self.execute(commands)
         case .block(let group, let names, _): self.wait(for: group, names, commandBytes)
         case .login(let login): self.logIn(login)
         case .acl(let words): self.carryOut(acl: words)
@@ -68,14 +59,20 @@ extension RespConnection {
         }
     }
 
+    /// Gives a place in the pipeline to a command whose answer has no values.
+    func enter(_ step: RespStep, _ access: RespAccess, _ bytes: Int, as operation: OperationLabel = .other) {
+        self.enter(
+            RespSlot(
+                shape: .value, access: access, operation: operation, version: self.session.version, bytes: bytes,
+                values: 0, started: self.shell.now.instant), step)
+    }
+
     /// Lets the client wait until there is something to take; meanwhile nothing else of it is begun.
     private func wait(for group: RespGroup, _ names: [ObjectName], _ bytes: Int) {
         guard self.shell.hasRoom(forRequest: bytes) else { return self.answer(.overloaded) }
         self.isHeldUp = true
         let number = self.reserve(version: self.session.version, bytes: bytes)
-        let waiter = Waiter(self.shell, group, names) { [weak self] in
-            self?.session.nextID() ?? RequestID(client: 0, sequence: 0)
-        } done: { [weak self] answer in
+        let waiter = Waiter(self.shell, group, names) { [weak self] answer in
             guard let self else { return }
             self.waiter = nil
             self.isHeldUp = false

@@ -101,7 +101,6 @@ extension RespConnection {
             let all = self.topics.filter { if case .pattern = $0 { isPattern } else { !isPattern } }
             let named = names.map { isPattern ? Topics.Topic.pattern($0) : .channel($0) }
             self.leave(names.isEmpty ? Array(all) : named, command.rawValue)
-        case .publish: self.answer(.integer(Int64(self.shell.publish(words[2], on: words[1]))))
         default: self.answer(self.describeTopics(words))
         }
     }

@@ -1,5 +1,4 @@
 import GyreBase
-import GyreCausality
 import GyreMessages
 import GyreNode
 import GyreTLS
@@ -29,8 +28,14 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     var access = ConnectionAccess()
     /// Who the client is by its certificate.
     private(set) var certified = Requester.unknown
-    /// Whether something is under way beside which nothing is begun: a secret is being checked, or what a transaction watches.
+    /// Whether something is under way beside which nothing is begun: a secret is being checked, or a transaction has to come first.
     var isHeldUp = false
+    /// The `EXEC` whose commands are being entered.
+    var filling: ExecStages?
+    /// Commands that are not over and are done though the client is gone.
+    var outliving = 0
+    /// Whether the channel has ended.
+    private(set) var isInactive = false
     /// Whether it stands in the line of `LongCommands`.
     var waitsForTurn = false
     var parser: RespParser
@@ -40,9 +45,9 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     var isReadingPaused = false
     var pipeline = RespPipeline()
     private var requestBytes = 0
-    private var pace = AnswerPace()
+    var pace = AnswerPace()
     /// Values that are likely to be in the answers that are waited for.
-    private var valuesWaiting = 0 { didSet { self.shell.coming.count(self.valuesWaiting, inPlaceOf: oldValue) } }
+    var valuesWaiting = 0 { didSet { self.shell.coming.count(self.valuesWaiting, inPlaceOf: oldValue) } }
     /// Bytes of answers that are known and wait for an earlier one.
     var answerBytesHeld = 0
     /// Bytes of commands that are not whole or not begun, as far as they are charged.
@@ -98,17 +103,22 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        self.isClosing = true
-        self.pipeline.removeAll()
+        (self.isClosing, self.isInactive) = (true, true)
         self.leaveAll()
         self.waiter?.cancel()
+        self.farewell?.cancel()
+        if self.outliving == 0 { self.forget() }
+        context.fireChannelInactive()
+    }
+
+    /// Lets go of all that the connection has.
+    func forget() {
+        self.pipeline.removeAll()
         self.valuesWaiting = 0
         self.forgetMemory()
         self.charge(-self.requestBytes)
         self.commandBytesHeld = 0
-        self.farewell?.cancel()
         self.shell.changeCallers { $0.remove(self.id) }
-        context.fireChannelInactive()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) { self.receive(self.unwrapInboundIn(data)) }
@@ -170,6 +180,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     func close() {
         self.isClosing = true
         self.pipeline.removeAll()
+        self.outliving = 0
         self.flush()
     }
 
@@ -249,11 +260,18 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
     /// Begins a command, or lets it wait for an earlier one.
     func enter(_ slot: RespSlot, _ step: RespStep) {
         guard self.shell.hasRoom(forRequest: slot.bytes) else {
+            if slot.access.isWrite { self.filling?.hasFailed = true }
             return self.answer(.overloaded)
         }
         let number = self.append(slot)
         self.valuesWaiting += slot.values
         self.charge(slot.bytes)
+        slot.stages = self.filling
+        if slot.outlivesClient { self.outliving += 1 }
+        if let stages = self.filling, !stages.add(number, slot.access) {
+            slot.step = step
+            return
+        }
         guard let blocker = self.pipeline.blocker(of: slot.access, before: number) else {
             return self.begin(number, step)
         }
@@ -270,7 +288,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
         self.valuesWaiting -= 1
     }
 
-    private func wait(_ number: UInt32, _ step: RespStep, for blocker: UInt32) {
+    func wait(_ number: UInt32, _ step: RespStep, for blocker: UInt32) {
         guard let index = self.pipeline.index(of: number), let earlier = self.pipeline.index(of: blocker) else {
             return
         }
@@ -278,8 +296,8 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
         self.pipeline[earlier].followers.append(number)
     }
 
-    private func begin(_ number: UInt32, _ step: RespStep) {
-        guard let index = self.pipeline.index(of: number) else { return }
+    func begin(_ number: UInt32, _ step: RespStep) {
+        guard self.pipeline.index(of: number) != nil else { return }
         switch step {
         case .ask(let request, _, _):
             self.shell.deliver(
@@ -287,14 +305,14 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
                     ReplyAddress(connection: self.id, request: UInt64(number) << 32), request,
                     timeout: self.shell.limits.respTimeout))
         case .run(let job, let access, _, _):
-            if access.mode == .update { self.beginUpdate(job, number, index) } else { self.begin(job, number) }
-        case .script(let script): self.begin(script, number)
+            if access.mode == .update { self.beginUpdate(job, number) } else { self.begin(job, number) }
+        case .work(let work, let isExec): self.begin(work, isExec: isExec, number)
+        case .loadScript(let body): self.beginLoad(body, number)
+        case .findScripts(let hashes): self.findScripts(hashes, number)
+        case .publish(let message, let channel):
+            self.complete(number, .done(.integer(Int64(self.shell.publish(message, on: channel)))))
         case .act(let name, let id, let run, _):
-            let part = KeySteps.Part(id: id, run: run) { answer in
-                self.pace.note(answer.bytesExpected)
-                self.complete(number, .done(answer))
-            }
-            self.shell.redis.keySteps.add(part, to: name)
+            self.shell.redis.keySteps.add(KeySteps.Part(id: id, run: run) { self.complete(number, $0) }, to: name)
         case .flush(let buckets, let isAsync):
             self.flush(buckets) { [weak self] failure in
                 guard let self else { return }
@@ -304,7 +322,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
                 }
             }
         case .answer, .information, .settings, .login, .acl, .reset, .end, .browser, .time, .transaction,
-            .loadScript, .findScripts, .topics, .inspect, .block:
+            .topics, .inspect, .block:
             break
         }
     }
@@ -326,10 +344,16 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
 
     /// What reads and then writes comes to its end though its client is gone, so that it has either happened or not; so long its bytes
     /// count for the shell alone.
-    private func beginUpdate(_ job: RespJob, _ number: UInt32, _ index: Int) {
+    func detachBytes(of number: UInt32) -> Int {
+        guard let index = self.pipeline.index(of: number) else { return 0 }
         let bytes = self.pipeline[index].bytes
         self.pipeline[index].bytes = 0
         self.requestBytes -= bytes
+        return bytes
+    }
+
+    private func beginUpdate(_ job: RespJob, _ number: UInt32) {
+        let bytes = self.detachBytes(of: number)
         let (shell, timeout) = (self.shell, self.shell.limits.respUpdateTimeout)
         job.begin(
             on: shell,
@@ -354,7 +378,7 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
                 started: self.shell.now.instant))
     }
 
-    private func append(_ slot: RespSlot) -> UInt32 {
+    func append(_ slot: RespSlot) -> UInt32 {
         let number = self.pipeline.append(slot)
         if self.session.isSilent { self.pipeline[self.pipeline.count - 1].isSilent = true }
         return number
@@ -362,121 +386,6 @@ final class RespConnection: ChannelInboundHandler, AnsweringConnection {
 
     /// Users have changed; false when this one is let in no more.
     func refreshAccess() -> Bool { self.access.refresh(self.shell.access) }
-
-    // MARK: - Answers
-
-    /// Answers a command that asks the node nothing.
-    func answer(_ answer: RespAnswer) {
-        guard !self.pipeline.isEmpty else {
-            if !self.session.isSilent { self.write(.done(answer), .value, self.session.version) }
-            return
-        }
-        // It waits for the earlier ones. A client can have anything sent back to it, so this is charged like a value. What tells of
-        // something that was done, such as `QUEUED` or the head of an `EXEC`, is no longer than a refusal and always goes out.
-        let bytes = answer.bytesExpected
-        let isTooMuch = bytes > MemoryBudget.wordBytes && !self.shell.hasRoom(forRequest: bytes)
-        let state = RespSlot.State.done(isTooMuch ? .overloaded : answer)
-        let slot = RespSlot(
-            shape: .value, access: .none, operation: .other, version: self.session.version, bytes: state.bytes,
-            values: 0, started: self.shell.now.instant)
-        slot.answerBytes = state.bytes
-        slot.state = state
-        _ = self.append(slot)
-        self.answerBytesHeld += slot.answerBytes
-        self.charge(slot.bytes)
-    }
-
-    /// The node has answered one request of a command.
-    func reply(_ response: ClientResponse, to request: UInt64) {
-        let number = UInt32(truncatingIfNeeded: request >> 32)
-        guard let index = self.pipeline.index(of: number) else { return }
-        self.pace.note(response)
-        if let job = self.pipeline[index].job {
-            job.take(response, part: Int(UInt32(truncatingIfNeeded: request)), at: self.shell.clusterTime)
-        } else {
-            self.complete(number, .answered(self.shell.bounded(response)))
-        }
-    }
-
-    func complete(_ number: UInt32, _ state: RespSlot.State) {
-        guard let index = self.pipeline.index(of: number) else { return }
-        let slot = self.pipeline[index]
-        guard case .waiting = slot.state else { return }
-        self.pipeline.touch(number, .none)
-        let (operation, bytes) = (slot.operation, slot.bytes)
-        self.valuesWaiting -= slot.values
-        self.answerBytesHeld -= slot.answerBytes
-        if bytes != 0 { self.charge(-bytes) }
-        let span = self.shell.now.instant.since(slot.started)
-        switch state {
-        case .answered(let response):
-            self.shell.counters.record(operation, response, valueBytes: bytes, took: span)
-        case .done(.error): self.shell.counters.record(operation, .refused, took: span)
-        case .waiting, .done: self.shell.counters.record(operation, .done, took: span)
-        }
-        let followers = slot.followers
-        let written = followers.isEmpty ? nil : slot.written
-        if index == 0 {
-            // Only a flush reads on, or closes.
-            if slot.isSilent { self.announceOutput() } else { self.write(state, slot.shape, slot.version) }
-            self.removeFirst()
-            self.writeHeld()
-        } else {
-            slot.end(state)
-            self.answerBytesHeld += slot.answerBytes
-        }
-        for follower in followers { self.goOn(follower, after: written, state) }
-    }
-
-    /// A command that was waited for is over.
-    private func goOn(_ number: UInt32, after written: ByteBuffer?, _ state: RespSlot.State) {
-        guard let index = self.pipeline.index(of: number), let step = self.pipeline[index].step else { return }
-        if self.pipeline[index].isAnsweredByWrite {
-            if case .answered(.stored) = state, let written {
-                return self.complete(number, .done(.bulk(written)))
-            }
-            // The write did not happen, or not for certain: the read has to be done. It must not show what came behind it.
-            self.pipeline[index].isAnsweredByWrite = false
-            self.answerBytesHeld -= self.pipeline[index].answerBytes
-            self.pipeline[index].answerBytes = 0
-            if self.pipeline.isChanged(self.pipeline[index].access, after: number) {
-                let reason = "ERR the write before this read has failed, and a later write followed it; read again"
-                return self.complete(number, .done(.error(reason)))
-            }
-            self.pipeline.touch(number, self.pipeline[index].access)
-        }
-        if let next = self.pipeline.blocker(of: self.pipeline[index].access, before: number) {
-            return self.wait(number, step, for: next)
-        }
-        self.pipeline[index].step = nil
-        self.pipeline[index].started = self.shell.now.instant
-        self.begin(number, step)
-    }
-
-    /// Writes the answers that waited for one that is written now.
-    private func writeHeld() {
-        while !self.pipeline.isEmpty {
-            if case .waiting = self.pipeline[0].state { break }
-            self.answerBytesHeld -= self.pipeline[0].answerBytes
-            if self.pipeline[0].bytes != 0 { self.charge(-self.pipeline[0].bytes) }
-            if !self.pipeline[0].isSilent {
-                self.write(self.pipeline[0].state, self.pipeline[0].shape, self.pipeline[0].version)
-            }
-            self.removeFirst()
-        }
-    }
-
-    private func write(_ state: RespSlot.State, _ shape: RespShape, _ version: RespVersion) {
-        if case .answered(.found(let record)) = state, record.readableBytes >= ConnectionOutput.lookBytes,
-            case (let value, isCollection: false)? = Siblings.latest(of: record)
-        {
-            RespEncoder.beginBulk(count: value.readableBytes, into: &self.output.bytes)
-            self.pass(value)
-            return RespEncoder.endLine(&self.output.bytes)
-        }
-        let added = self.output.append(state, shape, version)
-        self.note(added)
-    }
 
     /// Charges bytes of requests to the connection and the shell.
     func charge(_ bytes: Int) {

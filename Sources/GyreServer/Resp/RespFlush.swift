@@ -38,7 +38,7 @@ final class RespFlush {
     ) {
         guard shell.calls.flushes < Self.countMax else { return answer(.error(RespFailure.text(.overloaded))) }
         shell.calls.flushes += 1
-        if buckets.contains(ScriptStore.bucket) { shell.redis.scripts.forget() }
+        if buckets.contains(ScriptStore.bucket) { shell.redis.scripts.forgetEverywhere() }
         RespFlush(buckets, isAsync: isAsync, shell, answer).fixMoment()
     }
 
@@ -87,7 +87,8 @@ final class RespFlush {
         let isLasting = if case .badRequest = failure { true } else { false }
         let hasPatience = self.shell.now.instant.since(self.lastForward) < Self.patience
         guard !isLasting, hasPatience, !self.shell.isStopping else {
-            return self.end(.error(RespFailure.text(failure)))
+            let text = RespFailure.text(failure)
+            return self.end(self.walk == nil ? .error(text) : .partial(text))
         }
         self.shell.loop.assumeIsolated().scheduleTask(in: Self.pause) {
             self.shell.readClock()
@@ -104,6 +105,8 @@ final class RespFlush {
         guard !self.isOver else { return }
         self.isOver = true
         self.shell.calls.flushes -= 1
+        // Once more, for nodes that have read a script meanwhile.
+        if self.buckets.contains(ScriptStore.bucket) { self.shell.redis.scripts.forgetEverywhere() }
         if case .error(let reason) = answer, self.answer == nil {
             self.shell.log.warning("a flush was not done to its end; run it again", metadata: ["reason": "\(reason)"])
         }

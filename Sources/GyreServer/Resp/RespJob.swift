@@ -15,8 +15,8 @@ enum RespPlan {
     case keep(Int, then: (Bool) -> RespPlan)
     /// Others may want to hear what was done.
     indirect case tell([RespNews], then: RespPlan)
-    /// The last step of an `update`: lets go of its objects, and answers.
-    case release([RequestID], RespAnswer)
+    /// The last step of an `update`: lets go of its object, and answers.
+    case release(RequestID, RespAnswer)
 
     /// Reads an object and goes on with what is there, nil for nothing; a failure is the answer.
     static func read(_ name: ObjectName, headOnly: Bool = false, then: @escaping (RespObject?) -> RespPlan) -> RespPlan
@@ -33,14 +33,14 @@ enum RespPlan {
         .read(GetRequest(name: name, headOnly: headOnly, hold: id), then: then).releasing(id)
     }
 
-    func releasing(_ id: RequestID) -> RespPlan {
+    private func releasing(_ id: RequestID) -> RespPlan {
         switch self {
-        case .answer(let answer): .release([id], answer)
+        case .answer(let answer): .release(id, answer)
         case .ask(let request, let then): .ask(request) { then($0, $1).releasing(id) }
         case .wait(let start): .wait { cells, resume in start(cells) { resume($0.releasing(id)) } }
         case .keep(let bytes, let then): .keep(bytes) { then($0).releasing(id) }
         case .tell(let news, let then): .tell(news, then: then.releasing(id))
-        case .release(let ids, let answer): .release(ids + [id], answer)
+        case .release: self
         }
     }
 
@@ -209,8 +209,8 @@ final class RespJob {
 
     private func follow(_ plan: RespPlan, _ part: Int) {
         switch plan {
-        case .release(let ids, let answer):
-            for id in ids { self.shell?.deliver(.release(id)) }
+        case .release(let id, let answer):
+            self.shell?.deliver(.release(id))
             self.follow(.answer(answer), part)
         case .tell(let news, let then):
             self.shell?.tell(news)
@@ -305,6 +305,15 @@ extension RespJob {
         answers.first { if case .error = $0 { true } else { false } }
     }
 
+    /// The error of several writes that belong together, of which those that were done have answered 1; nil when none has failed. An error
+    /// that says that nothing happened is passed on only where that is true of all.
+    static func failure(ofWrites answers: [RespAnswer], hasWritten: Bool = false) -> RespAnswer? {
+        guard let first = self.firstError(of: answers), case .error(let text) = first else { return nil }
+        let done = hasWritten || answers.contains(.integer(1))
+        if !done, let uncertain = answers.first(where: \.isUncertain) { return uncertain }
+        return done ? .partial(text) : first
+    }
+
     /// The sum of numbers, or the first error.
     static func sum(_ answers: [RespAnswer]) -> RespAnswer {
         if let error = self.firstError(of: answers) { return error }
@@ -315,6 +324,20 @@ extension RespJob {
 extension RespAnswer {
     /// Nothing was done, since the node has no room for it.
     static var overloaded: RespAnswer { .error(RespFailure.text(.overloaded)) }
+
+    /// A failure with that cause has come after a write.
+    static func partial(_ cause: String) -> RespAnswer {
+        .error("UNKNOWN a part may have been written; cause: \(cause.lowercased())")
+    }
+
+    /// The first word of an error; nil for any other answer.
+    var code: Substring? { if case .error(let text) = self { text.prefix { $0 != " " } } else { nil } }
+
+    /// Whether the store has failed or refused. An error in a command's arguments, or a key of another type, is no failure.
+    var isFailure: Bool { self.code.map { !["ERR", "WRONGTYPE", "NOSCRIPT"].contains($0) } ?? false }
+
+    /// Whether it is an error after which a write may yet take effect.
+    var isUncertain: Bool { self.code == "UNKNOWN" || self.code == "TIMEOUT" }
 
     /// About how many bytes it has when it is written.
     var bytesExpected: Int {

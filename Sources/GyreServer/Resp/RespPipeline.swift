@@ -48,7 +48,7 @@ struct RespPipeline {
 
     private mutating func count(_ mode: RespAccess.Mode, _ change: Int) {
         switch mode {
-        case .none: break
+        case .none, .publish: break
         case .read: self.reads += change
         case .write: self.writes += change
         case .update: self.updates += change
@@ -65,7 +65,7 @@ struct RespPipeline {
         case .read: if self.writes + self.updates + self.steps == 0 { return nil }
         case .write: if self.reads + self.updates + self.steps == 0 { return nil }
         case .step: if self.reads + self.writes + self.updates == 0 { return nil }
-        case .update: break
+        case .update, .publish: break
         }
         var index = Int(number &- self.head)
         while index > 0 {

@@ -15,8 +15,8 @@ struct RespSession {
     private var sequence: UInt64 = 0
     var version = RespVersion.two
     var name = ByteBuffer()
-    /// Whether a command may wait for something; not in a transaction.
-    var mayWait = true
+    /// Whether the command is one of those of an `EXEC`, which do not block.
+    var isInExec = false
     /// Which commands are answered (`CLIENT REPLY`).
     private var replies = Replies.on
     /// Whether the command that has come now gets no answer.
@@ -124,7 +124,9 @@ struct RespSession {
         case .keys: return try self.keys(words)
         case .dbsize: return self.count()
         case .flushdb, .flushall: return try self.flush(words, command)
-        case .eval, .evalsha, .evalRo, .evalshaRo: return try self.evaluate(words, command)
+        case .eval, .evalsha, .evalRo, .evalshaRo:
+            let script = try self.script(words, command)
+            return .work(KeyWork([.script(script)], isRead: script.isReadOnly), isExec: false)
         case .script: return try self.scripts(words)
         case .gyreGet: return try self.getSiblings(words)
         case .gyrePut: return try self.putSibling(words)
@@ -138,7 +140,7 @@ struct RespSession {
         _ command: RespCommand, _ words: RespParser, at now: WallTime
     ) throws(RespRefusal) -> RespStep {
         switch command {
-        case .ping: return try self.ping(words)
+        case .ping: return .answer(try Self.ping(words))
         case .echo: return .answer(.bulk(words.argument(1)))
         case .hello: return try self.hello(words)
         case .auth: return try self.authenticate(words)
@@ -155,7 +157,8 @@ struct RespSession {
         case .slowlog, .latency: return .inspect(command, (0..<words.count).map { words.argument($0) })
         // Any node answers for any key, as a single server does.
         case .cluster: throw RespRefusal("ERR This instance has cluster support disabled")
-        case .publish, .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .pubsub:
+        case .publish: return .publish(words.copy(2), channel: words.copy(1))
+        case .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .pubsub:
             return .topics(command, (0..<words.count).map { words.copy($0) })
         default:
             if let action = try RespAction(command, words, at: now) { return try self.act(command, action) }
@@ -180,12 +183,14 @@ struct RespSession {
         try Self.name(self.bucket, words.argument(index))
     }
 
-    /// The objects that every `step`th argument from `first` on names.
-    func names(_ words: RespParser, from first: Int, step: Int = 1) throws(RespRefusal) -> [ObjectName] {
-        var names: [ObjectName] = []
-        names.reserveCapacity((words.count - first) / step + 1)
-        for index in stride(from: first, to: words.count, by: step) { names.append(try self.name(words, index)) }
-        return names
+    /// The objects that the arguments from `first` on name.
+    func names(_ words: RespParser, from first: Int) throws(RespRefusal) -> [ObjectName] {
+        try Self.names(self.bucket, (first..<words.count).map(words.argument))
+    }
+
+    /// The objects of these keys in a bucket.
+    static func names(_ bucket: ByteBuffer, _ keys: [ByteBuffer]) throws(RespRefusal) -> [ObjectName] {
+        try keys.map { key throws(RespRefusal) in try Self.name(bucket, key) }
     }
 
     /// The object of that key in a bucket.
@@ -194,7 +199,8 @@ struct RespSession {
             switch error {
             case .bucket(let bytes, let bytesMax):
                 throw RespRefusal("ERR a bucket has 1 to \(bytesMax) bytes, not \(bytes)")
-            case .key(let bytes, let bytesMax): throw RespRefusal("ERR a key has 1 to \(bytesMax) bytes, not \(bytes)")
+            case .key(let bytes, let bytesMax):
+                throw RespRefusal(limit: "ERR a key has 1 to \(bytesMax) bytes, not \(bytes)")
             }
         }
     }

@@ -79,6 +79,8 @@ struct RespAccess {
         case update
         /// The same, through `KeySteps`.
         case step
+        /// Sends a message, once all earlier writes are over. No later command waits for it but another message.
+        case publish
     }
 
     let mode: Mode
@@ -88,11 +90,14 @@ struct RespAccess {
     /// Touches no key.
     static let none = RespAccess(mode: .none, token: nil)
 
-    /// Whether the order of the two can be told from the outside. Plain writes of one key stay in order by themselves, as they
+    var isWrite: Bool { self.mode == .write || self.mode == .update || self.mode == .step }
+
+    /// Whether it has to follow `other`, since their order can be told from the outside. Plain writes of one key stay in order by themselves, as they
     /// go the same way to the same disk, and so do steps, which stand in one line.
     func concerns(_ other: RespAccess) -> Bool {
         switch (self.mode, other.mode) {
-        case (.none, _), (_, .none), (.read, .read), (.write, .write), (.step, .step): return false
+        case (.publish, _): return other.isWrite || other.mode == .publish
+        case (.none, _), (_, .none), (_, .publish), (.read, .read), (.write, .write), (.step, .step): return false
         case (.read, _), (.write, _), (.update, _), (.step, _): break
         }
         if let token = self.token, let otherToken = other.token { return token == otherToken }

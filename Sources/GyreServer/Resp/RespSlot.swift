@@ -30,7 +30,12 @@ final class RespSlot {
     /// What a plain `SET` writes, for reads that come behind it.
     var written: ByteBuffer?
     var job: RespJob?
+    /// The `EXEC` that it is a command of, where each runs by itself.
+    var stages: ExecStages?
     var state = State.waiting
+
+    /// Whether it is done though its client is gone by its turn: the rest of an `EXEC`, and a message.
+    var outlivesClient: Bool { self.stages != nil || self.access.mode == .publish }
 
     init(
         shape: RespShape, access: RespAccess, operation: OperationLabel, version: RespVersion, bytes: Int, values: Int,
@@ -51,6 +56,15 @@ final class RespSlot {
         case waiting
         case answered(ClientResponse)
         case done(RespAnswer)
+
+        /// Whether the store has failed or refused.
+        var isFailure: Bool {
+            switch self {
+            case .answered(.failed(let failure)): failure != .exists
+            case .done(let answer): answer.isFailure
+            case .waiting, .answered: false
+            }
+        }
 
         /// About how many bytes the answer has.
         var bytes: Int {

@@ -16,8 +16,10 @@ enum RespStep {
     case act(ObjectName, RequestID, RespAction.Run, OperationLabel)
     /// Something is taken out of these keys as soon as there is any; a client waits for so many seconds, 0 for ever.
     case block(RespGroup, [ObjectName], Double)
-    /// `EVAL` and its family.
-    indirect case script(RespScript)
+    /// Commands that run in isolation. Those of an `EXEC` are answered in an array.
+    indirect case work(KeyWork, isExec: Bool)
+    /// `PUBLISH`.
+    case publish(ByteBuffer, channel: ByteBuffer)
     /// `SCRIPT LOAD`.
     case loadScript(ByteBuffer)
     /// `SCRIPT EXISTS` with these hashes.
@@ -38,8 +40,8 @@ enum RespStep {
     case inspect(RespCommand, [ByteBuffer])
     /// `TIME`.
     case time
-    /// What stood between `MULTI` and `EXEC`, one after the other, if nothing that was watched has changed.
-    case transaction([RespParser], RespWatch?)
+    /// What stood between `MULTI` and `EXEC`, each command by itself.
+    case transaction([RespParser])
     /// The client is nobody again.
     case reset
     /// The answer is the last one: the connection ends.
@@ -56,7 +58,10 @@ enum RespStep {
 /// A command that cannot be carried out as it stands, and what its client is told.
 struct RespRefusal: Error {
     let answer: RespAnswer
+    /// Whether it is for a limit that Redis does not have.
+    private(set) var isLimit = false
 
+    init(limit text: String) { (self.answer, self.isLimit) = (.error(text), true) }
     init(_ answer: RespAnswer) { self.answer = answer }
     /// `text` begins with a code, which is `ERR` for most.
     init(_ text: String) { self.answer = .error(text) }

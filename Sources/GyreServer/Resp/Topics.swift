@@ -99,6 +99,7 @@ extension NodeShell {
     func receive(_ message: ByteBuffer, on channel: ByteBuffer) {
         switch channel {
         case Waiters.channel: self.redis.waiters.hear(message)
+        case ScriptStore.channel: self.redis.scripts.forget()
         case KeyNotices.channel: self.wantNotices()
         default: self.redis.topics.publish(message, on: channel)
         }

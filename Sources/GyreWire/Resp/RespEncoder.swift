@@ -43,7 +43,7 @@ package enum RespAnswer: Equatable, Sendable {
 
     /// A fraction in the fewest digits that mean the same.
     package static func decimal(_ value: Double) -> String {
-        if let whole = Int64(exactly: value), abs(whole) < 100_000_000_000_000_000 { return String(whole) }
+        if let whole = Int64(exactly: value), whole.magnitude < 100_000_000_000_000_000 { return String(whole) }
         return value.isInfinite ? (value < 0 ? "-inf" : "inf") : "\(value)"
     }
 

@@ -20,7 +20,7 @@ extension RespAction {
             throw .expiry(command)
         }
         return { cell in
-            let left = isMoment ? life - Int64(clamping: cell.now) : life
+            let left = isMoment ? max(0, life) - Int64(clamping: cell.now) : life
             guard cell.value != nil, condition.allows(left, insteadOf: cell.left) else { return .integer(0) }
             cell.live(until: cell.now + UInt64(max(0, left)))
             return .integer(1)

@@ -49,7 +49,8 @@ struct Fraction {
     init?(_ text: ByteBuffer) {
         guard text.readableBytes <= 64 else { return nil }
         let parts = String(buffer: text).lowercased().split(separator: "e", omittingEmptySubsequences: false)
-        guard (1...2).contains(parts.count), let exponent = parts.count == 2 ? Int(parts[1]) : 0, abs(exponent) <= 64
+        guard (1...2).contains(parts.count), let exponent = parts.count == 2 ? Int(parts[1]) : 0,
+            exponent.magnitude <= 64
         else { return nil }
         var digits = parts[0]
         let isNegative = digits.first == "-"

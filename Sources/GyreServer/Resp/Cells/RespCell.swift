@@ -46,8 +46,9 @@ struct RespCell {
     private var change = Change.none
     /// Whether it was empty in between, so that a command of the same step may have found nothing.
     private var wasRemoved = false
-    /// Whether it is written before the others of its step: what moves is there twice for a moment, and never nowhere.
-    var goesFirst = false
+    /// Whether a command has put a member into it, and whether one has taken out what may go to another key. `RespCells` orders writes by these.
+    var hasGained = false
+    var hasHandedOver = false
 
     init(_ found: RespObject?, _ context: VersionVector, at now: WallTime) {
         self.found = found
@@ -86,12 +87,11 @@ struct RespCell {
     mutating func put(copyOf other: RespCell) {
         guard let value = other.value, let kind = other.kind else {
             other.value.map { self.put($0, until: other.end) } ?? self.remove()
-            self.goesFirst = true
             return
         }
         (self.value, self.end, self.change) = (value, other.end, .members)
         (self.kind, self.members) = (kind, other.opened(kind).anew)
-        self.goesFirst = true
+        self.hasGained = true
     }
 
     /// What others may want to hear of it.
@@ -152,7 +152,9 @@ struct RespCell {
     mutating func change<Result>(_ kind: Collection.Kind, _ body: (inout Collection) -> Result) -> Result {
         // No other copy, or each change would make one.
         var members = self.members.take() ?? self.opened(kind)
+        let putCount = members.putCount
         let result = body(&members)
+        if members.putCount != putCount { self.hasGained = true }
         guard members.isChanged else {
             if self.value != nil { self.members = members }
             return result
@@ -190,6 +192,13 @@ struct RespCell {
     }
 
     var isChanged: Bool { if case .none = self.change { false } else { true } }
+
+    /// Whether a command has changed it, to something else than nothing where there was nothing.
+    var needsWrite: Bool { self.isChanged && (self.value != nil || self.found != nil) }
+    /// Whether a collection was found.
+    var wasCollection: Bool { self.found?.latest.collectionKind != nil }
+    /// Whether it is a collection whose members were changed.
+    var hasOtherMembers: Bool { if case .members = self.change { true } else { false } }
 
     /// What has to be written; nil for nothing.
     func write(_ name: ObjectName, _ id: RequestID, mayAppend: Bool) -> ClientRequest? {

@@ -3,36 +3,82 @@ import GyreCausality
 import GyreMessages
 import GyreWire
 
-/// Several keys that are held. Pure value.
+/// The keys of one transaction or script, as its commands leave them. Pure value.
 struct RespCells {
-    typealias Held = (name: ObjectName, id: RequestID, cell: RespCell)
+    typealias Write = (name: ObjectName, cell: RespCell)
 
-    private var all: [Held] = []
+    private struct Entry {
+        let name: ObjectName
+        var cell: RespCell
+        /// When it last gained a member, handed something to another key, and was deleted, counted in changes; 0 for never.
+        var gainedAt = 0
+        var handedOverAt = 0
+        var removedAt = 0
+    }
 
-    mutating func take(_ cell: RespCell, _ name: ObjectName, _ id: RequestID) { self.all.append((name, id, cell)) }
+    private var all: [Entry] = []
+    private var places: [ObjectName: Int] = [:]
+    private var changes = 0
 
-    /// Shows one of them to `body`, which may change it; nil for a key that is not held.
+    mutating func take(_ cell: RespCell, _ name: ObjectName) {
+        self.places[name] = self.all.count
+        self.all.append(Entry(name: name, cell: cell))
+    }
+
+    /// Shows one of them to `body`, which may change it; nil for a key that was not read.
+    @discardableResult
     mutating func change<Result>(_ name: ObjectName, _ body: (inout RespCell) -> Result) -> Result? {
-        guard let place = self.all.firstIndex(where: { $0.name == name }) else { return nil }
-        return body(&self.all[place].cell)
+        guard let place = self.places[name] else { return nil }
+        let wasThere = self.all[place].cell.value != nil
+        (self.all[place].cell.hasGained, self.all[place].cell.hasHandedOver) = (false, false)
+        let result = body(&self.all[place].cell)
+        self.changes += 1
+        if self.all[place].cell.hasGained { self.all[place].gainedAt = self.changes }
+        if self.all[place].cell.hasHandedOver { self.all[place].handedOverAt = self.changes }
+        if wasThere, self.all[place].cell.value == nil { self.all[place].removedAt = self.changes }
+        return result
     }
 
     /// What names the value of a key.
-    func stamp(of name: ObjectName) -> Dot? { self.all.first { $0.name == name }?.cell.stamp }
+    func stamp(of name: ObjectName) -> Dot? { self.places[name].flatMap { self.all[$0].cell.stamp } }
 
-    /// What has to be written, in the order of the keys.
-    var writes: [Held] {
-        self.all.filter { $0.cell.isChanged && $0.cell.goesFirst }
-            + self.all.filter { $0.cell.isChanged && !$0.cell.goesFirst }
-    }
+    /// Whether that key was read.
+    func contains(_ name: ObjectName) -> Bool { self.places[name] != nil }
 
     /// What others may want to hear of.
-    var news: [RespNews] {
-        self.all.compactMap { $0.cell.news($0.name) }
-    }
+    var news: [RespNews] { self.all.compactMap { $0.cell.news($0.name) } }
 
-    /// Whether that key is held.
-    func holds(_ name: ObjectName) -> Bool { self.all.contains { $0.name == name } }
+    /// What has to be written: the keys of a stage together, and a stage when the one before is stored.
+    ///
+    /// A crash may leave the first stages only. So a job's data is there before its place in a queue, and what moves is in two keys for a
+    /// moment, never in none.
+    var stages: [[Write]] {
+        var (plain, deleted, queues, sources, shrunk): ([Entry], [Entry], [Entry], [Entry], [Entry]) = (
+            [], [], [], [], []
+        )
+        for entry in self.all where entry.cell.needsWrite {
+            let cell = entry.cell
+            if cell.value == nil {
+                if cell.wasCollection || entry.handedOverAt > 0 { shrunk.append(entry) } else { deleted.append(entry) }
+            } else if entry.gainedAt == 0, cell.hasOtherMembers {
+                shrunk.append(entry)
+            } else if entry.handedOverAt > 0 {
+                sources.append(entry)
+            } else if entry.gainedAt > 0, [.list, .sorted, .stream].contains(cell.kind) {
+                queues.append(entry)
+            } else {
+                plain.append(entry)
+            }
+        }
+        queues.sort { $0.gainedAt < $1.gainedAt }
+        // In a chain of moves the last source is the target of the one before.
+        sources.sort { $0.handedOverAt > $1.handedOverAt }
+        let lastPush = (queues + sources).map(\.gainedAt).max() ?? 0
+        let stages =
+            [plain, deleted.filter { $0.removedAt < lastPush }] + (queues + sources).map { [$0] }
+            + [shrunk + deleted.filter { $0.removedAt >= lastPush }]
+        return stages.filter { !$0.isEmpty }.map { $0.map { ($0.name, $0.cell) } }
+    }
 }
 
 extension RespPlan {
@@ -47,54 +93,6 @@ extension RespPlan {
                 case .success(let cell): resume(then(cell))
                 case .failure(let refusal): resume(.answer(refusal.answer))
                 }
-            }
-        }
-    }
-
-    /// Holds several keys, which nobody else changes in this way until the answer is there, and writes back what `then` has made of them. The
-    /// keys have an order that all clients go by, so that no two wait for each other.
-    static func cells(
-        _ keys: [(name: ObjectName, id: RequestID)], then: @escaping (inout RespCells) -> RespAnswer
-    ) -> RespPlan {
-        self.hold(keys.sorted { $0.name < $1.name }[...], RespCells()) { cells in
-            var cells = cells
-            let answer = then(&cells)
-            return .writes(cells, answer: answer)
-        }
-    }
-
-    /// The same, and the keys are in the hands of `then` meanwhile. Whoever only reads need not hold them.
-    static func hold(
-        _ keys: ArraySlice<(name: ObjectName, id: RequestID)>, _ cells: RespCells, isHeld: Bool = true,
-        then: @escaping (RespCells) -> RespPlan
-    ) -> RespPlan {
-        guard let (name, id) = keys.first else { return then(cells) }
-        let plan = RespPlan.cell(GetRequest(name: name, hold: isHeld ? id : nil)) { cell in
-            // Journals are shared, and `CellStore` counts them.
-            .keeping(cell.isJournal ? 0 : cell.bytes) {
-                var cells = cells
-                cells.take(cell, name, id)
-                return self.hold(keys.dropFirst(), cells, isHeld: isHeld, then: then)
-            }
-        }
-        return isHeld ? plan.releasing(id) : plan
-    }
-
-    /// Writes what was changed, and tells who waits for it.
-    static func writes(_ cells: RespCells, news: [RespNews] = [], answer: RespAnswer) -> RespPlan {
-        let writes = cells.writes
-        if writes.contains(where: { $0.cell.isTooLarge() }) { return .answer(RespRefusal.tooLarge.answer) }
-        let all = news + cells.news
-        let last = RespPlan.answer(answer)
-        return self.writes(writes[...], then: all.isEmpty ? last : .tell(all, then: last))
-    }
-
-    /// One write after the other; the first that fails is the answer.
-    private static func writes(_ writes: ArraySlice<RespCells.Held>, then last: RespPlan) -> RespPlan {
-        guard let write = writes.first else { return last }
-        return .wait { cells, resume in
-            cells.write(write.cell, write.name, write.id) { failure in
-                resume(failure.map { .answer($0) } ?? .writes(writes.dropFirst(), then: last))
             }
         }
     }

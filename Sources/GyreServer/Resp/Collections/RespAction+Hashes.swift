@@ -153,9 +153,9 @@ extension RespAction {
                         guard let end = hash.end(of: field) else { return .integer(-1) }
                         switch command {
                         case .httl: return .integer(Int64((end - now + 500) / 1_000))
-                        case .hpttl: return .integer(Int64(end - now))
+                        case .hpttl: return .integer(Int64(clamping: end - now))
                         case .hexpiretime: return .integer(Int64(end / 1_000))
-                        case .hpexpiretime: return .integer(Int64(end))
+                        case .hpexpiretime: return .integer(Int64(clamping: end))
                         default:
                             hash.live(field, until: nil, at: now)
                             return .integer(1)

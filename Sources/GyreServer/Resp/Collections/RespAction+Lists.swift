@@ -80,7 +80,8 @@ extension RespAction {
 
     /// Takes elements from an end.
     static func pop(_ count: Int64, isFront: Bool, from cell: inout RespCell) -> [ByteBuffer] {
-        cell.change(.list) { list in
+        cell.hasHandedOver = cell.value != nil
+        return cell.change(.list) { list in
             let length = list.count(at: 0)
             return list.take((0..<min(Int(count), length)).map { isFront ? $0 : length - 1 - $0 }).map(\.value)
         }

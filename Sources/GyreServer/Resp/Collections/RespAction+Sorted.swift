@@ -186,7 +186,8 @@ extension RespAction {
 
     /// Takes the first members, or the last ones, out of a sorted set.
     static func pop(_ isLast: Bool, _ count: Int64, from cell: inout RespCell) -> [Scored] {
-        cell.change(.sorted) { set in
+        cell.hasHandedOver = cell.value != nil
+        return cell.change(.sorted) { set in
             let length = set.count(at: 0)
             let most = min(Int(count), length)
             let popped = isLast ? set.ranking[length - most..<length].reversed() : set.ranking[0..<most]

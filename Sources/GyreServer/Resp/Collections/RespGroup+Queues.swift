@@ -37,10 +37,7 @@ extension RespGroup {
             var moved: ByteBuffer?
             look(0) { moved = RespAction.pop(1, isFront: from, from: &$0).first }
             guard let moved else { return .null }
-            look(1) { cell in
-                RespAction.push([moved], isFront: to, to: &cell)
-                cell.goesFirst = true
-            }
+            look(1) { RespAction.push([moved], isFront: to, to: &$0) }
             return .bulk(moved)
         }
     }

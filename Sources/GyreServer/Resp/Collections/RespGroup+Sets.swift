@@ -13,11 +13,11 @@ extension RespGroup {
             if source != nil { _ = Self.open(look, 1, &refusal, .set) }
             if let refusal { return refusal }
             guard let (set, now) = source, set.value(of: member, at: now) != nil else { return .integer(0) }
-            look(0) { cell in cell.change(.set) { _ = $0.remove(member, at: now) } }
-            look(1) { cell in
-                cell.change(.set) { if $0.value(of: member, at: now) == nil { $0.put(member) } }
-                cell.goesFirst = true
+            look(0) { cell in
+                cell.change(.set) { _ = $0.remove(member, at: now) }
+                cell.hasHandedOver = true
             }
+            look(1) { cell in cell.change(.set) { if $0.value(of: member, at: now) == nil { $0.put(member) } } }
             return .integer(1)
         }
     }

@@ -99,25 +99,12 @@ struct RespGroup {
 }
 
 extension RespSession {
-    /// The names of a group's keys.
-    func names(_ group: RespGroup) throws(RespRefusal) -> [ObjectName] {
-        var names: [ObjectName] = []
-        for key in group.keys { names.append(try Self.name(self.bucket, key)) }
-        return names
-    }
-
     /// A command of several keys, by itself.
-    mutating func carryOut(_ group: RespGroup) throws(RespRefusal) -> RespStep {
-        let names = try self.names(group)
-        if let patience = group.patience, self.mayWait { return .block(group, names, patience) }
-        guard group.isRead else {
-            return try self.hold(names) { cells in group.run { key, body in cells.change(names[key], body) } }
-        }
-        let keys = Set(names).sorted().map { (name: $0, id: RequestID(client: 0, sequence: 0)) }
-        let plan = RespPlan.hold(keys[...], RespCells(), isHeld: false) { cells in
-            var cells = cells
-            return .answer(group.run { key, body in cells.change(names[key], body) })
-        }
-        return .run(plan, RespAccess(.read, names), .get, values: keys.count)
+    func carryOut(_ group: RespGroup) throws(RespRefusal) -> RespStep {
+        let names = try Self.names(self.bucket, group.keys)
+        if let patience = group.patience, !self.isInExec { return .block(group, names, patience) }
+        let command = KeyCommand(group, names)
+        return group.isRead
+            ? .work(KeyWork([.command(command)], isRead: true), isExec: false) : try self.isolate(command)
     }
 }

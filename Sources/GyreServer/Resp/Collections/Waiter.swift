@@ -13,7 +13,6 @@ final class Waiter {
     private var end: Instant?
     /// Whether its client has set no end.
     private let isForever: Bool
-    private let nextID: () -> RequestID
     private var done: ((RespAnswer?) -> Void)?
     private var isLooking = false
     /// Whether there was news since its last look began.
@@ -33,10 +32,9 @@ final class Waiter {
 
     /// `done` is called once, on the loop; without an answer when the client has left, or waits for one for ever and the node stops.
     init(
-        _ shell: NodeShell, _ group: RespGroup, _ names: [ObjectName], nextID: @escaping () -> RequestID,
-        done: @escaping (RespAnswer?) -> Void
+        _ shell: NodeShell, _ group: RespGroup, _ names: [ObjectName], done: @escaping (RespAnswer?) -> Void
     ) {
-        (self.shell, self.group, self.names, self.nextID, self.done) = (shell, group, names, nextID, done)
+        (self.shell, self.group, self.names, self.done) = (shell, group, names, done)
         self.distinct = Set(names)
         self.since = shell.clusterTime.milliseconds
         // A hundred years are for ever.
@@ -94,14 +92,14 @@ final class Waiter {
         // A client that is gone by the time the keys are read takes nothing.
         guard self.distinct.count > 1 else {
             let part = KeySteps.Part(
-                id: self.nextID(), run: { cell in self.mayTake ? group.run { _, body in body(&cell) } : .null },
+                id: self.shell.redis.nextID(),
+                run: { cell in self.mayTake ? group.run { _, body in body(&cell) } : .null },
                 done: self.onAnswer)
             return self.shell.redis.keySteps.add(part, to: names[0])
         }
-        let plan = RespPlan.cells(self.distinct.map { (name: $0, id: self.nextID()) }) { cells in
-            self.mayTake ? group.run { key, body in cells.change(names[key], body) } : .null
-        }
-        RespJob(plan).begin(on: self.shell, done: self.onAnswer)
+        let take = KeyCommand(group, names)
+        let command = KeyCommand(names) { self.mayTake ? take.run(&$0) : .null }
+        KeyTransaction.run(KeyWork([.command(command)]), on: self.shell) { self.onAnswer($0.answer) }
     }
 
     private func onAnswer(_ answer: RespAnswer) {

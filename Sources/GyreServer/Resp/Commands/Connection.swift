@@ -3,9 +3,9 @@ import NIOCore
 
 /// The conversation itself.
 extension RespSession {
-    func ping(_ words: RespParser) throws(RespRefusal) -> RespStep {
+    static func ping(_ words: RespParser) throws(RespRefusal) -> RespAnswer {
         guard words.count <= 2 else { throw .arity("ping") }
-        return .answer(words.count == 2 ? .bulk(words.argument(1)) : .simple("PONG"))
+        return words.count == 2 ? .bulk(words.argument(1)) : .simple("PONG")
     }
 
     func authenticate(_ words: RespParser) throws(RespRefusal) -> RespStep {

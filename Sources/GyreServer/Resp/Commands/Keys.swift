@@ -12,7 +12,7 @@ extension RespSession {
         let distinct = names.filter { seen.insert($0).inserted }
         let ids = distinct.map { _ in self.nextID() }
         let job = RespJob(
-            count: distinct.count, combine: RespJob.sum,
+            count: distinct.count, combine: { RespJob.failure(ofWrites: $0) ?? RespJob.sum($0) },
             plan: { part in
                 .update(distinct[part], ids[part], headOnly: true) { object, _ in
                     guard let object else { return .answer(.integer(0)) }
@@ -32,14 +32,13 @@ extension RespSession {
     }
 
     /// `RENAME`, `RENAMENX` and `COPY`: both keys are held.
-    mutating func carry(_ words: RespParser, _ command: RespCommand) throws(RespRefusal) -> RespStep {
-        let (names, run) = try Self.carrying(words, command, in: self.bucket)
-        return try self.hold(names, then: run)
+    func carry(_ words: RespParser, _ command: RespCommand) throws(RespRefusal) -> RespStep {
+        try self.isolate(Self.carrying(words, command, in: self.bucket))
     }
 
     /// The two keys of such a command, and what it does with them.
     static func carrying(_ words: RespParser, _ command: RespCommand, in own: ByteBuffer) throws(RespRefusal)
-        -> (names: [ObjectName], run: (inout RespCells) -> RespAnswer)
+        -> KeyCommand
     {
         var bucket = own
         var mayReplace = command == .rename
@@ -63,7 +62,7 @@ extension RespSession {
         guard from != to || command != .copy else {
             throw RespRefusal("ERR source and destination objects are the same")
         }
-        let run = { (cells: inout RespCells) -> RespAnswer in
+        return KeyCommand([from, to]) { cells in
             guard let source = cells.change(from, { $0 }), source.value != nil else { return missing }
             if from == to { return command == .rename ? .simple("OK") : .integer(0) }
             let isStored = cells.change(to) { cell in
@@ -72,26 +71,23 @@ extension RespSession {
                 return true
             }
             guard isStored ?? false else { return .integer(0) }
-            if command != .copy { cells.change(from) { $0.remove() } }
+            guard command != .copy else { return .integer(1) }
+            cells.change(from) { cell in
+                cell.remove()
+                cell.hasHandedOver = true
+            }
             return command == .rename ? .simple("OK") : .integer(1)
         }
-        return ([from, to], run)
     }
 
-    /// Does something with several keys as one step.
-    mutating func hold(
-        _ names: [ObjectName], then: @escaping (inout RespCells) -> RespAnswer
-    ) throws(RespRefusal) -> RespStep {
-        let distinct = Set(names)
-        guard distinct.count <= Self.heldMax else {
-            throw RespRefusal("ERR at most \(Self.heldMax) keys can be changed as one step")
+    /// Runs a command of several keys in isolation.
+    func isolate(_ command: KeyCommand) throws(RespRefusal) -> RespStep {
+        let work = KeyWork([.command(command)])
+        guard work.names.count <= KeyWork.locksMax else {
+            throw RespRefusal("ERR a command locks at most \(KeyWork.locksMax) keys")
         }
-        let keys = distinct.map { (name: $0, id: self.nextID()) }
-        return .run(RespPlan.cells(keys, then: then), RespAccess(.update, Array(distinct)), .put, values: keys.count)
+        return .work(work, isExec: false)
     }
-
-    /// They are held one after the other, and all until the last is written.
-    static let heldMax = 128
 }
 
 /// How long values live.

@@ -123,7 +123,7 @@ extension RespPattern {
     /// The pattern that a client has sent.
     init(checking bytes: ByteBuffer) throws(RespRefusal) {
         guard let pattern = RespPattern(bytes) else {
-            throw RespRefusal("ERR a pattern has at most \(Self.bytesMax) bytes, not \(bytes.readableBytes)")
+            throw RespRefusal(limit: "ERR a pattern has at most \(Self.bytesMax) bytes, not \(bytes.readableBytes)")
         }
         self = pattern
     }

@@ -3,21 +3,22 @@ import NIOCore
 
 /// Scripts: running them, and sending them before.
 extension RespSession {
-    mutating func evaluate(_ words: RespParser, _ command: RespCommand) throws(RespRefusal) -> RespStep {
+    /// What an `EVAL` or one of its family is about.
+    func script(_ words: RespParser, _ command: RespCommand) throws(RespRefusal) -> RespScript {
         guard let count = try? words.integer(2) else { throw .notInteger }
         guard count >= 0 else { throw RespRefusal("ERR Number of keys can't be negative") }
         guard count <= words.count - 3 else {
             throw RespRefusal("ERR Number of keys can't be greater than number of args")
         }
-        guard count <= Self.heldMax else { throw RespRefusal("ERR a script has at most \(Self.heldMax) keys") }
+        guard count <= KeyWork.keysMax else {
+            throw RespRefusal("ERR a script has at most \(KeyWork.keysMax) keys in KEYS")
+        }
         let isHash = command == .evalsha || command == .evalshaRo
         let keys = (3..<3 + Int(count)).map { words.argument($0) }
-        let script = RespScript(
+        return RespScript(
             text: isHash ? .hash(String(buffer: words.argument(1))) : .body(words.argument(1)), keys: keys,
             arguments: (3 + Int(count)..<words.count).map { words.argument($0) }, bucket: self.bucket,
-            isReadOnly: command == .evalRo || command == .evalshaRo, version: self.version,
-            ids: (0..<keys.count + RespScript.othersMax).map { _ in self.nextID() })
-        return .script(script)
+            isReadOnly: command == .evalRo || command == .evalshaRo, version: self.version)
     }
 
     func scripts(_ words: RespParser) throws(RespRefusal) -> RespStep {

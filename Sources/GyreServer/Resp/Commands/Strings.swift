@@ -50,32 +50,26 @@ extension RespSession {
     }
 
     mutating func setMany(_ words: RespParser) throws(RespRefusal) -> RespStep {
-        let puts = try self.pairs(words, "mset").map { pair in
+        let puts = try Self.pairs(words, .mset, in: self.bucket).map { pair in
             ClientRequest.put(PutRequest(id: self.nextID(), name: pair.name, seen: .overwrite, value: pair.value))
         }
         let job = RespJob(
-            count: puts.count, combine: { RespJob.firstError(of: $0) ?? .simple("OK") },
-            plan: { [puts] in .write(puts[$0], answer: .null) })
+            count: puts.count, combine: { RespJob.failure(ofWrites: $0) ?? .simple("OK") },
+            plan: { [puts] in .write(puts[$0], answer: .integer(1)) })
         return .run(job, RespAccess(.write, puts.compactMap(\.name)), .put, values: 0)
     }
 
     /// `MSETNX`: all keys are held, so that either all values are stored or none.
-    mutating func setManyNew(_ words: RespParser) throws(RespRefusal) -> RespStep {
-        let pairs = try self.pairs(words, "msetnx")
-        return try self.hold(pairs.map(\.name)) { cells in
-            let isTaken = pairs.contains { pair in cells.change(pair.name) { $0.value != nil } ?? true }
-            guard !isTaken else { return .integer(0) }
-            for pair in pairs { cells.change(pair.name) { $0.put(pair.value) } }
-            return .integer(1)
-        }
+    func setManyNew(_ words: RespParser) throws(RespRefusal) -> RespStep {
+        try self.isolate(.storing(Self.pairs(words, .msetnx, in: self.bucket), .msetnx))
     }
 
     /// Keys with their values. Of two values for one key the last counts, so all before it are left out.
-    private func pairs(_ words: RespParser, _ command: String) throws(RespRefusal) -> [(
-        name: ObjectName, value: ByteBuffer
-    )] {
-        guard words.count % 2 == 1 else { throw .arity(command) }
-        let names = try self.names(words, from: 1, step: 2)
+    static func pairs(
+        _ words: RespParser, _ command: RespCommand, in bucket: ByteBuffer
+    ) throws(RespRefusal) -> [(name: ObjectName, value: ByteBuffer)] {
+        guard words.count % 2 == 1 else { throw .arity(command.rawValue) }
+        let names = try Self.names(bucket, stride(from: 1, to: words.count, by: 2).map(words.argument))
         var last: [ObjectName: Int] = [:]
         for (index, name) in names.enumerated() { last[name] = index }
         return names.indices.filter { last[names[$0]] == $0 }.map { (names[$0], words.argument(2 + 2 * $0)) }

@@ -30,18 +30,34 @@ struct RespQueue {
 
 /// What was there under the keys that a client watches. Filled in by the reads that `WATCH` causes, while its session goes on.
 final class RespWatch {
-    var names: [ObjectName] = []
+    private(set) var names: Set<ObjectName> = []
     /// What names the value of each key that was read, nil inside for nothing there.
     var stamps: [ObjectName: Dot?] = [:]
+    /// Whether a `WATCH` was refused. `EXEC` must not run as if its keys were watched.
+    var isBroken = false
+    /// What it takes in memory.
+    private(set) var keptBytes = 0
 
-    /// Whether a key is still as it was.
-    func isSame(_ name: ObjectName, _ stamp: Dot?) -> Bool { self.stamps[name].map { $0 == stamp } ?? false }
+    /// Adds keys, and returns those that are new.
+    func add(_ names: [ObjectName]) throws(RespRefusal) -> [ObjectName] {
+        let new = Set(names).subtracting(self.names)
+        guard self.names.count + new.count <= KeyWork.keysMax else {
+            throw RespRefusal("ERR at most \(KeyWork.keysMax) keys can be watched")
+        }
+        self.names.formUnion(new)
+        self.keptBytes += new.reduce(0) { $0 + $1.key.readableBytes + MemoryBudget.wordBytes }
+        return Array(new)
+    }
+
+    /// Whether a key is not known to be as it was.
+    func isChanged(in cells: RespCells) -> Bool {
+        self.isBroken || self.names.contains { self.stamps[$0] != .some(cells.stamp(of: $0)) }
+    }
 }
 
 /// `MULTI` and what belongs to it.
 ///
-/// What stands in a transaction about one key is one step that nobody else comes into. So is every one whose keys are watched, up to
-/// `heldMax` of them. Commands on several keys are otherwise done in order and answered together, each a step by itself.
+/// A transaction with watched keys is isolated or refused. One about a single key is isolated too. In any other each command runs by itself.
 extension RespSession {
     /// Begins and ends transactions.
     mutating func transaction(
@@ -66,7 +82,7 @@ extension RespSession {
             guard !queue.isBroken else {
                 throw RespRefusal("EXECABORT Transaction discarded because of previous errors.")
             }
-            return self.inOneStep(queue.commands, watch, at: now) ?? .transaction(queue.commands, watch)
+            return try self.execute(queue.commands, watch, at: now)
         }
         return ok
     }
@@ -81,6 +97,10 @@ extension RespSession {
         guard command.mayBeQueued else {
             throw RespRefusal("ERR \(command.rawValue.uppercased()) inside MULTI is not allowed")
         }
+        guard self.watch == nil || command.mayBeIsolated else {
+            throw RespRefusal(
+                "ERR \(command.rawValue.uppercased()) cannot be isolated, so it is not allowed after WATCH")
+        }
         self.queue?.append(words)
         if command == .select {
             var later = self
@@ -89,15 +109,20 @@ extension RespSession {
         return .simple("QUEUED")
     }
 
+    /// A `WATCH` was refused.
+    mutating func breakWatch() {
+        self.watch = self.watch ?? RespWatch()
+        self.watch?.isBroken = true
+    }
+
     private mutating func watch(_ words: RespParser) throws(RespRefusal) -> RespStep {
-        let names = try self.names(words, from: 1)
         let watch = self.watch ?? RespWatch()
-        let new = names.filter { !watch.names.contains($0) }
-        watch.names += new
-        guard watch.names.count <= Self.heldMax else {
-            throw RespRefusal("ERR at most \(Self.heldMax) keys can be watched")
-        }
         self.watch = watch
+        let new: [ObjectName]
+        do { new = try watch.add(self.names(words, from: 1)) } catch {
+            self.breakWatch()
+            throw error
+        }
         let job = RespJob(
             count: new.count, combine: { RespJob.firstError(of: $0) ?? .simple("OK") },
             plan: { part in
@@ -106,41 +131,49 @@ extension RespSession {
                     return .answer(.null)
                 }
             })
-        return .run(job, RespAccess(.read, names), .get, values: new.count)
+        return .run(job, RespAccess(.read, new), .get, values: new.count)
     }
 
-    /// The whole transaction as one step; nil where its commands have to be done one by one.
-    private mutating func inOneStep(_ commands: [RespParser], _ watch: RespWatch?, at now: WallTime) -> RespStep? {
-        let before = self
-        var parts: [(names: [ObjectName], run: (inout RespCells) -> RespAnswer)] = []
+    private func execute(_ commands: [RespParser], _ watch: RespWatch?, at now: WallTime) throws(RespRefusal)
+        -> RespStep
+    {
+        // For the database that a `SELECT` among them goes to.
+        var session = self
+        var parts: [KeyWork.Part] = []
+        var only: ObjectName?
         for words in commands {
-            do throws(RespRefusal) {
-                guard let command = RespCommand(words) else { return nil }
-                if let action = try RespAction(command, words, at: now) {
-                    let name = try Self.name(self.bucket, action.key)
-                    parts.append(([name], { $0.change(name, action.run) ?? .null }))
-                } else if let group = try RespGroup(command, words) {
-                    let names = try self.names(group)
-                    parts.append((names, { cells in group.run { key, body in cells.change(names[key], body) } }))
-                } else if command.isQuick, case .answer(let answer) = try self.talk(command, words, at: now) {
-                    parts.append(([], { _ in answer }))
-                } else {
-                    self = before
-                    return nil
-                }
-            } catch { parts.append(([], { _ in error.answer })) }
+            guard let command = RespCommand(words) else { throw RespRefusal(RespFailure.nonsense) }
+            let part = session.part(command, words, at: now)
+            parts.append(part)
+            guard watch == nil else { continue }
+            switch part {
+            case .script: return .transaction(commands)
+            case .later where !command.mayBeIsolated: return .transaction(commands)
+            case .command(let command):
+                only = only ?? command.names.first
+                if command.names.contains(where: { $0 != only }) { return .transaction(commands) }
+            case .publish, .later: break
+            }
         }
-        let names = Set(parts.flatMap(\.names) + (watch?.names ?? []))
-        let step = try? self.hold(Array(names)) { cells in
-            let isChanged = watch?.names.contains { watch?.isSame($0, cells.stamp(of: $0)) != true } ?? false
-            guard !isChanged else { return .null }
-            return .array(parts.map { $0.run(&cells) })
+        guard watch != nil || only != nil else { return .transaction(commands) }
+        let work = KeyWork(parts, watch: watch)
+        guard work.names.count <= KeyWork.locksMax else {
+            throw RespRefusal("EXECABORT a transaction after WATCH locks at most \(KeyWork.locksMax) keys")
         }
-        guard names.count == 1 || watch != nil, let step else {
-            self = before
-            return nil
-        }
-        return step
+        return .work(work, isExec: true)
+    }
+
+    private mutating func part(_ command: RespCommand, _ words: RespParser, at now: WallTime) -> KeyWork.Part {
+        do throws(RespRefusal) {
+            switch command {
+            case .eval, .evalsha, .evalRo, .evalshaRo: return .script(try self.script(words, command))
+            case .publish: return .publish(words.argument(2), channel: words.argument(1))
+            case .select: _ = try self.select(words)
+            default:
+                if let found = try KeyCommand.of(command, words, in: self.bucket, at: now) { return .command(found) }
+            }
+            return .later(words)
+        } catch { return .command(KeyCommand(answer: error.answer)) }
     }
 }
 
@@ -161,11 +194,11 @@ extension RespCommand {
         }
     }
 
-    /// Whether it is answered from its words and the session alone.
-    fileprivate var isQuick: Bool {
+    /// Whether it touches no keys but those that it names in the database: listings and flushes go through all.
+    fileprivate var mayBeIsolated: Bool {
         switch self {
-        case .ping, .echo, .select, .unwatch: true
-        default: false
+        case .gyreGet, .gyrePut: false
+        default: self.permissions.map { !$0.contains(.list) } ?? true
         }
     }
 }

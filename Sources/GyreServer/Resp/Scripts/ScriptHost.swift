@@ -21,43 +21,54 @@ struct RespScript: Sendable {
     let bucket: ByteBuffer
     let isReadOnly: Bool
     let version: RespVersion
-    /// Names for its writes: those of its keys first, then for keys that it does not name beforehand.
-    let ids: [RequestID]
 
-    /// Keys that a script may use without having named them.
-    static let othersMax = 64
+    /// The keys that are locked for it. Libraries pass prefixes in `KEYS`, the empty one too: what names nothing is refused when a command uses it.
+    var names: [ObjectName] { self.keys.compactMap { try? RespSession.name(self.bucket, $0) } }
 }
 
-/// A script that runs: its commands go over keys that were read before, and what they leave is written once it has ended. So a script that takes
-/// too long has changed nothing, and nobody sees half of one.
+/// A script that runs: its commands go over keys that were read before, and what they leave is written once it has ended. So a script that is
+/// stopped has changed nothing.
 ///
 /// `@unchecked Sendable`: handed to one thread, and back when that is done with it.
 final class ScriptHost: @unchecked Sendable {
-    /// How long a script may take: its keys are held meanwhile.
+    /// What a script leaves that has come to its end.
+    struct End: Sendable {
+        let answer: RespAnswer
+        let cells: RespCells
+        /// Messages that go out when all is written.
+        let published: [(message: ByteBuffer, channel: ByteBuffer)]
+    }
+
+    typealias Look = @Sendable ([ObjectName]) -> Result<[RespCell], RespRefusal>
+
+    /// How much processor time a script may take: its keys are locked meanwhile.
     private static let millisecondsMax: Int64 = 1_000
     private static let memoryMax = 64 << 20
+    /// The most keys that it uses without having named them. BullMQ deletes six for each job of a queue.
+    private static let othersMax = 65_536
+    private static let unknown = "ERR Unknown Redis command called from script"
+    private static let notAllowed = "ERR This Redis command is not allowed from script"
 
     private let script: RespScript
     private let now: WallTime
-    /// Reads a key that was not named beforehand; waits for it.
-    private let look: @Sendable (ObjectName) -> RespCell?
+    /// Reads keys that were not named beforehand; waits for them.
+    private let look: Look
     private var others = 0
-    /// The keys as the script leaves them.
-    private(set) var cells: RespCells
-    /// Messages that go out when all is written.
-    private(set) var published: [RespNews] = []
+    private var cells: RespCells
+    private var published: [(message: ByteBuffer, channel: ByteBuffer)] = []
+    private var publishedBytes = 0
+    /// The error of a limit that Redis does not have, or of the store. No script expects it, so none goes on after it.
+    private var stop: String?
 
-    init(
-        _ script: RespScript, _ cells: RespCells, at now: WallTime, look: @escaping @Sendable (ObjectName) -> RespCell?
-    ) {
+    init(_ script: RespScript, _ cells: consuming RespCells, at now: WallTime, look: @escaping Look) {
         self.script = script
         self.cells = cells
         self.now = now
         self.look = look
     }
 
-    /// Runs `body` to its end. Nil when it took too long or too much.
-    func run(_ body: ByteBuffer) -> RespAnswer? {
+    /// Runs `body` to its end, or says why it was stopped.
+    func run(_ body: ByteBuffer) -> Result<End, RespRefusal> {
         let texts = [body] + self.script.keys + self.script.arguments
         var all = ByteBuffer()
         for text in texts { all.writeImmutableBuffer(text) }
@@ -79,8 +90,21 @@ final class ScriptHost: @unchecked Sendable {
             }
         }
         defer { free(UnsafeMutableRawPointer(mutating: result.bytes)) }
-        guard wasStopped == 0 else { return nil }
-        return .raw(ByteBuffer(bytes: UnsafeRawBufferPointer(start: result.bytes, count: result.count)))
+        let answer = ByteBuffer(bytes: UnsafeRawBufferPointer(start: result.bytes, count: result.count))
+        // Redis may well have that command. A script can probe for one with `pcall`, and then it goes on.
+        let isError = answer.readableBytesView.first == UInt8(ascii: "-")
+        let lacking = [Self.unknown, Self.notAllowed].first {
+            isError && answer.readableBytesView.dropFirst().starts(with: $0.utf8)
+        }
+        if let reason = self.stop ?? lacking.flatMap({ self.cells.stages.isEmpty ? nil : $0 }) {
+            return .failure(RespRefusal("\(reason); the script was stopped and has changed nothing"))
+        }
+        guard wasStopped == 0 else {
+            return .failure(
+                RespRefusal("ERR the script took too long or too much memory and was stopped; it has changed nothing"))
+        }
+        defer { self.cells = RespCells() }
+        return .success(End(answer: .raw(answer), cells: self.cells, published: self.published))
     }
 
     /// What is wrong with the text of a script; nil for nothing.
@@ -106,8 +130,8 @@ final class ScriptHost: @unchecked Sendable {
         if count < 0 {
             out.writeString(ScriptHash.of(texts[0]))
         } else {
-            RespEncoder.write(
-                Unmanaged<ScriptHost>.fromOpaque(host).takeUnretainedValue().answer(texts), .two, into: &out)
+            guard let reply = Unmanaged<ScriptHost>.fromOpaque(host).takeUnretainedValue().answer(texts) else { return }
+            RespEncoder.write(reply, .two, into: &out)
         }
         out.withUnsafeReadableBytes { bytes in
             gyre_script_answer(answer, bytes.baseAddress?.assumingMemoryBound(to: CChar.self), bytes.count)
@@ -116,86 +140,54 @@ final class ScriptHost: @unchecked Sendable {
 
     // MARK: - Commands
 
-    private func answer(_ texts: [ByteBuffer]) -> RespAnswer {
-        let words = RespParser(words: texts)
-        guard let command = RespCommand(words) else { return .error("ERR Unknown Redis command called from script") }
+    /// Nil where the script has to stop.
+    private func answer(_ texts: [ByteBuffer]) -> RespAnswer? {
+        guard self.stop == nil else { return nil }
+        let answer: RespAnswer
+        var isLimit = false
+        do throws(RespRefusal) { answer = try self.run(RespParser(words: texts)) } catch {
+            (answer, isLimit) = (error.answer, error.isLimit)
+        }
+        guard case .error(let text) = answer, isLimit || answer.isFailure else { return answer }
+        self.stop = text
+        return nil
+    }
+
+    private func run(_ words: RespParser) throws(RespRefusal) -> RespAnswer {
+        guard let command = RespCommand(words) else { return .error(Self.unknown) }
         guard command.accepts(words.count) else {
             return .error("ERR Wrong number of args calling Redis command from script")
         }
         if self.script.isReadOnly, command.permissions?.contains(.write) ?? false {
             return .error("ERR Write commands are not allowed from read-only scripts.")
         }
-        do throws(RespRefusal) {
-            if let action = try RespAction(command, words, at: self.now) { return try self.act(action) }
-            if let group = try RespGroup(command, words) { return try self.act(group) }
-            return try self.answerSeveral(command, texts)
-        } catch { return error.answer }
+        if command == .publish { return try self.publish(words.argument(2), on: words.argument(1)) }
+        // Its user's permissions were checked for one database.
+        guard let found = try KeyCommand.of(command, words, in: self.script.bucket, at: self.now), !found.mayBlock,
+            found.names.allSatisfy({ $0.bucket == self.script.bucket })
+        else { return .error(Self.notAllowed) }
+        try self.read(found.names)
+        return found.run(&self.cells)
     }
 
-    private func act(_ action: RespAction) throws(RespRefusal) -> RespAnswer {
-        let name = try RespSession.name(self.script.bucket, action.key)
-        try self.hold(name)
-        return self.cells.change(name, action.run) ?? .null
+    private func publish(_ message: ByteBuffer, on channel: ByteBuffer) throws(RespRefusal) -> RespAnswer {
+        self.publishedBytes += message.readableBytes + channel.readableBytes + MemoryBudget.wordBytes
+        guard self.publishedBytes <= Self.memoryMax else {
+            throw RespRefusal(limit: "ERR a script publishes at most \(Self.memoryMax >> 20) MiB")
+        }
+        self.published.append((message, channel))
+        // Nobody has it before the script has ended.
+        return .integer(0)
     }
 
-    private static let notAllowed = RespRefusal("ERR This Redis command is not allowed from script")
-
-    private func act(_ group: RespGroup) throws(RespRefusal) -> RespAnswer {
-        guard group.patience == nil else { throw Self.notAllowed }
-        var names: [ObjectName] = []
-        for key in group.keys {
-            names.append(try RespSession.name(self.script.bucket, key))
-            try self.hold(names[names.count - 1])
+    /// Sees to it that keys are there, though the script has not named them.
+    private func read(_ names: [ObjectName]) throws(RespRefusal) {
+        guard !names.allSatisfy(self.cells.contains) else { return }
+        let missing = Array(Set(names.filter { !self.cells.contains($0) }))
+        self.others += missing.count
+        guard self.others <= Self.othersMax else {
+            throw RespRefusal(limit: "ERR a script uses at most \(Self.othersMax) keys that are not in KEYS")
         }
-        return group.run { key, body in self.cells.change(names[key], body) }
-    }
-
-    /// Sees to it that a key is there, though the script has not named it.
-    private func hold(_ name: ObjectName) throws(RespRefusal) {
-        guard !self.cells.holds(name) else { return }
-        let place = self.script.ids.count - RespScript.othersMax + self.others
-        guard place < self.script.ids.count else {
-            throw RespRefusal("ERR a script uses at most \(RespScript.othersMax) keys that are not in KEYS")
-        }
-        guard let cell = self.look(name) else { throw RespRefusal("ERR a key that is not in KEYS cannot be read") }
-        self.others += 1
-        self.cells.take(cell, name, self.script.ids[place])
-    }
-
-    /// Commands of several keys are one command for each.
-    private func answerSeveral(_ command: RespCommand, _ texts: [ByteBuffer]) throws(RespRefusal) -> RespAnswer {
-        func each(_ name: String, _ words: [[ByteBuffer]]) -> [RespAnswer] {
-            words.map { self.answer([ByteBuffer(string: name)] + $0) }
-        }
-        switch command {
-        case .mget: return .array(each("get", texts.dropFirst().map { [$0] }))
-        case .mset:
-            guard texts.count % 2 == 1 else { throw .arity("mset") }
-            let answers = each("set", stride(from: 1, to: texts.count, by: 2).map { [texts[$0], texts[$0 + 1]] })
-            return RespJob.firstError(of: answers) ?? .simple("OK")
-        case .msetnx:
-            guard texts.count % 2 == 1 else { throw .arity("msetnx") }
-            let taken = RespJob.sum(each("exists", stride(from: 1, to: texts.count, by: 2).map { [texts[$0]] }))
-            guard taken == .integer(0) else { return RespJob.firstError(of: [taken]) ?? .integer(0) }
-            return RespJob.firstError(of: [try self.answerSeveral(.mset, texts)]) ?? .integer(1)
-        case .rename, .renamenx, .copy:
-            let (names, run) = try RespSession.carrying(RespParser(words: texts), command, in: self.script.bucket)
-            // Its user's permissions were checked for one database.
-            guard names.allSatisfy({ $0.bucket == self.script.bucket }) else { throw Self.notAllowed }
-            for name in names { try self.hold(name) }
-            return run(&self.cells)
-        case .del, .unlink, .exists, .touch:
-            return RespJob.sum(each(command.rawValue, texts.dropFirst().map { [$0] }))
-        case .ping: return texts.count == 1 ? .simple("PONG") : .bulk(texts[1])
-        case .echo: return .bulk(texts[1])
-        case .time:
-            let milliseconds = self.now.milliseconds
-            return .array([.text("\(milliseconds / 1_000)"), .text("\(milliseconds % 1_000 * 1_000)")])
-        case .publish:
-            self.published.append(.published(texts[2], channel: texts[1]))
-            // Nobody has it before the script has ended.
-            return .integer(0)
-        default: throw Self.notAllowed
-        }
+        for (name, cell) in zip(missing, try self.look(missing).get()) { self.cells.take(cell, name) }
     }
 }
