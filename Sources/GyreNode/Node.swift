@@ -195,10 +195,8 @@ package struct Node: ~Copyable {
             self.traces.incoming = nil
         case .release(let id): self.release(id)
         case .renew(let id): self.renew(id)
-        case .peer(let node, let message):
-            self.onPeer(node, message, random: &random)
-        case .storage(let reply):
-            self.onStorage(reply)
+        case .peer(let node, let message): self.onPeer(node, message, random: &random)
+        case .storage(let reply): self.onStorage(reply)
         case .room(let room):
             self.disk.room = room
             let isFull = room.refusesPuts(already: self.disk.isFull)

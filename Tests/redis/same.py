@@ -43,6 +43,8 @@ MULTI | PING | ECHO x | SET k v EX 100 | TTL k | DEL k | EXISTS k | EXEC | MULTI
 WATCH k | SET k 1 | MULTI | SET k 2 | EXEC | GET k | WATCH k | MULTI | SET k 2 | EXEC | GET k | WATCH k | GET k | UNWATCH | SET k 3 | MULTI | INCR k | EXEC
 WATCH a b | SET b 1 | MULTI | SET a 2 | EXEC | GET a | WATCH a b | MULTI | SET a 2 | SET b 3 | EXEC | MGET a b | MULTI | WATCH a | DISCARD | WATCH n | MULTI | MGET a b | EXEC
 SET k v | WATCH k | DEL k | MULTI | SET k w | EXEC | WATCH k | EXPIRE k 10 | MULTI | SET k w | EXEC | GET k | WATCH | MULTI | GET k | SELECT 1 | GET k | SELECT 0 | EXEC
+WATCH k | MULTI | EXEC | WATCH k | MULTI | PING | TOUCH a b | MSET a 1 b 2 | RENAME a c | EVAL "return redis.call('INCR',KEYS[1])" 1 c | PUBLISH x y | SELECT 1 | GET c | SELECT 0 | DEL b c n | UNWATCH | EXEC | EXISTS a b c
+MULTI | EVALSHA ffffffffffffffffffffffffffffffffffffffff 0 | SCRIPT LOAD "return 7" | SET a 1 | EVAL "return redis.call('MGET',KEYS[1],KEYS[2])" 2 a s | SADD s m1 | EVAL "return redis.call('MGET',KEYS[1],KEYS[2])" 2 a s | EXEC
 GET | GET a b | INCR | INCR a b | INCRBY a | APPEND a | GETRANGE a 1 | SETBIT a 1 | COPY a | RENAME a | EXPIREAT a | MSETNX | TOUCH | OBJECT | SETRANGE a 1 | GETEX | TIME x | RANDOMKEY x
 EVAL "return 1" 0 | EVAL "return {1,2,{3,'x'},false,true,nil,5}" 0 | EVAL "return {ok='fine'}" 0 | EVAL "return {err='BAD luck'}" 0 | EVAL "return 3.99" 0 | EVAL "return nil" 0 | EVAL "return false" 0 | EVAL "return 'x'" 0
 EVAL "return {KEYS[1],KEYS[2],ARGV[1],#ARGV}" 2 a b x y | EVAL "return redis.call('SET',KEYS[1],ARGV[1])" 1 k v | EVAL "return redis.call('GET',KEYS[1])" 1 k | EVAL "return redis.call('get',KEYS[1])" 1 n | EVAL "return redis.call('INCR',KEYS[1])" 1 c | GET c

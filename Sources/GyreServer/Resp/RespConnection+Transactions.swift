@@ -20,7 +20,17 @@ extension RespConnection {
 
     /// Gives isolated commands their place in the pipeline.
     func enter(_ work: KeyWork, isExec: Bool, _ bytes: Int) {
-        for case .script(let script) in work.parts { self.shell.redis.scripts.remember(script.text) }
+        for part in work.parts {
+            switch part {
+            case .script(let script): self.shell.redis.scripts.remember(script.text)
+            case .later(let words) where RespCommand(words) == .script:
+                // It is stored afterwards, but an `EVALSHA` may follow it in this transaction.
+                if case .loadScript(let body) = try? self.session.scripts(words) {
+                    self.shell.redis.scripts.remember(.body(body))
+                }
+            default: break
+            }
+        }
         let operation: OperationLabel = work.hasScript ? .other : work.isRead ? .get : .put
         let slot = RespSlot(
             shape: .value, access: work.access(isInExec: isExec || self.session.isInExec), operation: operation,

@@ -16,10 +16,10 @@ final class KeyTransaction {
         case aborted
         case failed(RespAnswer)
 
-        /// The answer of a work with one part.
+        /// The answer of a command that stands by itself.
         var answer: RespAnswer {
             switch self {
-            case .done(let answers): answers[0]
+            case .done(let answers): answers.first ?? .null
             case .aborted: .null
             case .failed(let error): error
             }
@@ -172,23 +172,21 @@ final class KeyTransaction {
 
     /// Runs a script on another thread, and goes on with the parts behind it.
     private func run(_ script: RespScript, _ body: ByteBuffer) {
-        let (shell, cells) = (self.shell, self.cells)
-        self.cells = RespCells()
-        shell.run(script, body, on: cells) { names, done in
+        self.shell.run(script, body, on: &self.cells) { names, done in
             var found: [RespCell] = []
             self.read(names[...], isLocking: false) { _, cell in
                 found.append(cell)
             } then: { failure in
                 done(failure.map { .failure(RespRefusal($0)) } ?? .success(found))
             }
-        } then: { result in
-            self.forwardAt = shell.now.instant
+        } then: { result, cells in
+            self.forwardAt = self.shell.now.instant
             switch result {
             case .failure(let refusal): self.end(.failed(refusal.answer))
             case .success(let end):
                 let bytes = end.published.reduce(end.answer.bytesExpected) { $0 + $1.message.readableBytes }
                 guard self.keep(bytes) else { return self.end(.failed(.overloaded)) }
-                self.cells = end.cells
+                swap(&self.cells, &cells)
                 self.messages += end.published.map { (nil, $0.message, $0.channel) }
                 self.answers.append(end.answer)
                 self.runParts()

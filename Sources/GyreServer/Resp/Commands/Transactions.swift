@@ -57,7 +57,7 @@ final class RespWatch {
 
 /// `MULTI` and what belongs to it.
 ///
-/// A transaction with watched keys is isolated or refused. One about a single key is isolated too. In any other each command runs by itself.
+/// A transaction with watched keys is isolated or refused. One about a single key, or with a script, is isolated too. In any other each command runs by itself.
 extension RespSession {
     /// Begins and ends transactions.
     mutating func transaction(
@@ -140,33 +140,30 @@ extension RespSession {
         // For the database that a `SELECT` among them goes to.
         var session = self
         var parts: [KeyWork.Part] = []
+        // Scripts take locks in any case, and together they write each key once.
+        let hasScript = commands.contains { RespCommand($0)?.runsScript ?? false }
         var only: ObjectName?
         for words in commands {
             guard let command = RespCommand(words) else { throw RespRefusal(RespFailure.nonsense) }
             let part = session.part(command, words, at: now)
             parts.append(part)
             guard watch == nil else { continue }
-            switch part {
-            case .script: return .transaction(commands)
-            case .later where !command.mayBeIsolated: return .transaction(commands)
-            case .command(let command):
-                only = only ?? command.names.first
-                if command.names.contains(where: { $0 != only }) { return .transaction(commands) }
-            case .publish, .later: break
-            }
+            guard command.mayBeIsolated else { return .transaction(commands) }
+            guard !hasScript, case .command(let command) = part else { continue }
+            only = only ?? command.names.first
+            if command.names.contains(where: { $0 != only }) { return .transaction(commands) }
         }
-        guard watch != nil || only != nil else { return .transaction(commands) }
+        guard watch != nil || hasScript || only != nil else { return .transaction(commands) }
         let work = KeyWork(parts, watch: watch)
-        guard work.names.count <= KeyWork.locksMax else {
-            throw RespRefusal("EXECABORT a transaction after WATCH locks at most \(KeyWork.locksMax) keys")
-        }
-        return .work(work, isExec: true)
+        if work.names.count <= KeyWork.locksMax { return .work(work, isExec: true) }
+        guard watch != nil else { return .transaction(commands) }
+        throw RespRefusal("EXECABORT a transaction after WATCH locks at most \(KeyWork.locksMax) keys")
     }
 
     private mutating func part(_ command: RespCommand, _ words: RespParser, at now: WallTime) -> KeyWork.Part {
         do throws(RespRefusal) {
             switch command {
-            case .eval, .evalsha, .evalRo, .evalshaRo: return .script(try self.script(words, command))
+            case _ where command.runsScript: return .script(try self.script(words, command))
             case .publish: return .publish(words.argument(2), channel: words.argument(1))
             case .select: _ = try self.select(words)
             default:
@@ -193,6 +190,8 @@ extension RespCommand {
         default: true
         }
     }
+
+    fileprivate var runsScript: Bool { [.eval, .evalsha, .evalRo, .evalshaRo].contains(self) }
 
     /// Whether it touches no keys but those that it names in the database: listings and flushes go through all.
     fileprivate var mayBeIsolated: Bool {

@@ -34,7 +34,6 @@ final class ScriptHost: @unchecked Sendable {
     /// What a script leaves that has come to its end.
     struct End: Sendable {
         let answer: RespAnswer
-        let cells: RespCells
         /// Messages that go out when all is written.
         let published: [(message: ByteBuffer, channel: ByteBuffer)]
     }
@@ -54,15 +53,14 @@ final class ScriptHost: @unchecked Sendable {
     /// Reads keys that were not named beforehand; waits for them.
     private let look: Look
     private var others = 0
-    private var cells: RespCells
+    var cells = RespCells()
     private var published: [(message: ByteBuffer, channel: ByteBuffer)] = []
     private var publishedBytes = 0
     /// The error of a limit that Redis does not have, or of the store. No script expects it, so none goes on after it.
     private var stop: String?
 
-    init(_ script: RespScript, _ cells: consuming RespCells, at now: WallTime, look: @escaping Look) {
+    init(_ script: RespScript, at now: WallTime, look: @escaping Look) {
         self.script = script
-        self.cells = cells
         self.now = now
         self.look = look
     }
@@ -103,8 +101,7 @@ final class ScriptHost: @unchecked Sendable {
             return .failure(
                 RespRefusal("ERR the script took too long or too much memory and was stopped; it has changed nothing"))
         }
-        defer { self.cells = RespCells() }
-        return .success(End(answer: .raw(answer), cells: self.cells, published: self.published))
+        return .success(End(answer: .raw(answer), published: self.published))
     }
 
     /// What is wrong with the text of a script; nil for nothing.
