@@ -284,7 +284,7 @@ let package = Package(
                 "GyreReports", "GyreMetrics", "GyreHTTP", nioCore, httpTypes, coreMetrics, lifecycle, logging,
             ]
         ),
-        tests("GyreBackupTests", ["GyreBase", "GyreBackup", nioCore]),
+        tests("GyreBackupTests", ["GyreBase", "GyreCausality", "GyreBackup", nioCore]),
         tests("GyreTracingTests", ["GyreBase", "GyreTracing", tracing]),
         tests("GyreSecurityTests", ["GyreBase", "GyreMessages", "GyreSecurity", nioCore]),
         tests("CommandTests", []),

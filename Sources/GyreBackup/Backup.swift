@@ -17,6 +17,16 @@ package struct BackupProgress: Sendable {
     package var keys: UInt64 = 0
 }
 
+/// Whoever watches a backup or a restore.
+package protocol BackupMeter: Sendable {
+    /// What is being done or waited for.
+    func say(_ text: String)
+    /// What the operator must know, however the output is read.
+    func warn(_ text: String)
+    /// How far it is.
+    func show(_ progress: BackupProgress)
+}
+
 /// Copies all keys of a running cluster into a directory, or what has changed since the last time.
 ///
 /// Each partition is compared with its owners (`PartitionCopy`). One that is done stays done: a backup that was interrupted goes on from
@@ -28,40 +38,33 @@ package struct Backup: Sendable {
     /// How long a change of the ring, or hints for nodes that are up, are waited for.
     private static let calmMax = Duration.seconds(600)
     private static let hintsMax = Duration.seconds(30)
+    /// How often the name of a backup may be taken, a quarter of a second apart.
+    private static let namesMax = 40
 
     private let client: GyreClient
     private let directory: BackupDirectory
-    /// Says what is being waited for, and how far it is.
-    private let say: @Sendable (String) -> Void
-    private let show: @Sendable (BackupProgress) -> Void
+    private let meter: any BackupMeter
 
     /// Joins the parts.
-    package init(
-        _ client: GyreClient, _ directory: BackupDirectory, say: @escaping @Sendable (String) -> Void,
-        show: @escaping @Sendable (BackupProgress) -> Void
-    ) {
+    package init(_ client: GyreClient, _ directory: BackupDirectory, _ meter: any BackupMeter) {
         self.client = client
         self.directory = directory
-        self.say = say
-        self.show = show
+        self.meter = meter
     }
 
-    /// Makes a backup, and afterwards removes all but the `keep` newest ones.
+    /// Makes a backup, and afterwards removes all but the `keep` newest ones of this cluster.
     package func run(keep: Int?) async throws -> BackupReceipt {
         let lock = try self.directory.lock()
         defer { withExtendedLifetime(lock) {} }
-        for name in BackupDirectory.names(in: self.directory.files) where name.hasSuffix(".part") {
+        for name in try BackupDirectory.names(in: self.directory.files) where BackupNames.isUnfinished(name) {
             unlink(self.directory.file(name))
         }
-        var status = try await self.calmStatus()
+        var status = try await self.statusOfFreeSecond()
         try status.requireBackups()
         let began = status.clock
-        let first = status.reports[0]
-        let name = timeName(began)
-        if try self.directory.backups().last == name { throw BackupError("there is a backup of this second already") }
+        let name = BackupNames.backup(at: began)
         var receipt = BackupReceipt(
-            backup: name, cluster: first.cluster, nodes: status.members.map { "\($0.node)" },
-            beganMilliseconds: began)
+            backup: name, cluster: status.reports[0].cluster, nodes: status.nodeNames, beganMilliseconds: began)
         let finished = try await self.passes(&status, name, &receipt)
         receipt.silent = Set(finished.flatMap(\.silent)).sorted().map { node in
             status.members.first { $0.node == node }?.name ?? "\(node)"
@@ -77,9 +80,41 @@ package struct Backup: Sendable {
         var properties = ByteWriter()
         try BucketRecord.encode(buckets.buckets, into: &properties)
         let files = Set(finished.flatMap { $0.files + [$0.index] }).sorted()
-        try self.directory.finish(receipt, buckets: Array(properties.finish().readableBytesView), files: files)
-        try self.directory.keep(max(1, keep ?? .max))
+        try self.directory.finish(&receipt, buckets: Array(properties.finish().readableBytesView), files: files)
+        try self.rotate(after: receipt, keep: keep)
         return receipt
+    }
+
+    private func rotate(after receipt: BackupReceipt, keep: Int?) throws(BackupError) {
+        let rotation: Rotation
+        do throws(BackupError) {
+            rotation = try Rotation(self.directory, after: receipt, keep: keep)
+        } catch {
+            let text =
+                "backup \(receipt.backup) is complete, but nothing was removed: \(error). "
+                + "Make that readable, or move its folder out of \(self.directory.path)"
+            // Who has not asked for a removal has all that was asked for.
+            guard keep == nil else { throw BackupError(text) }
+            return self.meter.warn(text)
+        }
+        for remark in rotation.remarks { self.meter.warn(remark) }
+        do throws(BackupError) {
+            try rotation.carryOut()
+        } catch {
+            throw BackupError(
+                "backup \(receipt.backup) is complete, but older ones were removed in part only: \(error)")
+        }
+    }
+
+    /// A calm status, of a second after which nothing in the directory is named.
+    private func statusOfFreeSecond() async throws -> ClusterStatus {
+        for _ in 0..<Self.namesMax {
+            let status = try await self.calmStatus()
+            let name = BackupNames.backup(at: status.clock)
+            if !(try BackupDirectory.names(in: self.directory.path)).contains(name) { return status }
+            try await Task.sleep(for: .milliseconds(250))
+        }
+        throw BackupError("there is a backup of this second already; check the clocks")
     }
 
     /// The cluster at a moment when its ring does not change and no node that is up waits for writes that it missed.
@@ -98,10 +133,10 @@ package struct Backup: Sendable {
             } else if !hints.isEmpty, waited < Self.hintsMax {
                 reason = "waits for nodes to get the writes that they missed"
             } else {
-                if !hints.isEmpty { self.say("goes on, although nodes still wait for writes that they missed") }
+                if !hints.isEmpty { self.meter.warn("goes on, although nodes still wait for writes that they missed") }
                 return status
             }
-            if reason != last { self.say(reason) }
+            if reason != last { self.meter.say(reason) }
             last = reason
             try await Task.sleep(for: .milliseconds(500))
         }
@@ -117,7 +152,7 @@ package struct Backup: Sendable {
             let before = Set(status.reports.map(\.ringHash))
             status = try await self.calmStatus()
             if before.union(status.reports.map(\.ringHash)).count == 1 { return finished }
-            self.say("the ring has changed; looks at what moved")
+            self.meter.say("the ring has changed; looks at what moved")
         }
         throw BackupError("the ring changes all the time; try again later")
     }
@@ -128,7 +163,7 @@ package struct Backup: Sendable {
         view.learn(report)
         guard let ring = view.ring else { throw BackupError("the cluster has no ring yet") }
         let shape = try MerkleShape(partitionCount: Int(report.partitionCount))
-        let newest = self.directory.newestIndexes()
+        let newest = try self.directory.newestIndexes()
         return try await withThrowingTaskGroup(of: FinishedPartition.self) { group in
             var progress = BackupProgress(planned: shape.partitionCount)
             var finished: [FinishedPartition] = []
@@ -137,7 +172,7 @@ package struct Backup: Sendable {
                     finished.append(one)
                     progress.done += 1
                     progress.keys += one.keys
-                    self.show(progress)
+                    self.meter.show(progress)
                 }
                 let owners = Array(ring.owners(of: PartitionID(index: partition)))
                 group.addTask {
@@ -153,11 +188,7 @@ package struct Backup: Sendable {
         _ partition: Int, _ owners: [NodeID], _ shape: MerkleShape, _ cluster: String, _ name: String, earlier: String?
     ) async throws -> FinishedPartition {
         let copy = PartitionCopy(partition, self.client, cluster: cluster, shape, self.directory, id: name)
-        var earlier = earlier
-        if let known = earlier {
-            // A damaged file of an earlier backup is no reason not to make one.
-            if let index = try? self.directory.index(known), copy.begin(with: index) {} else { earlier = nil }
-        }
+        let earlier = earlier.flatMap { self.begin(copy, with: $0) ? $0 : nil }
         var silent: [NodeID] = []
         var trouble: GyreError?
         // Not all begin with the same one.
@@ -175,7 +206,24 @@ package struct Backup: Sendable {
         }
         var finished = try copy.finish(earlier: earlier)
         finished.silent = silent
+        if finished.index != earlier { _ = try self.directory.wholeIndex(finished.index) }
         return finished
+    }
+
+    /// Lets `copy` begin with what is sound of an earlier index; true when that is all of it. Damage is no reason not to make a backup.
+    private func begin(_ copy: PartitionCopy, with earlier: String) -> Bool {
+        func warn(_ fault: BackupError) {
+            self.meter.warn("\(fault); its keys are copied again. Older backups that need it cannot be restored")
+        }
+        do throws(BackupError) {
+            let index = try self.directory.index(earlier)
+            let faults = self.directory.faults(of: index)
+            for (_, fault) in faults.sorted(by: { $0.key < $1.key }) { warn(fault) }
+            return copy.begin(with: index, without: Set(faults.keys)) && faults.isEmpty
+        } catch {
+            warn(error)
+            return false
+        }
     }
 }
 
@@ -184,16 +232,4 @@ func wallMilliseconds() -> UInt64 {
     var now = timespec()
     clock_gettime(CLOCK_REALTIME, &now)
     return UInt64(now.tv_sec) * 1_000 + UInt64(now.tv_nsec / 1_000_000)
-}
-
-/// A moment as the name of a directory: `20261221T074500Z`.
-private func timeName(_ milliseconds: UInt64) -> String {
-    var seconds = time_t(milliseconds / 1_000)
-    var parts = tm()
-    gmtime_r(&seconds, &parts)
-    return withUnsafeTemporaryAllocation(of: CChar.self, capacity: 32) { text in
-        guard let start = text.baseAddress else { return "" }
-        strftime(start, text.count, "%Y%m%dT%H%M%SZ", &parts)
-        return String(cString: start)
-    }
 }

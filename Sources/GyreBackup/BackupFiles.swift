@@ -61,8 +61,8 @@ final class FileWriter {
     }
 }
 
-/// A file of a backup that is read. Not `Sendable`; one owner.
-final class FileReader {
+/// A file of a backup that is read. Safe from any thread.
+final class FileReader: Sendable {
     private let path: String
     private let descriptor: Int32
     /// Its length.

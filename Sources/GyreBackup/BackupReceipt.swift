@@ -30,6 +30,8 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     package var bytesWritten: UInt64 = 0
     /// Nodes that did not answer. More than half of the owners of each key did.
     package var silent: [String] = []
+    /// XXH128 of the file `buckets`; older programs wrote none.
+    var bucketsHash: String?
 
     private enum CodingKeys: String, CodingKey {
         case format, backup, cluster, nodes, keys, bytes, silent
@@ -37,18 +39,25 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
         case endedMilliseconds = "ended_ms"
         case keysFetched = "keys_fetched"
         case bytesWritten = "bytes_written"
+        case bucketsHash = "buckets_hash"
     }
 
     /// For programs, and for the directory of the backup.
     package var json: JSONText {
-        .object([
-            ("format", .unsigned(UInt64(self.format))), ("backup", .text(self.backup)),
-            ("cluster", .text(self.cluster)), ("nodes", .list(self.nodes.map(JSONText.text))),
-            ("began_ms", .unsigned(self.beganMilliseconds)), ("ended_ms", .unsigned(self.endedMilliseconds)),
-            ("keys", .unsigned(self.keys)), ("bytes", .unsigned(self.bytes)),
-            ("keys_fetched", .unsigned(self.keysFetched)), ("bytes_written", .unsigned(self.bytesWritten)),
-            ("silent", .list(self.silent.map(JSONText.text))),
-        ])
+        .object(
+            [
+                ("format", .unsigned(UInt64(self.format))), ("backup", .text(self.backup)),
+                ("cluster", .text(self.cluster)), ("nodes", .list(self.nodes.map(JSONText.text))),
+                ("began_ms", .unsigned(self.beganMilliseconds)), ("ended_ms", .unsigned(self.endedMilliseconds)),
+                ("keys", .unsigned(self.keys)), ("bytes", .unsigned(self.bytes)),
+                ("keys_fetched", .unsigned(self.keysFetched)), ("bytes_written", .unsigned(self.bytesWritten)),
+                ("silent", .list(self.silent.map(JSONText.text))),
+            ] + (self.bucketsHash.map { [("buckets_hash", JSONText.text($0))] } ?? []))
+    }
+
+    /// Whether it is of that cluster. The name does not tell, since many have the default; the identity of a node does.
+    func isOf(cluster: String, nodes: [String]) -> Bool {
+        self.cluster == cluster && !Set(self.nodes).isDisjoint(with: nodes)
     }
 }
 

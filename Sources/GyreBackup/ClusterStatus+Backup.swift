@@ -10,6 +10,9 @@ extension ClusterStatus {
         self.reports.flatMap(\.counters).first { $0.name == StatusReport.clusterClock }?.value ?? wallMilliseconds()
     }
 
+    /// All nodes, also those that were removed, as a receipt names them.
+    var nodeNames: [String] { self.members.map { "\($0.node)" } }
+
     /// Refuses a cluster with nodes that do not know what backups ask; they would only close the connection.
     func requireBackups() throws(BackupError) {
         guard let old = self.members.first(where: { $0.state != .removed && $0.format == .unsaid }) else { return }

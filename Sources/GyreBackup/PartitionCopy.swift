@@ -32,6 +32,9 @@ final class PartitionCopy {
     /// Leaves of which an owner has said what is in them. In the others stands what an earlier backup had.
     private var isSettled = [Bool](repeating: false, count: MerkleShape.leavesPerPartition)
 
+    /// The owners that have told all they hold.
+    private var asked: [NodeID] = []
+
     private var files: [String] = []
     private var readers: [Int: FileReader] = [:]
     private var writer: FileWriter?
@@ -53,16 +56,13 @@ final class PartitionCopy {
         self.id = id
     }
 
-    /// Begins with what an earlier backup had; false when it is of no use, because a file is gone or cut off, or another cluster wrote it.
-    func begin(with index: PartitionIndex) -> Bool {
+    /// Begins with what an earlier backup had, but for the records in `damaged` files; false when its ring was cut otherwise.
+    func begin(with index: PartitionIndex, without damaged: Set<Int>) -> Bool {
         guard index.partitionCount == self.shape.partitionCount, index.partition == self.partition else { return false }
-        let sizes = index.files.map { (try? FileReader(self.directory.file($0)))?.bytes ?? 0 }
-        let isWhole = index.objects.lazy.compactMap(\.object.place).allSatisfy { place in
-            place.offset + UInt64(place.length) <= sizes[place.file]
-        }
-        guard isWhole else { return false }
         self.files = index.files
-        for (name, object) in index.objects { self.set(name, object) }
+        for (name, object) in index.objects where !(object.place.map { damaged.contains($0.file) } ?? false) {
+            self.set(name, object)
+        }
         self.known = self.held
         return true
     }
@@ -83,6 +83,7 @@ final class PartitionCopy {
             }
         }
         self.isSettled = self.isSettled.map { _ in true }
+        self.asked.append(owner)
     }
 
     private func ask(_ question: ExchangeQuestion, _ owner: NodeID) async throws(GyreError) -> ExchangeAnswer {
@@ -121,7 +122,7 @@ final class PartitionCopy {
             guard case .objects(let page, let isComplete) = try await self.ask(question, owner) else {
                 throw BackupError.nonsense
             }
-            for entry in page { try self.merge(entry) }
+            try await self.merge(page)
             guard !isComplete else { return }
             guard let last = page.last?.name, after.map({ $0 < last }) ?? true else { throw BackupError.nonsense }
             after = last
@@ -144,41 +145,61 @@ final class PartitionCopy {
                     wanted.append(entry.name)
                 }
             }
-            try await self.fetch(wanted, from: owner)
+            try await self.fetch(wanted, from: owner) { try await self.merge($0) }
             guard !isComplete else { return }
             guard let last = page.last?.name, after.map({ $0 < last }) ?? true else { throw BackupError.nonsense }
             after = last
         }
     }
 
-    private func fetch(_ names: [ObjectName], from owner: NodeID) async throws {
+    private func fetch(_ names: [ObjectName], from owner: NodeID, _ take: ([NamedRecord]) async throws -> Void)
+        async throws
+    {
         var rest = names[...]
         while !rest.isEmpty {
             guard case .records(let records) = try await self.ask(.records(Array(rest.prefix(Self.recordsMax))), owner),
                 !records.isEmpty
             else { throw BackupError.nonsense }
             // An empty record is one that is gone since, or that the node cannot read: another owner has it.
-            for entry in records where entry.record.readableBytes > 0 { try self.merge(entry) }
+            try await take(records.filter { $0.record.readableBytes > 0 })
             rest = rest.dropFirst(records.count)
         }
     }
 
     // MARK: - What is held
 
-    /// Takes a record in, beside what another owner has of the object.
-    private func merge(_ entry: NamedRecord) throws {
+    /// Takes records in. Of a tombstone only the digest is held, so its owner is asked again for what it has deleted: a record may come from
+    /// an owner that missed the delete.
+    private func merge(_ entries: [NamedRecord]) async throws {
+        let deleted = entries.filter { entry in
+            guard let object = self.held[entry.name], object.place == nil else { return false }
+            return object.digest != RecordDigest(of: entry.record, name: entry.name).rawValue
+        }
+        var tombstones: [ObjectName: Siblings] = [:]
+        for owner in self.asked {
+            try await self.fetch(deleted.map(\.name), from: owner) { records in
+                for entry in records {
+                    tombstones[entry.name, default: Siblings()].merge(try Siblings(encoded: entry.record))
+                }
+            }
+        }
+        for entry in entries { try self.merge(entry, tombstone: tombstones[entry.name]) }
+    }
+
+    /// Takes a record in, beside what other owners have of the object.
+    private func merge(_ entry: NamedRecord, tombstone: Siblings?) throws {
         var siblings = try Siblings(encoded: entry.record)
         var record = entry.record
         self.fetched += 1
         if let object = self.held[entry.name] {
             guard object.digest != RecordDigest(of: record, name: entry.name).rawValue else { return }
-            if let place = object.place {
-                siblings.merge(try Siblings(encoded: try self.read(place)))
+            if let other = try object.place.map({ try Siblings(encoded: try self.read($0)) }) ?? tombstone {
+                siblings.merge(other)
                 record = siblings.encoded
             }
         }
         var object = KeptObject(digest: RecordDigest(of: record, name: entry.name).rawValue)
-        if !siblings.versions.isEmpty { object.place = try self.write(record) }
+        if !siblings.versions.isEmpty, !RestoreNote.isPage(entry.name) { object.place = try self.write(record) }
         self.set(self.kept(entry.name), object)
     }
 
@@ -257,7 +278,7 @@ final class PartitionCopy {
     }
 
     /// Files sort by partition, then by age.
-    private var name: String { "\(BackupDirectory.start(of: self.partition))\(self.id)" }
+    private var name: String { "\(BackupNames.start(of: self.partition))\(self.id)" }
 
     /// Copies what is left of files that hold more that is outdated than not, so that old backups can be removed and their room with them.
     private func rewriteSparseFiles() throws {

@@ -13,7 +13,7 @@ struct RecordPlace: Hashable, Sendable {
 struct KeptObject: Hashable, Sendable {
     /// The digest of its record.
     var digest: UInt64
-    /// Where the record lies; nil for one that says nothing but that the object was deleted.
+    /// Where the record lies; nil for one that says nothing but that the object was deleted, and for the notes of restores.
     var place: RecordPlace?
 }
 
@@ -65,8 +65,8 @@ struct PartitionIndex: Sendable {
         return out.finish()
     }
 
-    /// Reads what `encoded` is.
-    init(decoding buffer: ByteBuffer) throws(DecodeError) {
+    /// Reads what `encoded` is, or only up to the names of the files.
+    init(decoding buffer: ByteBuffer, withObjects: Bool = true) throws(DecodeError) {
         var reader = ByteReader(buffer)
         guard try reader.readFixed(as: UInt32.self) == Self.magic else { throw .invalid(field: "magic") }
         guard try reader.readFixed(as: UInt8.self) == Self.version else { throw .invalid(field: "version") }
@@ -80,6 +80,7 @@ struct PartitionIndex: Sendable {
             guard !name.contains("/"), !name.hasPrefix(".") else { throw .invalid(field: "file") }
             self.files.append(name)
         }
+        guard withObjects else { return }
         let count = try reader.readVarint()
         guard count <= UInt64(reader.readableBytes / 13) else { throw .truncated }
         self.objects.reserveCapacity(Int(count))

@@ -1,10 +1,7 @@
 import GyreBase
-import GyreCausality
 package import GyreClient
 import GyreMessages
-import GyreStorage
 import NIOCore
-import Synchronization
 
 /// What is wanted of a restore.
 package struct RestoreOptions: Sendable {
@@ -19,6 +16,10 @@ package struct RestoreOptions: Sendable {
 
     /// The newest backup, all of it.
     package init() {}
+
+    func wants(_ bucket: ByteBuffer) -> Bool {
+        self.bucket.map { bucket.readableBytesView.elementsEqual($0.utf8) } ?? true
+    }
 }
 
 /// What a restore did, key by key. Pure value.
@@ -39,6 +40,17 @@ package struct RestoreCounts: Hashable, Sendable {
 
     /// Keys of the backup.
     package var all: UInt64 { self.written + self.same + self.newer + self.expired }
+
+    enum Outcome { case written, same, newer, expired }
+
+    mutating func add(_ outcome: Outcome) {
+        switch outcome {
+        case .written: self.written += 1
+        case .same: self.same += 1
+        case .newer: self.newer += 1
+        case .expired: self.expired += 1
+        }
+    }
 }
 
 /// Puts the keys of a backup into a cluster, of any size and under any name.
@@ -46,162 +58,80 @@ package struct RestoreCounts: Hashable, Sendable {
 /// Each key is read, and written as a client would if it is not as in the backup, with its old date. So it may be done twice, goes on where
 /// it was interrupted, and takes nothing along that belongs to the nodes of the old cluster.
 package struct Restore: Sendable {
-    private static let keysAtOnce = 256
-    private static let attemptsMax = 12
-
-    let client: GyreClient
-    let directory: BackupDirectory
-    let options: RestoreOptions
-    let ids = RequestCounter()
-    let say: @Sendable (String) -> Void
-    private let show: @Sendable (BackupProgress) -> Void
+    private let client: GyreClient
+    private let directory: BackupDirectory
+    private let options: RestoreOptions
+    private let meter: any BackupMeter
 
     /// Joins the parts.
     package init(
-        _ client: GyreClient, _ directory: BackupDirectory, _ options: RestoreOptions,
-        say: @escaping @Sendable (String) -> Void, show: @escaping @Sendable (BackupProgress) -> Void
+        _ client: GyreClient, _ directory: BackupDirectory, _ options: RestoreOptions, _ meter: any BackupMeter
     ) {
         self.client = client
         self.directory = directory
         self.options = options
-        self.say = say
-        self.show = show
+        self.meter = meter
     }
 
     /// Restores, and says from which backup and what came of it.
     package func run() async throws -> (BackupReceipt, RestoreCounts) {
-        let receipt = try self.directory.receipt(of: try self.directory.chosen(self.options.backup))
-        let files = try self.directory.neededFiles(of: receipt.backup)
-        self.say("checks \(files.count) files")
-        for name in files where !(try self.directory.isSound(name)) {
-            throw BackupError(
-                "\(self.directory.file(name)) is damaged; nothing was restored. Delete the file, and the next "
-                    + "'gyre backup' copies its keys again. 'gyre backup --list' shows older backups")
+        let backup = try self.directory.chosen(self.options.backup)
+        let (receipt, indexes, buckets) = try self.checked(backup)
+        guard let source = receipt.nodes.compactMap({ NodeID(hexadecimal: $0) }).min() else {
+            throw BackupError("the receipt of \(backup) is damaged: it names no node")
         }
         let status = try await self.client.gatherStatus()
         try status.requireBackups()
+        if self.options.backup == nil { try self.requireMeant(backup, receipt, for: status) }
         let clockAhead = Int64(clamping: status.clock) - Int64(clamping: wallMilliseconds())
-        try await self.setBuckets(of: receipt)
-        let indexes = files.filter { $0.hasSuffix(".keys") }
+        try await self.setBuckets(buckets)
+        let requests = RestoreRequests(self.client)
         var counts = RestoreCounts()
         var progress = BackupProgress(planned: indexes.count)
         for name in indexes {
-            try await self.restore(try self.directory.index(name), receipt, clockAhead, &counts)
+            try await PartitionRestore(
+                requests: requests, directory: self.directory, options: self.options, receipt: receipt, source: source,
+                clockAhead: clockAhead, index: try self.directory.index(name)
+            ).run(&counts)
             progress.done += 1
             progress.keys = counts.all
-            self.show(progress)
+            self.meter.show(progress)
         }
-        try await self.removeOutdated(receipt, indexes, &counts)
         return (receipt, counts)
     }
 
-    func isWanted(_ bucket: ByteBuffer) -> Bool {
-        self.options.bucket.map { bucket == ByteBuffer(string: $0) } ?? true
-    }
-
-    // MARK: - Keys
-
-    fileprivate enum Outcome { case written, same, newer, expired }
-
-    private func restore(
-        _ index: PartitionIndex, _ receipt: BackupReceipt, _ clockAhead: Int64, _ counts: inout RestoreCounts
-    ) async throws {
-        var readers: [FileReader] = []
-        for file in index.files { readers.append(try FileReader(self.directory.file(file))) }
-        try await withThrowingTaskGroup(of: Outcome.self) { group in
-            var running = 0
-            for (name, object) in index.objects where self.isWanted(name.bucket) {
-                guard let place = object.place else { continue }
-                let record = try readers[place.file].read(at: place.offset, length: place.length)
-                guard RecordDigest(of: record, name: name).rawValue == object.digest else {
-                    throw BackupError("a record of \(self.directory.file(index.files[place.file])) is damaged")
-                }
-                if running == Self.keysAtOnce, let outcome = try await group.next() {
-                    counts.add(outcome)
-                    running -= 1
-                }
-                running += 1
-                group.addTask {
-                    try await self.restore(name, try Siblings(encoded: record).withoutJournals(), receipt, clockAhead)
-                }
-            }
-            for try await outcome in group { counts.add(outcome) }
+    private func checked(_ backup: String) throws(BackupError) -> (BackupReceipt, [String], [BucketRecord]) {
+        self.meter.say("checks the files of \(backup)")
+        do throws(BackupError) {
+            let receipt = try self.directory.receipt(of: backup)
+            let (indexes, buckets) = try self.directory.checked(backup, receipt)
+            return (receipt, indexes, buckets)
+        } catch {
+            throw BackupError(
+                "\(error); nothing was restored. 'gyre backup --list \(self.directory.path)' shows the other backups, "
+                    + "and --backup NAME takes one")
         }
     }
 
-    /// One key. Whatever goes wrong, looking at it anew is right.
-    private func restore(
-        _ name: ObjectName, _ kept: Siblings, _ receipt: BackupReceipt, _ clockAhead: Int64
-    ) async throws -> Outcome {
-        var pause = Duration.milliseconds(20)
-        for _ in 1..<Self.attemptsMax {
-            do throws(GyreError) {
-                return try await self.restoreOnce(name, kept, receipt, clockAhead)
-            } catch {
-                switch error.code {
-                case .overloaded, .timeout, .unavailable, .unknown, .connectionLost, .notMember, .noNodeReachable:
-                    try await Task.sleep(for: pause)
-                    pause = min(pause * 2, .seconds(5))
-                default: throw error
-                }
-            }
+    /// Refuses to guess between the newest backup, which is of another cluster, and those that this cluster has in the same directory.
+    private func requireMeant(_ newest: String, _ receipt: BackupReceipt, for status: ClusterStatus) throws(BackupError)
+    {
+        let (cluster, nodes) = (status.reports[0].cluster, status.nodeNames)
+        guard !receipt.isOf(cluster: cluster, nodes: nodes) else { return }
+        let own = try self.directory.backups().last { backup in
+            (try? self.directory.receipt(of: backup))?.isOf(cluster: cluster, nodes: nodes) ?? false
         }
-        return try await self.restoreOnce(name, kept, receipt, clockAhead)
+        guard let own else { return }
+        throw BackupError(
+            "the newest backup is of another cluster; nothing was restored. '--backup \(own)' takes the newest of this "
+                + "cluster, '--backup \(newest)' the other")
     }
 
-    private func restoreOnce(
-        _ name: ObjectName, _ kept: Siblings, _ receipt: BackupReceipt, _ clockAhead: Int64
-    ) async throws(GyreError) -> Outcome {
-        let now = WallTime(milliseconds: UInt64(max(0, Int64(clamping: wallMilliseconds()) + clockAhead)))
-        // The latest comes last: until it is there, what was interrupted does not look complete where only the latest is shown.
-        let wanted = kept.hidingExpired(at: now).versions.sorted { ($0.time, $0.dot) < ($1.time, $1.dot) }
-        guard let latest = wanted.last else { return .expired }
-        let (context, found) = try await self.read(name, headOnly: false)
-        let isThere =
-            found.count == wanted.count && wanted.allSatisfy { version in found.contains { $0.isCopy(of: version) } }
-        if isThere || (found.count == 1 && found[0].isCopy(of: latest)) { return .same }
-        if !self.options.replacesNewer, found.contains(where: { $0.time.wall.milliseconds > receipt.beganMilliseconds })
-        {
-            return .newer
-        }
-        guard !self.options.isDry else { return .written }
-        var seen = Seen.given(context)
-        for version in wanted {
-            var put = PutRequest(
-                id: self.ids.next(), name: name, seen: seen, value: version.value, metadata: version.metadata,
-                timeToLiveMilliseconds: version.expiry.map { max(1, $0.milliseconds - now.milliseconds) })
-            put.time = version.time
-            guard case .stored = try await self.client.call(.put(put), timeout: .seconds(10)) else {
-                throw GyreError(.unavailable, "\(BackupError.nonsense)")
-            }
-            seen = .blind
-        }
-        return .written
-    }
-
-    func read(
-        _ name: ObjectName, headOnly: Bool
-    ) async throws(GyreError) -> (context: VersionVector, versions: [Version]) {
-        let request = GetRequest(name: name, reads: .quorum, headOnly: headOnly)
-        switch try await self.client.call(.get(request), timeout: .seconds(10)) {
-        case .notFound(let context): return (context, [])
-        case .found(let record):
-            guard let siblings = try? Siblings(encoded: record) else { break }
-            return (siblings.context, siblings.versions)
-        default: break
-        }
-        throw GyreError(.unavailable, "\(BackupError.nonsense)")
-    }
-
-    // MARK: - Buckets
-
-    private func setBuckets(of receipt: BackupReceipt) async throws {
-        var reader = ByteReader(try self.directory.buckets(of: receipt.backup))
-        let records = try BucketRecord.list(decoding: &reader)
+    private func setBuckets(_ records: [BucketRecord]) async throws {
         guard case .buckets(let report) = try await self.client.call(.admin(.bucketList)) else {
             throw BackupError.nonsense
         }
-        for record in records where self.isWanted(record.name.bytes) && !self.options.isDry {
+        for record in records where self.options.wants(record.name.bytes) && !self.options.isDry {
             let properties = record.properties
             guard
                 report.buckets.first(where: { $0.name == record.name })?.properties ?? BucketProperties() != properties
@@ -216,37 +146,8 @@ package struct Restore: Sendable {
             } catch {
                 // A quorum that this cluster is too small for.
                 guard error.code == .badRequest else { throw error }
-                self.say("bucket \(String(buffer: record.name.bytes)) keeps its properties: \(error.message)")
+                self.meter.warn("bucket \(String(buffer: record.name.bytes)) keeps its properties: \(error.message)")
             }
         }
-    }
-}
-
-extension RestoreCounts {
-    fileprivate mutating func add(_ outcome: Restore.Outcome) {
-        switch outcome {
-        case .written: self.written += 1
-        case .same: self.same += 1
-        case .newer: self.newer += 1
-        case .expired: self.expired += 1
-        }
-    }
-}
-
-extension Version {
-    /// Whether it says the same as a version of a backup; its dot is its own.
-    fileprivate func isCopy(of other: Version) -> Bool {
-        self.value == other.value && self.metadata == other.metadata
-            && (self.expiry == nil) == (other.expiry == nil)
-    }
-}
-
-/// Names requests of this process. Safe from any thread.
-final class RequestCounter: Sendable {
-    private let client = UInt64.random(in: 1...(.max))
-    private let sequence = Atomic<UInt64>(0)
-
-    func next() -> RequestID {
-        RequestID(client: self.client, sequence: self.sequence.add(1, ordering: .relaxed).newValue)
     }
 }

@@ -1,11 +1,13 @@
-"""Backs a cluster up while clients write, and restores it into clusters of other sizes and names.
+"""Backs a cluster up while clients write, restores it into clusters of other sizes and names, and looks at what must survive both.
 
-    backup.py GYRE DIRECTORY      GYRE is the program, DIRECTORY an empty one for data
+    backup.py GYRE DIRECTORY [PART…]      GYRE is the program, DIRECTORY an empty one for data; all parts unless some are named
+    backup.py OLD DIRECTORY record        makes format1.tar.xz anew; it is of fe27888
 
 Ends with "N passed, N failed".
 """
 
 import json
+import os
 import shutil
 import signal
 import socket
@@ -13,10 +15,15 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 GYRE, HOME = sys.argv[1], Path(sys.argv[2])
 PADDING = "." * 200
+ARCHIVE = Path(__file__).resolve().parent / "format1.tar.xz"
+# Permissions of files hold for root too, once it has given up passing them by.
+PLAIN_USER = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
+clusters: list["Cluster"] = []
 passed = failed = 0
 
 
@@ -38,30 +45,49 @@ def free_ports(count: int) -> list[int]:
 class Cluster:
     """Nodes with their Redis ports; stopped by their process ids."""
 
-    def __init__(self, name: str, count: int, replicas: int) -> None:
+    def __init__(self, name: str, count: int, replicas: int, *flags: str, partitions: int = 64, cluster: str = "") -> None:
         ports = free_ports(2 * count)
         self.nodes, self.redis, self.name = ports[:count], ports[count:], name
-        seeds = [word for port in self.nodes for word in ("--seed", f"127.0.0.1:{port}")]
-        self.processes = []
-        for number, (port, redis) in enumerate(zip(self.nodes, self.redis, strict=True), 1):
-            command = [GYRE, "serve", "--name", f"{name}{number}", "--cluster", name, "--replicas", str(replicas)]
-            command += ["--partitions", "64", "--data", str(HOME / f"{name}{number}"), "--listen", f"127.0.0.1:{port}"]
-            command += ["--resp", f"127.0.0.1:{redis}", *seeds]
-            with (HOME / f"{name}{number}.log").open("w") as log:
-                self.processes.append(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log))
+        self.flags = ["--cluster", cluster or name, "--replicas", str(replicas), "--partitions", str(partitions), *flags]
+        self.flags += [word for port in self.nodes for word in ("--seed", f"127.0.0.1:{port}")]
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        clusters.append(self)
+        self.start(*range(count))
+
+    def start(self, *places: int) -> None:
+        """Starts nodes, and waits until the first of them hears from all that run."""
+        for place in places:
+            name = f"{self.name}{place + 1}"
+            command = [GYRE, "serve", "--name", name, "--data", str(HOME / name), "--listen", f"127.0.0.1:{self.nodes[place]}"]
+            command += ["--resp", f"127.0.0.1:{self.redis[place]}", *self.flags]
+            with (HOME / f"{name}.log").open("a") as log:
+                self.processes[place] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         deadline = time.monotonic() + 60
         while time.monotonic() < deadline:
-            status = self.run("status", "--json")
-            if status.returncode == 0:
-                members = json.loads(status.stdout)["nodes"]
-                if len(members) == count and all(one["state"] == "normal" for one in members):
-                    return
-            time.sleep(0.2)
-        raise SystemExit(f"cluster {name} did not start: {status}")
+            status = self.run("status", "--json", place=places[0])
+            members = json.loads(status.stdout or "{}").get("nodes", [])
+            if sum(one["state"] == "normal" for one in members) >= len(self.processes):
+                return
+            time.sleep(0.05)
+        raise SystemExit(f"cluster {self.name} did not start: {status}")
 
-    def run(self, *words: str, text: str | None = None) -> subprocess.CompletedProcess[str]:
-        command = [GYRE, *words, "--node", f"127.0.0.1:{self.nodes[0]}"]
-        return subprocess.run(command, check=False, input=text or "", capture_output=True, text=True, timeout=300)
+    def halt(self, *places: int) -> None:
+        processes = [self.processes.pop(place) for place in places]
+        for process in processes:
+            process.terminate()
+        for process in processes:
+            process.wait(30)
+
+    def run(self, *words: str, place: int = 0) -> subprocess.CompletedProcess[str]:
+        command = [*PLAIN_USER, GYRE, *words, "--node", f"127.0.0.1:{self.nodes[place]}"]
+        return subprocess.run(command, check=False, input="", capture_output=True, text=True, timeout=300)
+
+    def call(self, *commands: tuple[str, ...]) -> list[str | None]:
+        return Redis(self.redis[min(self.processes)]).call(*commands)
+
+    def fill(self, keys: list[str], suffix: str = "") -> None:
+        answers = self.call(*(("SET", key, f"value of {key}{PADDING}{suffix}") for key in keys))
+        assert answers == ["OK"] * len(keys), answers
 
     def report(self, *words: str) -> dict:
         done = self.run(*words, "--json")
@@ -70,10 +96,7 @@ class Cluster:
         return json.loads(done.stdout)
 
     def stop(self) -> None:
-        for process in self.processes:
-            process.terminate()
-        for process in self.processes:
-            process.wait(30)
+        self.halt(*self.processes)
         for number in range(1, len(self.nodes) + 1):
             shutil.rmtree(HOME / f"{self.name}{number}", ignore_errors=True)
 
@@ -127,7 +150,7 @@ def missing(cluster: Cluster, keys: list[str], suffix: str = "") -> int:
     return count
 
 
-def main() -> None:
+def round_trips() -> None:
     store = str(HOME / "backups")
     old = Cluster("old", 3, 3)
     old.run("bucket", "set", "carts", "conflicts=lww", "ttl=1h")
@@ -139,7 +162,8 @@ def main() -> None:
     writers = [Writer(port, f"w{number}") for number, port in enumerate(old.redis)]
     for writer in writers:
         writer.start()
-    time.sleep(2)
+    time.sleep(1)
+    wait_for(lambda: sum(len(writer.acknowledged) for writer in writers) >= 4_000)
     before = [key for writer in writers for key in list(writer.acknowledged)]
     first = old.report("backup", store)
     for writer in writers:
@@ -236,6 +260,287 @@ def main() -> None:
     large.stop()
 
 
-main()
+def wait_for(holds: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 60
+    while not holds():
+        assert time.monotonic() < deadline, "waited for a minute"
+        time.sleep(0.05)
+
+
+def single(name: str) -> Cluster:
+    """One node, in a cluster that has the same name as all others of its kind."""
+    return Cluster(name, 1, 1, partitions=8, cluster="gyre")
+
+
+def named(prefix: str, count: int) -> list[str]:
+    return [f"{prefix}:{number}" for number in range(count)]
+
+
+def listed(store: Path) -> list[str]:
+    return sorted(receipt.parent.name for receipt in store.glob("*/receipt.json"))
+
+
+def flip(file: Path, place: int) -> None:
+    content = bytearray(file.read_bytes())
+    content[place] ^= 1
+    file.write_bytes(content)
+
+
+def copy_of(store: Path, name: str) -> Path:
+    return Path(shutil.copytree(store, HOME / name))
+
+
+def restores(cluster: Cluster, store: Path, backup: str) -> bool:
+    return cluster.run("restore", str(store), "--backup", backup, "--dry-run").returncode == 0
+
+
+def restore_removes_only_what_it_wrote() -> None:
+    source, target, store = single("source"), single("target"), str(HOME / "standby")
+    # Names so long that the notes about a partition take several pages.
+    own, brought = named("own", 100), named("brought" * 100, 240)
+    target.fill(own)
+    target.run("put", "--bucket", "other", "mine", "kept")
+    target.fill(["twin"])
+    source.fill([*brought, "twin", "changed", "prolonged"])
+    source.call(("INCR", "counter"), ("SADD", "set", "a"), ("RPUSH", "journal", *named(PADDING, 50)), ("INCR", "stays"))
+    source.run("put", "--bucket", "other", "brought", "x")
+    first = source.report("backup", store)["backup"]
+
+    # Killed as soon as a key is there: what it has written by then is known as restored all the same.
+    command = [GYRE, "restore", store, "--node", f"127.0.0.1:{target.nodes[0]}"]
+    restore = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    while restore.poll() is None and target.call(("EXISTS", *brought[:50])) == ["0"]:
+        time.sleep(0.005)
+    restore.kill()
+    restore.wait()
+    target.report("restore", store)
+    for flags in ([], ["--overwrite"]):
+        counts = target.report("restore", store, *flags)
+        check(f"the same backup again {flags} changes nothing", counts["removed"] == counts["written"] == 0, counts)
+    check("keys that no restore has brought stay", missing(target, own) == 0, missing(target, own))
+    check("so they do in other buckets", target.run("get", "--bucket", "other", "mine").stdout == "kept\n")
+
+    target.fill(["changed"], ", here")
+    target.call(("EXPIRE", "prolonged", "5000"))
+    source.call(*(("DEL", key) for key in [*brought, "twin", "changed", "prolonged", "counter", "set", "journal"]))
+    source.run("delete", "--bucket", "other", "brought")
+    source.fill(["later"])
+    earlier = copy_of(Path(store), "earlier")
+    source.report("backup", store, "--keep", "1")
+    counts = target.report("restore", store, "--dry-run")
+    check("--dry-run counts what would go", counts["removed"] == len(brought) + 4 and missing(target, brought) == 0, counts)
+    counts = target.report("restore", store, "--bucket", "other")
+    check("--bucket removes in that bucket only", counts["removed"] == 1 and missing(target, brought) == 0, counts)
+    counts = target.report("restore", store)
+    check("what was brought and deleted goes, without the earlier backup", missing(target, brought) == len(brought), counts)
+    check("so do counters and collections", target.call(("EXISTS", "counter", "set", "journal")) == ["0"], counts)
+    check("what was changed since the restore stays", target.call(("EXISTS", "changed", "prolonged")) == ["2"], counts)
+    check("a key that the cluster had before stays, also if a backup had the same", missing(target, ["twin", *own]) == 0, counts)
+    counts = target.report("restore", str(earlier), "--backup", first, "--dry-run")
+    check("an older backup does not remove what a later one has brought", counts["removed"] == 0, counts)
+
+    # The way back: the source wrote its keys itself, although the backup of the target has them with the same dates.
+    back = str(HOME / "back")
+    receipt = target.report("backup", back)
+    check("a backup has no notes of restores", receipt["keys"] == len(own) + 6, receipt)
+    source.report("restore", back)
+    target.call(("DEL", "later"), ("DEL", own[0]))
+    target.report("backup", back)
+    counts = source.report("restore", back)
+    check("keys that went there and back are the cluster's own", missing(source, ["later"]) == 0 and counts["removed"] == 1, counts)
+    counts = source.report("restore", store, "--overwrite")
+    check("a backup removes nothing that one of another cluster has brought", counts["removed"] == 0, counts)
+    source.stop()
+    target.stop()
+
+
+def backup_removes_only_what_it_made() -> None:
+    ours, theirs, store = single("ours"), single("theirs"), HOME / "shared"
+    keys = named("key", 100)
+    strangers = [store / "files" / name for name in ("thesis.pdf", "film.part", "7-house.keys", "00001-old.records")]
+    (store / "files").mkdir(parents=True)
+    (store / "lost+found").mkdir(0)
+    for file in strangers:
+        file.write_text("mine")
+    theirs.fill(["their key"])
+    foreign = theirs.report("backup", str(store))["backup"]
+    check("foreign files stay", all(file.exists() for file in strangers), os.listdir(store / "files"))
+    (store / "lost+found").rmdir()
+    ours.fill(keys)
+    first = ours.run("backup", str(store), "--keep", "1")
+    check("--keep leaves the backup of another cluster", restores(theirs, store, foreign) and "other clusters" in first.stderr, first)
+    refused = theirs.run("restore", str(store))
+    check("a restore does not guess whose backup is meant", refused.returncode == 74 and missing(theirs, keys) == len(keys), refused)
+    theirs.stop()
+
+    # From here on no file of `old` is of use to a new backup, and each case has a copy of the directory.
+    old = listed(store)[-1]
+    ours.fill(keys, ", changed")
+    for name in (".", "receipt.json", "checksums.txt"):
+        case = copy_of(store, f"unreadable {name}x")
+        (case / old / name).chmod(0)
+        done = ours.run("backup", str(case), "--json")
+        check(f"a backup says that it may not read {name}", done.returncode == 0 and "nothing was removed" in done.stderr, done)
+        (case / old / name).chmod(0o700)
+        check(f"and the files of one whose {name} it may not read stay", restores(ours, case, old))
+    newest = listed(case)[-1]
+    (case / newest).chmod(0)
+    refused = ours.run("restore", str(case), "--dry-run")
+    check("a restore does not pass by a newest backup that it may not read", refused.returncode == 74, refused)
+    (case / newest).chmod(0o700)
+
+    sums, receipt = (store / old / "checksums.txt").read_text(), (store / old / "receipt.json").read_text()
+    doubts = {
+        "a list that was cut off": ("checksums.txt", "".join(sums.splitlines(keepends=True)[:4])),
+        "a receipt of a newer program": ("receipt.json", receipt.replace('"format":1', '"format":2')),
+        "a damaged receipt": ("receipt.json", receipt[:40]),
+    }
+    for what, (name, text) in doubts.items():
+        case = copy_of(store, what)
+        (case / old / name).write_text(text)
+        before = set(case.rglob("*"))
+        refused = ours.run("restore", str(case), "--backup", old)
+        check(f"{what} is not restored", refused.returncode == 74 and "nothing was restored" in refused.stderr, refused)
+        done = ours.run("backup", str(case), "--keep", "2")
+        check(f"--keep stops at {what}", done.returncode == 74 and "is complete" in done.stderr and before < set(case.rglob("*")), done)
+
+    case = copy_of(store, "without records")
+    (case / old / "checksums.txt").write_text("".join(line for line in sums.splitlines(keepends=True) if ".keys" in line))
+    ours.report("backup", str(case))
+    check("files stay that an index needs and the list has lost", restores(ours, case, old))
+    case = copy_of(store, "without receipt")
+    (case / old / "receipt.json").unlink()
+    ours.report("backup", str(case), "--keep", "1")
+    (case / old / "receipt.json").write_text(receipt)
+    check("the files of a backup whose receipt is yet to come stay", restores(ours, case, old))
+    case = copy_of(store, "renamed")
+    (case / old).rename(case / "before-the-move")
+    made = ours.report("backup", str(case), "--keep", "1")["backup"]
+    check("a backup that was put aside stays", restores(ours, case, "before-the-move") and made in listed(case), listed(case))
+
+    case, future = copy_of(store, "future"), "20991231T000000Z"
+    (case / old).rename(case / future)
+    (case / future / "receipt.json").write_text(json.dumps(json.loads(receipt) | {"backup": future, "began_ms": 4_102_358_400_000}))
+    made = ours.report("backup", str(case), "--keep", "1")["backup"]
+    check("after a clock was set back, --keep removes neither", restores(ours, case, made) and restores(ours, case, future), listed(case))
+
+    (store / old / "remarks.txt").write_text("mine")
+    made = ours.report("backup", str(store), "--keep", "1")["backup"]
+    check("--keep removes the older backup of this cluster", listed(store) == [foreign, made], listed(store))
+    check("with its files", not list(store.glob(f"files/*{old}*")))
+    check("and nothing else", all(file.exists() for file in [*strangers, store / old / "remarks.txt"]))
+    ours.stop()
+
+
+def done_means_that_it_can_be_restored() -> None:
+    cluster, store, keys = single("flipped"), HOME / "sound", named("key", 200)
+    cluster.fill(keys)
+    cluster.run("bucket", "set", "carts", "ttl=1h")
+    old = cluster.report("backup", str(store))["backup"]
+    for pattern in ("files/*.records", "files/*.keys"):
+        case = copy_of(store, f"flipped {pattern[8:]}")
+        victim = min(case.glob(pattern))
+        flip(victim, 30)
+        done = cluster.run("backup", str(case), "--json", "--keep", "2")
+        check(f"a backup names a damaged file in {pattern}", done.returncode == 0 and f"{victim} is damaged" in done.stderr, done)
+        check("and copies no more than its keys", 0 < json.loads(done.stdout).get("keys_fetched", 0) < len(keys) / 2, done)
+        cluster.call(("FLUSHALL",))
+        done = cluster.run("restore", str(case))
+        check("and is restored", done.returncode == 0 and missing(cluster, keys) == 0, done)
+        cluster.fill(keys)
+        store = HOME / f"sound {pattern[8:]}"
+        old = cluster.report("backup", str(store))["backup"]
+
+    cluster.call(("FLUSHALL",))
+    flip(store / old / "buckets", 12)
+    refused = cluster.run("restore", str(store))
+    check("damaged properties of buckets are refused", refused.returncode == 74 and "buckets is damaged" in refused.stderr, refused)
+    check("before a key is written", missing(cluster, keys) == len(keys))
+    cluster.stop()
+
+
+def owners_that_differ_are_merged() -> None:
+    pair = Cluster("pair", 2, 2, "--anti-entropy", "off", "--hints", "0", partitions=8)
+    store, deleted = str(HOME / "differing"), named("deleted", 40)
+    pair.fill(deleted)
+    pair.call(("INCRBY", "counter", "100"), ("SADD", "set", "old"), ("HINCRBY", "hash", "field", "100"))
+    pair.report("bucket", "set", "redis", "r=1", "w=1")
+    wait_for(lambda: pair.run("bucket", "show", "redis", place=1).stdout == pair.run("bucket", "show", "redis").stdout)
+
+    def alone(*commands: tuple[str, ...]) -> list[str | None]:
+        # A node that is left alone takes a moment to go on without the other.
+        wait_for(lambda: pair.call(("EXPIRE", "nothing", "1")) == ["0"])
+        return pair.call(*commands)
+
+    pair.halt(1)
+    answers = alone(("INCRBY", "counter", "20"), ("HINCRBY", "hash", "field", "20"), ("DEL", "set", *deleted))
+    assert answers == ["120", "120", "41"], answers
+    pair.halt(0)
+    pair.start(1)
+    answers = alone(("INCRBY", "counter", "3"), ("HINCRBY", "hash", "field", "3"), ("SADD", "set", "new"))
+    assert answers == ["103", "103", "1"], answers
+    pair.start(0)
+    receipts = [pair.report("backup", store) for _ in range(2)]
+    check("an owner that missed a delete brings no key into the backup", [one["keys"] for one in receipts] == [3, 3], receipts)
+    pair.stop()
+    target = single("merged")
+    target.report("restore", store)
+    seen = target.call(("GET", "counter"), ("HGET", "hash", "field"), ("SISMEMBER", "set", "new"), ("SCARD", "set"))
+    check("counters and collections are restored with what each owner had", seen == ["123", "123", "1", "1"], seen)
+    target.stop()
+
+
+def record() -> None:
+    """A node and two directories of its backups. In `copied` a damaged record went into a new file, whose hash is right."""
+    cluster, keys = single("former"), named("key", 80)
+    cluster.fill(keys)
+    cluster.run("bucket", "set", "carts", "ttl=1h")
+    cluster.report("backup", str(HOME / "whole"))
+    for file in copy_of(HOME / "whole", "copied").glob("files/*.records"):
+        if (place := file.read_bytes().find(b"value of key:0.")) >= 0:
+            flip(file, place)
+    time.sleep(1)
+    cluster.fill(keys[1:], ", changed")
+    for store in ("whole", "copied"):
+        cluster.report("backup", str(HOME / store))
+    cluster.halt(0)
+    subprocess.run(["tar", "-cJf", ARCHIVE, "--exclude=spare", "--exclude=LOG*", "former1", "whole", "copied"], check=True, cwd=HOME)
+
+
+def backups_of_an_older_program_go_on() -> None:
+    subprocess.run(["tar", "-xJf", ARCHIVE, "--no-same-owner"], check=True, cwd=HOME)
+    former, target, keys = single("former"), single("heir"), named("key", 80)
+    whole, copied = HOME / "whole", HOME / "copied"
+    refused = target.run("restore", str(copied))
+    check("a damaged record is found before a key is written", refused.returncode == 74 and target.call(("DBSIZE",)) == ["0"], refused)
+    target.report("restore", str(whole), "--backup", listed(whole)[0])
+    check("the first backup of an older program is restored", missing(target, keys) == 0)
+    target.report("restore", str(whole))
+    check("and its second", missing(target, keys[1:], ", changed") == 0 and "3600s" in target.run("bucket", "show", "carts").stdout)
+
+    former.fill(["one more"])
+    receipt = former.report("backup", str(whole))
+    check("a backup goes on from them", receipt["keys"] == len(keys) + 1 and receipt["keys_fetched"] == 1, receipt)
+    check("they stay whole beside it", all(restores(target, whole, backup) for backup in listed(whole)))
+    receipt = former.report("backup", str(copied))
+    check("a damaged record in a file with the right hash is copied again", restores(target, copied, receipt["backup"]), receipt)
+    former.stop()
+    target.stop()
+
+
+PARTS = [
+    round_trips,
+    restore_removes_only_what_it_wrote,
+    backup_removes_only_what_it_made,
+    done_means_that_it_can_be_restored,
+    owners_that_differ_are_merged,
+    backups_of_an_older_program_go_on,
+]
+try:
+    for part in [{one.__name__: one for one in [*PARTS, record]}[name] for name in sys.argv[3:]] or PARTS:
+        part()
+finally:
+    for cluster in clusters:
+        cluster.stop()
 print(f"{passed} passed, {failed} failed")
 sys.exit(failed > 0)

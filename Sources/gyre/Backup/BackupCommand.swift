@@ -16,7 +16,7 @@ struct BackupCommand: AsyncParsableCommand {
 
     @OptionGroup var cluster: ClusterOptions
     @Argument(help: "Where the backups are kept.", completion: .directory) var directory: String
-    @Option(help: "Keep only that many backups in the directory, the newest.") var keep: Int?
+    @Option(help: "Keep only that many backups of this cluster in the directory, the newest.") var keep: Int?
     @Flag(help: "Only list the backups in the directory.") var list = false
 
     func validate() throws {
@@ -28,8 +28,7 @@ struct BackupCommand: AsyncParsableCommand {
         if self.list { return try await self.printList(directory) }
         let meter = WorkMeter(isQuiet: self.cluster.json)
         try await self.cluster.withClient { client in
-            let backup = Backup(client, directory, say: { meter.say($0) }, show: { meter.show($0) })
-            let receipt = try await backup.run(keep: self.keep)
+            let receipt = try await Backup(client, directory, meter).run(keep: self.keep)
             meter.end()
             if self.cluster.json { return StandardStreams.writeLine(receipt.json.line) }
             for line in receipt.lines { StandardStreams.writeLine(line) }
@@ -38,15 +37,19 @@ struct BackupCommand: AsyncParsableCommand {
 
     private func printList(_ directory: BackupDirectory) async throws {
         try await reportingFailures(json: self.cluster.json) {
-            let receipts = try directory.backups().map { try directory.receipt(of: $0) }
-            if self.cluster.json { return StandardStreams.writeLine(JSONText.list(receipts.map(\.json)).line) }
+            let receipts = try directory.backups().map { name in (name, Result { try directory.receipt(of: name) }) }
+            if self.cluster.json {
+                return StandardStreams.writeLine(JSONText.list(try receipts.map { try $0.1.get().json }).line)
+            }
             var table = TextTable([
                 .init("BACKUP"), .init("CLUSTER"), .init("KEYS", isNumber: true), .init("BYTES", isNumber: true),
             ])
-            for receipt in receipts {
-                table.add([receipt.backup, receipt.cluster, "\(receipt.keys)", byteText(receipt.bytes)])
+            for case (let name, .success(let receipt)) in receipts {
+                table.add([name, receipt.cluster, "\(receipt.keys)", byteText(receipt.bytes)])
             }
             for line in table.lines { StandardStreams.writeLine(line) }
+            // One that cannot be read does not hide the others.
+            for (_, receipt) in receipts { _ = try receipt.get() }
         }
     }
 }

@@ -10,8 +10,9 @@ struct RestoreCommand: AsyncParsableCommand {
         abstract: "Put a backup into this cluster.",
         discussion: """
             The cluster may have any size and other names than the one that the backup is of. What was written after the \
-            backup began stays, unless --overwrite is given. Keys that an earlier restore had brought and that this backup \
-            no longer has are removed; other keys stay. A restore that was interrupted is started again.
+            backup began stays, unless --overwrite is given. Keys that an earlier restore has written, that nobody has \
+            changed since and that this backup no longer has are removed; other keys stay. A restore that was interrupted \
+            is started again.
             """
     )
 
@@ -31,8 +32,7 @@ struct RestoreCommand: AsyncParsableCommand {
             options.bucket = self.bucket
             options.replacesNewer = self.overwrite
             options.isDry = self.dryRun
-            let restore = Restore(
-                client, BackupDirectory(self.directory), options, say: { meter.say($0) }, show: { meter.show($0) })
+            let restore = Restore(client, BackupDirectory(self.directory), options, meter)
             let (receipt, counts) = try await restore.run()
             meter.end()
             if self.cluster.json { return StandardStreams.writeLine(counts.json(receipt, isDry: self.dryRun).line) }

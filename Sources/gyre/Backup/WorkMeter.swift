@@ -2,7 +2,7 @@ import GyreBackup
 import Synchronization
 
 /// How far a backup or a restore has come, on standard error: one line that is written anew on a terminal, a line a second elsewhere.
-final class WorkMeter: Sendable {
+final class WorkMeter: BackupMeter {
     private struct State {
         let start = ContinuousClock.now
         var lastLine = ContinuousClock.now
@@ -17,7 +17,11 @@ final class WorkMeter: Sendable {
 
     /// Says something once.
     func say(_ text: String) {
-        guard !self.isQuiet else { return }
+        if !self.isQuiet { self.warn(text) }
+    }
+
+    /// The same, also beside JSON.
+    func warn(_ text: String) {
         self.end()
         StandardStreams.writeError(text)
     }

@@ -1,0 +1,62 @@
+import GyreBase
+import GyreCausality
+import GyreClient
+import GyreMessages
+import Synchronization
+
+/// What a restore asks of the cluster about one key. Safe from any thread.
+final class RestoreRequests: Sendable {
+    private static let attemptsMax = 12
+    private static let patience = Duration.seconds(10)
+
+    private let client: GyreClient
+    private let name = UInt64.random(in: 1...(.max))
+    private let sequence = Atomic<UInt64>(0)
+
+    init(_ client: GyreClient) { self.client = client }
+
+    /// Names a write of this process.
+    func nextID() -> RequestID {
+        RequestID(client: self.name, sequence: self.sequence.add(1, ordering: .relaxed).newValue)
+    }
+
+    /// Does `body` anew while the cluster fails in a way that passes.
+    func patiently<Result>(_ body: () async throws -> Result) async throws -> Result {
+        var pause = Duration.milliseconds(20)
+        for _ in 1..<Self.attemptsMax {
+            do {
+                return try await body()
+            } catch let error as GyreError {
+                switch error.code {
+                case .overloaded, .timeout, .unavailable, .unknown, .connectionLost, .notMember, .noNodeReachable:
+                    try await Task.sleep(for: pause)
+                    pause = min(pause * 2, .seconds(5))
+                default: throw error
+                }
+            }
+        }
+        return try await body()
+    }
+
+    func read(_ name: ObjectName) async throws -> (context: VersionVector, versions: [Version]) {
+        switch try await self.client.call(.get(GetRequest(name: name, reads: .quorum)), timeout: Self.patience) {
+        case .notFound(let context): return (context, [])
+        case .found(let record):
+            guard let siblings = try? Siblings(encoded: record) else { break }
+            return (siblings.context, siblings.versions)
+        default: break
+        }
+        throw GyreError(.unavailable, "\(BackupError.nonsense)")
+    }
+
+    func put(_ put: PutRequest) async throws {
+        guard case .stored = try await self.client.call(.put(put), timeout: Self.patience) else {
+            throw GyreError(.unavailable, "\(BackupError.nonsense)")
+        }
+    }
+
+    func delete(_ name: ObjectName, seen: Seen) async throws {
+        let delete = DeleteRequest(id: self.nextID(), name: name, seen: seen)
+        _ = try await self.client.call(.delete(delete), timeout: Self.patience)
+    }
+}

@@ -1,0 +1,97 @@
+import Glibc
+
+/// What goes from a directory after a backup: older backups of the same cluster, and files that no backup needs.
+///
+/// All is worked out before anything is removed, and there is no plan while something that may be a backup cannot be understood.
+struct Rotation {
+    private let directory: BackupDirectory
+    private var backups: [String] = []
+    private var files: [String] = []
+    /// What stays although somebody may expect it to go, in words.
+    private(set) var remarks: [String] = []
+
+    /// Plans that `count` backups of the cluster of `made` stay, itself among them; nil for all.
+    init(_ directory: BackupDirectory, after made: BackupReceipt, keep count: Int?) throws(BackupError) {
+        self.directory = directory
+        var finished: [String] = []
+        var older: [String] = []
+        var needed: Set<String> = []
+        var foreign = 0
+        for name in try BackupDirectory.names(in: directory.path) where name != "lost+found" {
+            guard try directory.has(BackupDirectory.receiptName, in: name) else {
+                // It may be on its way here, or have lost only its receipt.
+                guard try directory.has(BackupDirectory.checksumsName, in: name) else { continue }
+                needed.formUnion(try directory.listedFiles(of: name))
+                self.remarks.append(
+                    "\(directory.path)/\(name) has no receipt; it stays with its files until you delete it")
+                continue
+            }
+            let receipt = try directory.receipt(of: name)
+            finished.append(name)
+            if !receipt.isOf(cluster: made.cluster, nodes: made.nodes) {
+                foreign += 1
+            } else if receipt.backup > made.backup {
+                self.remarks.append("backup \(name) is dated after this one, and stays; check the clocks")
+            } else if name == receipt.backup, name != made.backup, Self.isKind(S_IFDIR, "\(directory.path)/\(name)") {
+                // One that was renamed or linked was put aside by somebody.
+                older.append(name)
+            }
+        }
+        if let count {
+            self.backups = older.dropLast(max(0, count - 1))
+            if foreign > 0 { self.remarks.append("--keep leaves the backups of other clusters alone: \(foreign) stay") }
+        }
+        let outdated = Set(self.backups)
+        let staying = finished.filter { !outdated.contains($0) }
+        for backup in staying { needed.formUnion(try directory.listedFiles(of: backup)) }
+        self.files = try BackupDirectory.names(in: directory.files).filter { name in
+            BackupNames.partition(ofFile: name) != nil && !needed.contains(name)
+                && Self.isKind(S_IFREG, directory.file(name))
+        }
+        if !self.files.isEmpty || !self.backups.isEmpty { try self.spareFiles(of: staying) }
+    }
+
+    /// A list of files has no checksum of its own, so the indexes have the last word on what a backup needs.
+    private mutating func spareFiles(of backups: [String]) throws(BackupError) {
+        var heads: [String: PartitionIndex] = [:]
+        var seen: Set<String> = []
+        var unknown: Set<Int?> = []
+        for backup in backups {
+            let listed = try self.directory.listedFiles(of: backup)
+            let indexes = listed.filter { $0.hasSuffix(".keys") }
+            for name in indexes where seen.insert(name).inserted {
+                heads[name] = try? self.directory.index(name, withObjects: false)
+                // Any file of its partition may be what it names.
+                if heads[name] == nil { unknown.insert(BackupNames.partition(ofFile: name)) }
+            }
+            let partitionCount = indexes.compactMap { heads[$0]?.partitionCount }.first ?? 0
+            _ = try self.directory.indexes(of: backup, listed: listed, partitionCount: partitionCount)
+        }
+        let named = Set(heads.values.flatMap(\.files))
+        self.files.removeAll { named.contains($0) || unknown.contains(BackupNames.partition(ofFile: $0)) }
+    }
+
+    /// Removes what was planned.
+    func carryOut() throws(BackupError) {
+        for backup in self.backups {
+            let path = "\(self.directory.path)/\(backup)"
+            // Without its receipt it is no backup any more, whatever comes in between.
+            for name in [BackupDirectory.receiptName, BackupDirectory.checksumsName, BackupDirectory.bucketsName] {
+                try Self.remove("\(path)/\(name)")
+            }
+            try BackupDirectory.sync(path)
+            // What somebody else has put there stays, and the directory with it.
+            guard rmdir(path) == 0 || errno == ENOTEMPTY else { throw BackupError("rmdir", path) }
+        }
+        for name in self.files { try Self.remove(self.directory.file(name)) }
+    }
+
+    private static func remove(_ path: String) throws(BackupError) {
+        guard unlink(path) == 0 || errno == ENOENT else { throw BackupError("remove", path) }
+    }
+
+    private static func isKind(_ kind: mode_t, _ path: String) -> Bool {
+        var status = stat()
+        return lstat(path, &status) == 0 && status.st_mode & S_IFMT == kind
+    }
+}
