@@ -67,6 +67,14 @@ struct ServeCommandTests {
         #expect(try await node.stop(signal) == 0)
     }
 
+    @Test("goes on after SIGHUP, also with nothing to read anew")
+    func hangUp() async throws {
+        let node = try await ServedNode.start()
+        kill(node.pid, SIGHUP)
+        #expect(try await node.gyre(["put", "k", "v"]).code == 0)
+        #expect(try await node.stop() == 0)
+    }
+
     @Test("names the process that holds a data directory, and the port that is in use")
     func refusesSeconds() async throws {
         let node = try await ServedNode.start()

@@ -3,19 +3,16 @@ import Glibc
 import GyreSecurity
 import GyreServer
 
-/// SIGHUP, for a node with a certificate or an audit log: look at the certificate's files now, and open the log anew. Any other node ends by
-/// it, as programs do whose terminal is closed.
+/// SIGHUP: look at the certificate's files now, and open the audit log anew. A node that has neither does nothing; none ends by it.
 final class ReloadSignal {
-    private let source: (any DispatchSourceSignal)?
+    private let source: any DispatchSourceSignal
+
+    /// Takes away the signal's usual effect, which is the end: a source only sees it beside that. To be called before the node starts,
+    /// which may take long.
+    static func disarm() { signal(SIGHUP, SIG_IGN) }
 
     /// Caught until `cancel`.
     init(_ server: GyreServer) {
-        guard server.tls != nil || server.audit != nil else {
-            self.source = nil
-            return
-        }
-        // The source sees the signal beside its usual effect, which is the end.
-        signal(SIGHUP, SIG_IGN)
         let source = DispatchSource.makeSignalSource(signal: SIGHUP, queue: DispatchQueue(label: "gyre.reload"))
         source.setEventHandler {
             server.tls?.renewSoon()
@@ -25,6 +22,6 @@ final class ReloadSignal {
         self.source = source
     }
 
-    /// Leaves the signal to the system again.
-    func cancel() { self.source?.cancel() }
+    /// Does nothing about the signal any more.
+    func cancel() { self.source.cancel() }
 }

@@ -101,6 +101,7 @@ struct ServeCommand: AsyncParsableCommand {
     @Flag(help: "Check the settings and exit.") var check = false
 
     func run() async throws {
+        ReloadSignal.disarm()
         try await reportingFailures(json: false) {
             let (options, listeners, level) = try await self.settings()
             if self.check {
