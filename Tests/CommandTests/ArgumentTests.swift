@@ -25,11 +25,44 @@ struct ArgumentTests {
         #expect(try await node.gyre(["get", "k", "--raw"]).out == "-h")
     }
 
+    @Test("a value behind its key is stored among options, too, unless it is one of them")
+    func valuesAmongOptions() async throws {
+        let node = try await ServedNode.start()
+        let before = ["put", "--bucket", "t", "--timeout", "5s", "k"]
+        for (index, value) in ["-h", "--version", "-v", "--help", "-the end", "---", "--no=such"].enumerated() {
+            let words = index.isMultiple(of: 2) ? before + [value] : ["put", "k", value] + before[1..<5]
+            let put = try await Command.run(words, environment: ["GYRE_NODES": node.address])
+            #expect(put.code == 0 && put.out.hasPrefix("ok "), "\(words): \(put)")
+            #expect(try await node.gyre(["get", "--bucket", "t", "k", "--raw"]).out == value)
+        }
+        // A value that was forgotten overwrites nothing.
+        for words in [["k", "--blind"], ["k", "--blnd", "v"], ["k", "--ttl", "1h", "--help"]] {
+            #expect(try await node.gyre(["put", "--bucket", "t"] + words).code == 64, "\(words)")
+        }
+        #expect(try await node.gyre(["get", "--bucket", "t", "k", "--raw"]).out == "--no=such")
+    }
+
+    @Test("counters and collections take a key as gyre keys prints it, and members as they are")
+    func keysAndMembers() async throws {
+        let node = try await ServedNode.start()
+        #expect(try await node.gyre(["incr", "--encoded-key=-h"]).out == "1\n")
+        let members = ["--encoded-key=a", "--version", "-h"]
+        let set = try await node.gyre(["collection", "--encoded-key=-s"] + members.flatMap { ["--add", $0] })
+        #expect(set.out == members.joined(separator: "\n") + "\n", "\(set)")
+    }
+
     @Test(
         "a command that did nothing is no success",
-        arguments: [[], ["bucket"], ["put", "k", "-the end", "--ttl", "5s"], ["get", "-the end"]])
+        arguments: [
+            [], ["bucket"], ["get", "-the end"], ["put", "-h", "v"], ["put", "--version", "--help"],
+            ["put", "help", "--json=1", "-the"], ["get", "-h", "--raw"], ["delete", "--bucket", "t", "--help"],
+            ["incr", "--version", "--by", "2"], ["collection", "-h", "--add", "m"], ["explain", "-h", "--bucket", "t"],
+            ["ring", "--bucket", "t", "-h"], ["bucket", "clear", "-h", "--timeout", "1s"],
+            ["bucket", "set", "-h", "r=1", "w=1"], ["keys", "--prefix", "-h"],
+            ["user", "remove", "-h", "--timeout=1s"],
+        ])
     func nothingDone(_ arguments: [String]) async throws {
-        let outcome = try await Command.run(arguments)
+        let outcome = try await Command.run(arguments, environment: ["GYRE_NODES": "127.0.0.1:1"])
         #expect(outcome.code == 64 && outcome.out.isEmpty && !outcome.error.isEmpty, "\(outcome)")
     }
 
@@ -37,10 +70,11 @@ struct ArgumentTests {
         "help that is asked for is",
         arguments: [
             ["-h"], ["help"], ["help", "put"], ["put", "--help"], ["put", "k", "v", "-h"], ["bucket", "-h"],
-            ["--version"], ["--generate-completion-script", "bash"],
+            ["--version"], ["--generate-completion-script", "bash"], ["get", "k", "--raw", "--help"],
+            ["serve", "--name", "n1", "-h"], ["bucket", "set", "-h"],
         ])
     func helpAskedFor(_ arguments: [String]) async throws {
-        let outcome = try await Command.run(arguments)
+        let outcome = try await Command.run(arguments, environment: ["GYRE_NODES": "127.0.0.1:1"])
         #expect(outcome.code == 0 && !outcome.out.isEmpty && outcome.error.isEmpty, "\(outcome)")
     }
 

@@ -11,7 +11,7 @@ struct KeysCommand: AsyncParsableCommand {
         discussion: """
             Keys come in no order that means anything. What follows after --limit keys is shown by the same command with \
             the --cursor it names, on any node and at any time. A key that does not fit on a line is printed as one word \
-            with --encoded-key=, which get, put, delete, explain and ring take in the place of a key. A listing asks as many replicas of every key as a read \
+            with --encoded-key=, which all commands take in the place of a key. A listing asks as many replicas of every key as a read \
             does, so each page may take ten times as long as --timeout says.
             """
     )

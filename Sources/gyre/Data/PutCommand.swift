@@ -13,8 +13,8 @@ struct PutCommand: AsyncParsableCommand {
             one after another leave one value. With --context it supersedes what that context covers; with --blind \
             nothing, so that it adds a sibling.
 
-            A VALUE that is the only word behind KEY is stored as it is, whatever it begins with. Where options are given, \
-            put -- before a value that begins with a dash.
+            The word behind KEY is stored as it is, whatever it begins with. Where options are given, one that is an option of \
+            put stays that; for any key and value, write the options first and then -- KEY VALUE.
             """
     )
 

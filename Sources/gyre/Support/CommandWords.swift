@@ -65,15 +65,7 @@ enum CommandWords {
         var lines = message.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
         let parts = lines[0].split(separator: "'", omittingEmptySubsequences: false)
         guard parts.count > 2, parts[0].hasSuffix("Unknown option ") else { return message }
-        var command: any ParsableCommand.Type = Gyre.self
-        for word in arguments {
-            guard let next = command.configuration.subcommands.first(where: { $0.configuration.commandName == word })
-            else { break }
-            command = next
-        }
-        let names = command.helpMessage().split(separator: "\n").filter { $0.hasPrefix("  -") }
-            .flatMap { $0.split(separator: " ").prefix { "-<".contains($0.first ?? " ") } }
-            .filter { $0.hasPrefix("--") }.map { String($0.dropFirst(2)) }
+        let names = CommandLineWords(arguments).options.map { String($0.dropFirst(2)) }
         let meant = Spelling.nearest(String(parts[1].drop { $0 == "-" }), among: names)
         lines[0] = "\(parts[0])'\(parts[1])'" + (meant.map { ". Did you mean '--\($0)'?" } ?? "")
         return lines.joined(separator: "\n")

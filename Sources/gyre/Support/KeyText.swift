@@ -34,11 +34,8 @@ struct KeyText: ExpressibleByArgument {
         self.bytes = bytes
     }
 
-    /// The words with a mark before each encoded key that stands where options may.
-    static func marked(_ words: [String]) -> [String] {
-        let options = words.prefix { $0 != "--" }
-        return options.map { Self.isEncoded($0) ? "\(Self.mark)\($0)" : $0 } + words.dropFirst(options.count)
-    }
+    /// An argument that stands where options may, with a mark before it if it is an encoded key.
+    static func marked(_ word: String) -> String { Self.isEncoded(word) ? "\(Self.mark)\(word)" : word }
 
     static func isEncoded(_ word: String) -> Bool { word.hasPrefix(Self.option) }
     static func isMarked(_ word: String) -> Bool { word.first == Self.mark }

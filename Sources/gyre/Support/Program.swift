@@ -44,8 +44,13 @@ enum Program {
         guard !(error is ExitCode) else { Gyre.exit(withError: error) }
         if code.isSuccess {
             if PlainWords.askForHelp(arguments) { Gyre.exit(withError: error) }
-            if PlainWords.areMistaken(arguments) {
-                self.end(.usage, "no such option; put -- before a key or value that begins with a dash", arguments)
+            if let word = PlainWords.mistaken(arguments) {
+                let command = arguments.prefix(CommandLineWords(arguments).places(of: .command).count)
+                let message = """
+                    nothing was done: '\(word)' may be a key, a value or a name. Put -- before it, or write --OPTION=VALUE; for help: \
+                    \((["gyre", "help"] + command).joined(separator: " "))
+                    """
+                self.end(.usage, message, arguments)
             }
             StandardStreams.writeError(lines: Gyre.fullMessage(for: error))
             self.end(.usage, "nothing was done: name one of the subcommands", arguments)
