@@ -79,7 +79,7 @@ cluster: gyre
 # Slices of the ring; the same on all nodes, fixed when the cluster is created. 1024 serves about 30 nodes evenly, 4096 about 100.
 # partitions: 1024
 
-# N, the replicas of a key; the same on all nodes, fixed when the cluster is created.
+# N, the replicas of a key; the same on all nodes, fixed when the cluster is created. Only a cluster of one node may restart with a larger one.
 # replicas: 3
 
 # R, the replicas that a read asks unless it says another number; should be the same on all nodes.

@@ -260,6 +260,7 @@ extension GyreServer {
             var metadata: Logger.Metadata = ["previous": "\(previous)"]
             if let place = directory.storeSetAside { metadata["kept"] = "\(place)" }
             log.warning("\(what), node takes a new identity", metadata: metadata)
+            if options.replicas == 1 { log.error("no other node has the keys of that store: there is only 1 replica") }
         case .identityWasLost: log.warning("identity file was lost, node takes a new identity and keeps its data")
         }
         let cut = directory.engine.bytesCutOff
@@ -273,13 +274,23 @@ extension GyreServer {
     ) async throws(ServerError) -> (DataDirectory, PresenceKeeper) {
         while true {
             let directory = try Self.openDirectory(options, tablesOpenMax: tablesOpenMax, log)
+            try RingNumbers.check(options, against: directory)
             if directory.engine.recovered.members == nil {
                 options.seeds += try await Self.awaitSeed(options.otherSeeds, log)
             }
             if let presence = try await Self.checkIdentity(options, directory, tls, loop, log) {
+                try Self.note(RingNumbers(options), in: directory)
                 return (directory, presence)
             }
             do throws(DataDirectoryError) { try directory.noteStoreWasPutBack() } catch { throw .storage("\(error)") }
+        }
+    }
+
+    /// Notes N and Q before the node places a key by them.
+    private static func note(_ numbers: RingNumbers, in directory: DataDirectory) throws(ServerError) {
+        guard directory.identity.numbers != numbers else { return }
+        do throws(DataDirectoryError) { try directory.note { $0.numbers = numbers } } catch {
+            throw .storage("\(error)")
         }
     }
 
@@ -293,7 +304,8 @@ extension GyreServer {
             node: directory.identity.node, name: options.name, cluster: options.cluster,
             address: options.advertise ?? options.listen, leased: recovered.counterFloor,
             directory: options.dataDirectory, presence: recovered.presence.flatMap(Presence.init(document:)),
-            awayMax: options.awayMax, tls: tls)
+            awayMax: options.awayMax, tls: tls,
+            firstNumbers: directory.hasPlacement && directory.identity.numbers == nil ? RingNumbers(options) : nil)
         let now = ShellClock().now.wall
         switch directory.origin {
         case .created, .storeWasLost: return PresenceKeeper(check, isConfirmed: true)

@@ -6,7 +6,7 @@ package enum ServerError: Error, Equatable, Sendable, CustomStringConvertible {
     case cannotListen(String)
     /// The data directory cannot be opened, is in use, or no longer does what it is told.
     case storage(String)
-    /// The node may not be who its data directory says it is: it was removed, runs already, or has an older disk.
+    /// The node may not be who its data directory says it is: it was removed, runs already, has an older disk, or other numbers.
     case refused(String)
 
     /// The line for a person.

@@ -57,6 +57,8 @@ package struct ServerOptions: Sendable {
     package var partitionCount = 1_024
     /// N.
     package var replicas = 3
+    /// Whether somebody has said N, and it is not just the default.
+    package var areReplicasGiven = true
     /// R.
     package var reads = 2
     /// W.

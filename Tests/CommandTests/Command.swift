@@ -1,4 +1,5 @@
 import Foundation
+import Testing
 
 /// Runs the built `gyre`, which lies beside the test bundle.
 enum Command {
@@ -119,6 +120,9 @@ final class ServedNode: @unchecked Sendable {
     /// What it printed when it was ready.
     let readyLine: String
 
+    /// Its NodeID.
+    var node: String { String(self.readyLine.split(separator: " ")[2].dropFirst("node=".count)) }
+
     /// The process's number.
     var pid: Int32 { self.process.processIdentifier }
 
@@ -140,6 +144,15 @@ final class ServedNode: @unchecked Sendable {
     deinit {
         if self.process.isRunning { _ = self.end(SIGKILL) }
         try? FileManager.default.removeItem(atPath: self.directory)
+    }
+
+    /// Waits until `gyre status` says `text`; the test ends here if that takes a minute.
+    func waitForStatus(_ text: String) async throws {
+        let deadline = ContinuousClock.now + .seconds(60)
+        while case let status = try await self.gyre(["status"]), !status.out.contains(text) {
+            try #require(ContinuousClock.now < deadline, "no '\(text)' in \(status)")
+            try await Task.sleep(for: .milliseconds(200))
+        }
     }
 
     /// Runs a command against this node.

@@ -151,6 +151,15 @@ struct DataDirectoryTests {
         #expect(object?["cluster"] as? String == text)
     }
 
+    @Test func theNumbersOfTheRingAreTwoMoreFieldsOfTheFirstFormat() throws {
+        let older = #"{"format_version":1,"node":"00000000000000a1","cluster":"c","name":"n""#
+        var identity = try NodeIdentity(json: Array((older + "}").utf8))
+        #expect(identity.numbers == nil)
+        identity.numbers = RingNumbers(replicas: 3, partitions: 1_024)
+        #expect(identity.json == older + #","replicas":3,"partitions":1024}"# + "\n")
+        #expect(try NodeIdentity(json: Array(identity.json.utf8)) == identity)
+    }
+
     @Test func escapesOfOtherWritersAreRead() throws {
         let json =
             #" { "name" : "\u00e4\ud83d\uded2\/" , "more":3, "node":"00000000000000a1","cluster":"","format_version":1}"#
@@ -163,6 +172,7 @@ struct DataDirectoryTests {
         #"{"a":99999999999999999999}"#, #"{"a":"\ud800"}"#, #"{"a":"\x"}"#, #"{"a":"#,
         #"{"format_version":1,"node":"0000000000000000","cluster":"c","name":"n"}"#,
         #"{"format_version":1,"node":"00000000000000a1","cluster":"c","name":"n"} x"#,
+        #"{"format_version":1,"node":"00000000000000a1","cluster":"c","name":"n","replicas":3}"#,
     ])
     func damagedIdentitiesAreRefused(_ json: String) {
         #expect(throws: NodeIdentity.ParseError.self) { try NodeIdentity(json: Array(json.utf8)) }

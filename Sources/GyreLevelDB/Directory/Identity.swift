@@ -1,5 +1,19 @@
 package import GyreBase
 
+/// The two numbers that the place of every key depends on.
+package struct RingNumbers: Hashable, Sendable {
+    /// N.
+    package let replicas: UInt64
+    /// Q.
+    package let partitions: UInt64
+
+    /// Joins the two.
+    package init(replicas: UInt64, partitions: UInt64) {
+        self.replicas = replicas
+        self.partitions = partitions
+    }
+}
+
 /// Who the node of a data directory is: the content of `DATA/identity.json`.
 package struct NodeIdentity: Hashable, Sendable {
     /// Drawn at random when the directory was created.
@@ -14,6 +28,8 @@ package struct NodeIdentity: Hashable, Sendable {
     package var isPending: Bool
     /// What a program must read to open the directory.
     package var format = FormatVersion.first
+    /// What its keys are placed by; nil until a program that notes them has started on it.
+    package var numbers: RingNumbers?
 
     /// A longer file is not ours.
     package static let fileBytesMax = 4_096
@@ -31,7 +47,8 @@ package struct NodeIdentity: Hashable, Sendable {
     package var json: String {
         "{\"format_version\":\(self.format),\"node\":\"\(self.node)\",\"cluster\":"
             + "\(Self.quoted(self.cluster)),\"name\":\(Self.quoted(self.name))"
-            + (self.replaces.map { ",\"replaces\":\"\($0)\"" } ?? "") + (self.isPending ? ",\"pending\":1" : "") + "}\n"
+            + (self.replaces.map { ",\"replaces\":\"\($0)\"" } ?? "") + (self.isPending ? ",\"pending\":1" : "")
+            + (self.numbers.map { ",\"replicas\":\($0.replicas),\"partitions\":\($0.partitions)" } ?? "") + "}\n"
     }
 
     /// Why a file is no identity.
@@ -67,6 +84,12 @@ package struct NodeIdentity: Hashable, Sendable {
         if case .number(1)? = fields["pending"] { isPending = true } else { isPending = false }
         self.init(node: node, cluster: cluster, name: name, replaces: replaces, isPending: isPending)
         self.format = format
+        switch (fields["replicas"], fields["partitions"]) {
+        case (nil, nil): break
+        case (.number(let replicas)?, .number(let partitions)?):
+            self.numbers = RingNumbers(replicas: replicas, partitions: partitions)
+        default: throw .malformed("replicas and partitions are not two whole numbers")
+        }
     }
 
     /// `text` as a JSON string.

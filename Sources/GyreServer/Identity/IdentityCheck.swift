@@ -1,4 +1,5 @@
 import GyreBase
+import GyreLevelDB
 import GyreMembership
 import GyreMessages
 import GyreTLS
@@ -41,6 +42,8 @@ struct IdentityCheck {
     let awayMax: TimeSpan?
     /// The certificate of this node; nil where nothing is encrypted.
     let tls: ServerTLS?
+    /// N and Q of this start, where the directory has data but no note of them, and is about to take these for good.
+    let firstNumbers: RingNumbers?
 
     /// Whether the node may have been away for too long, so that somebody has to be asked.
     func isInDoubt(at now: WallTime) -> Bool {
@@ -66,7 +69,8 @@ struct IdentityCheck {
         var isBehind = false
         let asked = Array(addresses.filter { $0 != self.address }.prefix(Self.askedMax))
         var elsewhere: [PeerAddress] = []
-        for (address, report) in await self.ask(asked, on: loop) {
+        let reports = await self.ask(asked, on: loop)
+        for (address, report) in reports {
             if report.me == self.node { throw self.twin(at: address) }
             guard report.cluster == self.cluster,
                 let record = report.members.first(where: { $0.record.node == self.node })?.record
@@ -77,6 +81,7 @@ struct IdentityCheck {
             if let leased = record.leased, leased > self.leased { isBehind = true }
             if record.address != self.address, !asked.contains(record.address) { elsewhere.append(record.address) }
         }
+        try self.checkNumbers(reports.map(\.1))
         // It has moved, unless somebody is at the old place under this very identity.
         for (address, report) in await self.ask(Array(Set(elsewhere)).sorted(), on: loop) where report.me == self.node {
             throw self.twin(at: address)
@@ -84,6 +89,16 @@ struct IdentityCheck {
         guard isBehind else { return isAnswered ? .isKnown : .none }
         try await self.checkIsAlone(asking: asked, on: loop)
         return .diskIsBehind
+    }
+
+    /// Refuses numbers that none of those has who answer: the node could neither take part with them, nor be started with others.
+    private func checkNumbers(_ reports: [StatusReport]) throws(ServerError) {
+        let theirs = reports.filter { $0.cluster == self.cluster }
+            .map { RingNumbers(replicas: UInt64($0.replicas), partitions: UInt64($0.partitionCount)) }
+        guard let mine = self.firstNumbers, let other = theirs.first, !theirs.contains(mine) else { return }
+        throw .refused(
+            "cluster '\(self.cluster)' runs with \(other.flags), and this start has \(mine.flags). Start with \(other.flags)"
+        )
     }
 
     /// Refuses a copy of a node that runs, before it takes that node's place. Others may need a while to see that one is dead.

@@ -35,7 +35,7 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(help: "The share of the ring, relative to the others. Default 1.") var weight: Int?
     @Option(help: "Slices of the ring, a power of two, fixed when the cluster is created. Default 1024.")
     var partitions: Int?
-    @Option(help: "N, the replicas of a key; the same on every node. Default 3.") var replicas: Int?
+    @Option(help: "N, the replicas of a key; the same on every node and at every start. Default 3.") var replicas: Int?
     @Option(help: "R, the replicas that a read asks. Default 2.") var reads: Int?
     @Option(help: "W, the replicas that must have a write on disk. Default 2.") var writes: Int?
     @Option(
@@ -249,7 +249,8 @@ struct ServeCommand: AsyncParsableCommand {
         options.zone = try settings.text(self.zone, "zone") ?? options.zone
         options.weight = try settings.integer(self.weight, "weight") ?? options.weight
         options.partitionCount = try settings.integer(self.partitions, "partitions") ?? options.partitionCount
-        options.replicas = try settings.integer(self.replicas, "replicas") ?? options.replicas
+        let replicas = try settings.integer(self.replicas, "replicas")
+        (options.replicas, options.areReplicasGiven) = (replicas ?? options.replicas, replicas != nil)
         options.reads = try settings.integer(self.reads, "reads") ?? min(options.reads, max(1, options.replicas))
         options.writes = try settings.integer(self.writes, "writes") ?? min(options.writes, max(1, options.replicas))
         if let text = try settings.text(self.durability, "durability") {
