@@ -123,14 +123,49 @@ extension GyreClient {
         return try await self.asked(request)
     }
 
-    /// A node that owns nothing yet takes the place of another, which is banned if it is dead, and otherwise hands over and goes.
-    @discardableResult
-    package func replace(_ old: String, with new: String) async throws(GyreError) -> RingReport {
+    /// Bans a node for good, and answers with what that has lost.
+    /// - Throws: `badRequest` when that is something, unless `isForced`.
+    package func remove(_ name: String, isForced: Bool) async throws(GyreError) -> LastCopies? {
+        let record = try await self.member(name)
+        let lost = try await self.lastCopies(of: [record.node])
+        // Nodes of an older program would not object. Of a living node, every one says that it can leave.
+        if let lost, !isForced, record.liveness == .dead, record.state != .removed {
+            throw GyreError(.badRequest, lost.refusal(of: "gyre remove \(name)"))
+        }
+        try await self.asked(.remove(record.node, isForced: isForced))
+        return lost
+    }
+
+    /// A node that owns nothing yet takes the place of another, which is banned if it is dead, and otherwise hands over and goes. Answers
+    /// with what that has lost.
+    /// - Throws: `badRequest` when that is something, unless `isForced`.
+    package func replace(_ old: String, with new: String, isForced: Bool) async throws(GyreError) -> LastCopies? {
         let oldRecord = try await self.member(old)
         let newRecord = try await self.member(new)
+        let isDead = oldRecord.liveness == .dead
+        let lost = isDead ? try await self.lastCopies(of: [oldRecord.node]) : nil
+        if let lost, !isForced {
+            throw GyreError(.badRequest, lost.refusal(of: "gyre replace \(old) --with \(new)"))
+        }
         try await self.asked(.takePlace(newRecord.node, of: oldRecord.node))
-        if oldRecord.liveness == .dead { return try await self.asked(.remove(oldRecord.node, isForced: true)) }
-        return try await self.asked(.leave(oldRecord.node, isForced: true))
+        try await self.asked(isDead ? .remove(oldRecord.node, isForced: true) : .leave(oldRecord.node, isForced: true))
+        return lost
+    }
+
+    /// The partitions that have no known copy without `gone`; nil when there are none.
+    private func lastCopies(of gone: [NodeID]) async throws(GyreError) -> LastCopies? {
+        let state = try await self.ringReport().state
+        guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.nonsense }
+        let members = report.members.map(\.record)
+        // Founders take writes once all of them have said their word.
+        let founders = state.participants.allSatisfy { state.stage(of: $0) != nil } ? state.next : nil
+        do {
+            let options = try RingOptions(partitionCount: Int(report.partitionCount), replicas: Int(report.replicas))
+            return LastCopies(
+                of: gone, base: try Ring(members: state.version > 0 ? state.base : founders ?? [], options: options),
+                next: try state.next.map { try Ring(members: $0, options: options) }, state: state, members: members,
+                isUp: { node in members.contains { $0.node == node && $0.liveness == .alive } })
+        } catch { throw GyreError(.badRequest, "the ring cannot be computed: \(error)") }
     }
 
     @discardableResult
@@ -140,7 +175,7 @@ extension GyreClient {
     }
 
     /// What `actions` together would move and risk.
-    /// - Throws: `badRequest` when a change goes on, a node cannot do it, or fewer than N owners would be left.
+    /// - Throws: `badRequest` when a change goes on, a node cannot do it, a last copy would be lost, or fewer than N owners would be left.
     package func plan(_ actions: [RingAction]) async throws(GyreError) -> RingPlan {
         let status = try await self.gatherStatus()
         let ring = try await self.ringReport()
@@ -154,6 +189,11 @@ extension GyreClient {
         }
         var changed: [(action: RingAction, record: MemberRecord)] = []
         for action in actions { changed.append((action, try await self.member(action.name))) }
+        let removed = changed.filter { $0.action == .remove($0.action.name) }
+        if let lost = try await self.lastCopies(of: removed.map(\.record.node)) {
+            let name = removed.count == 1 ? removed[0].action.name : "NAME"
+            throw GyreError(.badRequest, lost.refusal(of: "gyre remove \(name)"))
+        }
         do {
             return try RingPlanner(status: status, report: first, state: ring.state, changed: changed).plan
         } catch let error as GyreError {

@@ -53,6 +53,11 @@ struct MemberProblems {
     private func down(_ row: StatusSummary.Row) -> String {
         let (name, argument) = (row.record.name, self.argument(for: row.record))
         if let successor = self.successor(of: row) {
+            guard self.rows.count(where: { $0.state == "down" && $0.record.state.ownsRanges }) < self.replicas else {
+                return
+                    "\(name) is down and may have the last copy of some keys; then the new disk of that name does not take its "
+                    + "place. Start \(name) on its old disk, or gyre replace \(argument) --with \(successor.node)"
+            }
             return
                 "\(name) is down, and a new disk of that name takes its place once it has been down for --replace-after; "
                 + "at once: gyre replace \(argument) --with \(successor.node)"

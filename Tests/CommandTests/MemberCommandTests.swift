@@ -24,4 +24,29 @@ struct MemberCommandTests {
         let unknown = try await first.gyre(["leave", "n9"])
         #expect(unknown.code == 64 && unknown.error.contains("n9"), "\(unknown)")
     }
+
+    @Test("a dead node with the last copy of keys goes only by force, and the command says how much is lost")
+    func lastCopy() async throws {
+        let first = try await ServedNode.start()
+        let second = try await ServedNode.start(["--name", "n2", "--seed", first.address])
+        let third = try await ServedNode.start(["--name", "n3", "--seed", first.address])
+        for text in ["\nn2 ", "\nn3 ", "\nhealthy\n"] { try await first.waitForStatus(text) }
+        _ = try await third.stop(SIGKILL)
+        let empty = try await ServedNode.start(["--name", "n3", "--seed", first.address, "--replace-after", "1ms"])
+        try await first.waitForStatus("n3 is down and may have the last copy")
+        // The new disk looks five times a second whether it may take the place.
+        try await Task.sleep(for: .seconds(1))
+        let (old, new) = (third.node, empty.node)
+        for words in [["remove", old], ["plan", "remove", old], ["replace", old, "--with", new]] {
+            let refused = try await first.gyre(words)
+            #expect(refused.code == 64 && refused.error.contains("n3 has the last copy of "), "\(words): \(refused)")
+            #expect(refused.error.contains(" of 8 partitions") && refused.error.contains("--force"), "\(refused)")
+        }
+        let replaced = try await first.gyre(["replace", old, "--with", new, "--force", "--wait", "--json"]).json
+        #expect((replaced["partitions_lost"] as? Int ?? 0) > 0, "\(replaced)")
+        _ = try await second.stop(SIGKILL)
+        let removed = try await first.gyre(["remove", "n2", "--force", "--wait"])
+        #expect(removed.out.hasSuffix("of all keys, are lost\n") && !removed.out.contains("restored"), "\(removed)")
+        #expect(try await empty.stop() == 0)
+    }
 }

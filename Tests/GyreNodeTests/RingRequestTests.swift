@@ -26,6 +26,27 @@ import Testing
         #expect(last.contains("no other node would remain"), "\(last)")
     }
 
+    @Test(arguments: [
+        (1, [3], "n4 has the last copy of 4 of 16 partitions, about 25% of all keys"), (2, [3], nil),
+        (2, [1, 2, 3], "have the last copies of"), (3, [2, 3], nil),
+        (3, [1, 2, 3], "n4, n2, n3 have the last copies of"),
+    ])
+    func theLastCopyGoesOnlyByForce(_ replicas: Int, _ dead: [Int], _ refusal: String?) throws {
+        let cluster = try TestCluster(count: 4, replicas: replicas, reads: 1, writes: 1)
+        cluster.silent = Set(dead.map { cluster.ids[$0] })
+        cluster.advance(.seconds(15))
+        func remove(isForced: Bool) -> String? {
+            let answer = cluster.ask(0, .admin(.ring(.remove(cluster.ids[3], isForced: isForced))))
+            if case .ring = answer { return nil }
+            return self.reason(answer)
+        }
+        let reason = remove(isForced: false)
+        guard let refusal else { return #expect(reason == nil) }
+        #expect(
+            reason?.contains(refusal) == true && reason?.hasSuffix("gyre remove n4 --force") == true, "\(reason ?? "")")
+        #expect(remove(isForced: true) == nil)
+    }
+
     @Test func leavingCannotBeTakenBack() throws {
         let cluster = try TestCluster(count: 3)
         cluster.nodes[1].diskStuck = true

@@ -101,6 +101,14 @@ extension Node {
             + ". To do it anyway: gyre \(verb) \(argument) --force"
     }
 
+    /// The partitions that have no known copy without `node`; nil when there are none.
+    func lastCopies(of node: NodeID) -> LastCopies? {
+        guard self.isFormed else { return nil }
+        return LastCopies(
+            of: [node], base: self.ringKeeper.baseRing, next: self.ringKeeper.nextRing, state: self.ringKeeper.state,
+            members: self.membership.members, isUp: { self.isReachable($0) })
+    }
+
     private func objection(to request: RingRequest) -> String? {
         let owners = self.baseOwners.filter { !self.ringKeeper.isBanned($0.node) }
         switch request {
@@ -145,7 +153,8 @@ extension Node {
                     "\(record.name) is alive: gyre leave \(argument) hands over what it has; gyre remove \(argument) "
                     + "--force removes it with all that only it holds"
             }
-            return self.tooFew(without: node, owners, "remove")
+            return self.lastCopies(of: node)?.refusal(of: "gyre remove \(self.argument(for: node))")
+                ?? self.tooFew(without: node, owners, "remove")
         case .takePlace(_, let old):
             if self.isBanned { return "\(self.nameOf(self.me)) was removed and cannot replace another node" }
             if self.baseOwners.contains(where: { $0.node == self.me }) {

@@ -54,7 +54,7 @@ struct Takeover {
 
 /// A new disk under the name of a dead node (docs/internals/ring-changes.md): it has the place of the dead one once
 /// that has been dead for long enough, as if the store alone had been lost. If the old node comes back before the new
-/// disk is whole, it keeps its place.
+/// disk is whole, it keeps its place. The place of a node that has the last copy of something is an operator's to give.
 extension Node {
     /// The counter of a status report that says for how many milliseconds a member has been dead; its NodeID follows.
     private static let deadCounter = StatusReport.deadMilliseconds
@@ -77,6 +77,8 @@ extension Node {
             self.membership.deadTime(of: old, at: self.now.instant) ?? .zero >= span
                 || self.ringKeeper.takeover.isDead(for: span, by: others, at: self.now.instant)
         else { return }
+        // A disk that is filled from nobody is whole at once, and would ban the only one that has the keys.
+        guard self.lastCopies(of: old) == nil else { return }
         // Noted on disk before anybody hears of it: a life that forgot it would speak for what it does not hold.
         self.effects.append(.notePlace(of: old))
         self.healing.mustRebuild = true

@@ -70,6 +70,13 @@ private func announce(_ text: String, json: Bool, _ fields: [(String, JSONText)]
     if json { StandardStreams.writeLine(JSONText.object(fields).line) } else { StandardStreams.writeLine(text) }
 }
 
+/// Prints what became of a node that is gone, and what went with it.
+private func announce(_ text: String, lost: LastCopies?, json: Bool, _ fields: [(String, JSONText)]) {
+    announce(
+        text + (lost.map { "; \($0.outcome)" } ?? ""), json: json,
+        fields + [("partitions_lost", .integer(Int64(lost?.partitions ?? 0)))])
+}
+
 /// Shows how nodes join, and lets one join that waits.
 struct JoinCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -163,19 +170,21 @@ struct RemoveCommand: AsyncParsableCommand {
         commandName: "remove",
         abstract: "Remove a dead node for good; its replicas are rebuilt from the others.",
         discussion: """
-            What only its disk had is lost. A node that is alive hands over first: gyre leave. A node that was removed \
-            cannot come back; start it with a new data directory.
+            What only its disk had is lost; if that is the last copy of whole partitions, the command says how many and \
+            needs --force. A node that is alive hands over first: gyre leave. A node that was removed cannot come back; \
+            start it with a new data directory.
             """)
 
     @OptionGroup var cluster: ClusterOptions
     @Argument(help: "The node's name or NodeID.") var name: String
     @Flag(help: "Wait until its replicas are restored.") var wait = false
-    @Flag(help: "Even when it is alive, or fewer nodes are left than replicas are wanted.") var force = false
+    @Flag(help: "Even when it is alive, has the last copy of keys, or fewer nodes are left than replicas are wanted.")
+    var force = false
 
     func run() async throws {
         try await self.cluster.withClient { client in
             let node = try await client.member(self.name).node
-            try await client.change(.remove(self.name), isForced: self.force)
+            let lost = try await client.remove(self.name, isForced: self.force)
             if self.wait {
                 try await ChangeWaiter(client: client, isQuiet: self.cluster.json).wait("remove \(self.name)") {
                     status in
@@ -185,8 +194,8 @@ struct RemoveCommand: AsyncParsableCommand {
                 }
             }
             announce(
-                self.wait ? "\(self.name) is removed, and its replicas are restored" : "\(self.name) is removed",
-                json: self.cluster.json, [("node", .text(self.name)), ("done", .bool(self.wait))])
+                "\(self.name) is removed" + (self.wait && lost == nil ? ", and its replicas are restored" : ""),
+                lost: lost, json: self.cluster.json, [("node", .text(self.name)), ("done", .bool(self.wait))])
         }
     }
 }
@@ -205,11 +214,12 @@ struct ReplaceCommand: AsyncParsableCommand {
     @Argument(help: "The node to be replaced: name or NodeID.") var old: String
     @Option(name: .customLong("with"), help: "The new node: name or NodeID.") var new: String
     @Flag(help: "Wait until it is done.") var wait = false
+    @Flag(help: "Even when the old node is dead and has the last copy of keys.") var force = false
 
     func run() async throws {
         try await self.cluster.withClient { client in
             let (old, new) = (try await client.member(self.old).node, try await client.member(self.new).node)
-            try await client.replace(self.old, with: self.new)
+            let lost = try await client.replace(self.old, with: self.new, isForced: self.force)
             if self.wait {
                 try await ChangeWaiter(client: client, isQuiet: self.cluster.json).wait("replace \(self.old)") {
                     status in
@@ -220,7 +230,7 @@ struct ReplaceCommand: AsyncParsableCommand {
             announce(
                 self.wait
                     ? "\(self.new) has taken the place of \(self.old)" : "\(self.new) takes the place of \(self.old)",
-                json: self.cluster.json,
+                lost: lost, json: self.cluster.json,
                 [("old", .text(self.old)), ("new", .text(self.new)), ("done", .bool(self.wait))])
         }
     }
