@@ -24,6 +24,8 @@ struct Race {
         var context: VersionVector?
         /// How often it renews its hold before it writes, as a long script does.
         var renewals = 0
+        /// The life of its node in which it has read. It runs in that process, and ends with it.
+        var life: UInt64 = 0
         var isOver = false
         /// Whether it was told for certain what became of its wish.
         var isTold = false
@@ -94,6 +96,8 @@ extension SimWorld {
             request = .put(
                 PutRequest(
                     id: id, name: race.name, seen: .overwrite, value: ByteBuffer(string: "\(runner)"), ifAbsent: true))
+        } else if race.runners[runner].context != nil, race.runners[runner].life != self.nodes[node].lives {
+            return
         } else if race.runners[runner].renewals > 0 {
             self.races[number].runners[runner].renewals -= 1
             self.queue.schedule(.race(number, runner: runner), after: .milliseconds(500))
@@ -130,6 +134,7 @@ extension SimWorld {
         case .found(let record):
             guard let siblings = try? Siblings(encoded: record) else { return }
             self.races[number].runners[runner].context = siblings.context
+            self.races[number].runners[runner].life = self.nodes[race.runners[runner].node].lives
             if self.raceRandom.chance(1, in: 3) { self.races[number].runners[runner].renewals = 10 }
             return self.queue.schedule(
                 .race(number, runner: runner), after: .microseconds(self.raceRandom.within(1...50)))
