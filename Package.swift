@@ -266,12 +266,12 @@ let package = Package(
             data: ["Seeds"]
         ),
         tests("ScenarioTests", ["GyreSimulator"], data: ["Scenarios", "Sweeps"]),
-        // Breaks real nodes and checks what they promised (Tests/steps/50 to 55). Never installed.
+        // Breaks real nodes and checks what they promised (Tests/torture.sh). Never installed.
         .executableTarget(
             name: "gyre-torture",
             dependencies: [
                 "CLevelDB", "GyreBase", "GyreCausality", "GyreClient", "GyreLevelDB", "GyreMembership", "GyreMessages",
-                "GyreRing", "GyreStorage", nioCore, nioPosix,
+                "GyreRing", "GyreStorage", "TestSocket", nioCore, nioPosix,
             ],
             path: "Tests/Torture",
             swiftSettings: settings

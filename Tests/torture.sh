@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What Tests/steps/50 to 55 share: `torture WORDS…` runs the tool of that name (built by `Tests/run build`) on nodes of the release
+# What the steps that break nodes share: `torture WORDS…` runs the tool of that name (built by `Tests/run build`) on nodes of the release
 # binary, since their speed is part of what is promised. Sourced, never run.
 
 set -euo pipefail

@@ -20,7 +20,8 @@ package final class TestSocket: Sendable {
 
     /// Connects to a port of 127.0.0.1; `receiveBytes` bounds what the system takes in for a client that does not read.
     package init(port: UInt16, waitSeconds: Int, receiveBytes: Int32? = nil) throws {
-        self.descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        // A process that the test starts must not keep the connection open.
+        self.descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         limitWaits(self.descriptor, seconds: waitSeconds)
         if var bytes = receiveBytes {
             setsockopt(self.descriptor, SOL_SOCKET, SO_RCVBUF, &bytes, socklen_t(MemoryLayout<Int32>.size))

@@ -11,18 +11,31 @@ final class TestCluster {
     let directory: String
     /// Where each node listens.
     let addresses: [String]
+    /// Where each node serves Redis clients on 127.0.0.1; empty if they do not.
+    let redisPorts: [UInt16]
     /// Further words for `gyre serve`, from the next start on.
     var options: [String] = []
     private var processes: [ChildProcess?]
     private var commands = 0
+    /// Whether each node has a user and an address of its own, which `Network` needs.
+    private let isApart: Bool
 
-    init(name: String, count: Int = 3) throws {
+    init(name: String, count: Int = 3, speaksRedis: Bool = false, isApart: Bool = false) throws {
         let own = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().deletingLastPathComponent()
         self.binary = ProcessInfo.processInfo.environment["GYRE_BINARY"] ?? own.appendingPathComponent("gyre").path
         self.directory = NSTemporaryDirectory() + "gyre-torture-\(name)-\(getpid())"
         try FileManager.default.createDirectory(atPath: self.directory, withIntermediateDirectories: true)
-        self.addresses = try Self.freePorts(count).map { "127.0.0.1:\($0)" }
+        // In a network of its own nobody listens yet, and loopback is still down.
+        let ports = isApart ? (0..<2 * count).map { UInt16(20_000 + $0) } : try Self.freePorts(2 * count)
+        self.addresses = (0..<count).map { "\(isApart ? Network.host($0) : "127.0.0.1"):\(ports[$0])" }
+        self.redisPorts = speaksRedis ? Array(ports.suffix(count)) : []
+        self.isApart = isApart
         self.processes = Array(repeating: nil, count: count)
+        guard isApart else { return }
+        // The users of the nodes may not be let into the folder of the binary.
+        let original = URL(fileURLWithPath: self.binary).resolvingSymlinksInPath().path
+        try FileManager.default.copyItem(atPath: original, toPath: self.directory + "/gyre")
+        chmod(self.directory, 0o1777)
     }
 
     /// What people call node `index`.
@@ -36,8 +49,11 @@ final class TestCluster {
         var arguments = ["serve", "--name", self.name(index), "--data", self.data(index)]
         arguments += ["--listen", self.addresses[index], "--durability", "always"] + self.options
         for seed in seeds ?? Array(self.addresses.indices) { arguments += ["--seed", self.addresses[seed]] }
+        if !self.redisPorts.isEmpty { arguments += ["--resp", "127.0.0.1:\(self.redisPorts[index])"] }
+        if self.isApart { arguments = ["--reuid", "\(Network.user(index))", self.directory + "/gyre"] + arguments }
         self.processes[index] = try ChildProcess(
-            self.binary, arguments, out: self.data(index) + ".out", error: self.data(index) + ".log")
+            self.isApart ? "/usr/bin/setpriv" : self.binary, arguments, out: self.data(index) + ".out",
+            error: self.data(index) + ".log")
     }
 
     /// Waits for the node's `ready` line; says how long after its start that came.

@@ -18,13 +18,15 @@ enum Torture {
                gyre-torture refill [--keys 1000000]
                gyre-torture ring [--keys 1000000] [--value 1000] [--rate 1000] [--timed 1]
                gyre-torture cancel [--kills 10] [--rate 500] [--seed S]
+               gyre-torture redis [--nodes 3] [--seconds 35] [--cuts 0] [--seed S]
         Each starts nodes of its own on loopback, and ends them. --keep leaves data and logs where they are.
         ring: --timed 0 only tells what depends on the machine's speed. handoff: --signal 9 kills. damage: --full 1 lets 100,000 keys differ as well.
+        redis: --cuts 1 cuts the network as well, as root under `unshare --net`.
         """
 
     private static let commands = [
         "durability", "availability", "conflicts", "corruption", "start", "handoff", "damage", "refill", "cancel",
-        "ring",
+        "ring", "redis",
     ]
 
     static func main() async {
@@ -42,9 +44,12 @@ enum Torture {
                 switch words.command {
                 case "handoff": max(4, words.number("nodes", or: 5))
                 case "ring": RingChange.most
+                case "redis": max(3, words.number("nodes", or: 3))
                 default: 3
                 }
-            let cluster = try TestCluster(name: words.command, count: count)
+            let cluster = try TestCluster(
+                name: words.command, count: count, speaksRedis: words.command == "redis",
+                isApart: words.command == "redis" && words.number("cuts", or: 0) == 1)
             let result = await Result.catching { try await self.run(words, cluster) }
             var hasHeld = true
             if case .failure(let error) = result {
@@ -72,6 +77,7 @@ enum Torture {
         case "refill": try await Rebuild(words, cluster).run()
         case "ring": try await RingChange(words, cluster).run()
         case "cancel": try await Cancel(words, cluster).run()
+        case "redis": try await RedisRun(words, cluster).run()
         default: try await Start(cluster).run()
         }
     }

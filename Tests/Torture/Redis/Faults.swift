@@ -1,0 +1,81 @@
+import Glibc
+import GyreBase
+
+/// What is done to the nodes under the Redis clients. Each fault ends with all nodes running.
+struct Faults {
+    enum Kind: CaseIterable {
+        /// One node is away, by SIGTERM or by SIGKILL.
+        case stop, kill
+        /// One node stands still: for less than the others keep what it holds, or until they take it for dead.
+        case stall, pause
+        /// All nodes are restarted in turn, as docs/upgrade.md says.
+        case roll
+        /// One node misses writes, all others are killed, and it comes back first.
+        case alone
+        /// The network loses one node, the way between two, or the way between two halves.
+        case isolate, sever, split
+
+        var isCut: Bool { [.isolate, .sever, .split].contains(self) }
+        /// Whether a key may be without most of its owners.
+        var isWide: Bool { self == .alone || self.isCut }
+    }
+
+    let cluster: TestCluster
+    let network: Network?
+    var random: SeededRandom
+    /// No promise here is about speed.
+    static let patience = Duration.seconds(90)
+
+    /// Does it to nodes that the seed chooses, and waits until all are normal again. Says what it was.
+    mutating func inflict(_ kind: Kind) async throws -> String {
+        let nodes = self.cluster.addresses.indices.shuffled(using: &self.random)
+        let (one, others) = (nodes[0], Array(nodes.dropFirst()))
+        var victims = [one]
+        switch kind {
+        case .stop: try await self.restart(one, SIGTERM, after: .seconds(2))
+        case .kill: try await self.restart(one, SIGKILL, after: .milliseconds(self.random.within(0...2_000)))
+        case .stall, .pause:
+            self.cluster.signal(one, SIGSTOP)
+            try await Task.sleep(for: .milliseconds(self.random.within(kind == .stall ? 300...1_500 : 5_000...6_000)))
+            self.cluster.signal(one, SIGCONT)
+        case .roll:
+            victims = nodes
+            for node in nodes {
+                try await self.restart(node, SIGTERM, after: .milliseconds(300))
+                try await self.cluster.waitUntilNormal(within: Self.patience)
+            }
+        case .alone:
+            try await self.cluster.stop(one, SIGKILL)
+            try await Task.sleep(for: .seconds(3))
+            try await self.cluster.killTogether(others)
+            try await self.start([one])
+            try await Task.sleep(for: .seconds(3))
+            try await self.start(others)
+        case .isolate: try await self.network?.cut([one], from: others, for: self.cutTime())
+        case .sever:
+            victims = Array(nodes.prefix(2))
+            try await self.network?.cut([one], from: [others[0]], for: self.cutTime())
+        case .split:
+            victims = Array(nodes.prefix(nodes.count / 2))
+            try await self.network?.cut(victims, from: Array(nodes.dropFirst(victims.count)), for: self.cutTime())
+        }
+        try self.cluster.expectRunning()
+        try await self.cluster.waitUntilNormal(within: Self.patience)
+        return "\(kind) \(victims.map(self.cluster.name).joined(separator: " "))"
+    }
+
+    func start(_ nodes: [Int]) async throws {
+        for node in nodes { try self.cluster.start(node) }
+        for node in nodes { try await self.cluster.ready(node, within: Self.patience) }
+    }
+
+    private func restart(_ node: Int, _ signal: Int32, after time: Duration) async throws {
+        let code = try await self.cluster.stop(node, signal)
+        try demand(signal == SIGKILL || code == 0, "asked to stop, \(self.cluster.name(node)) ended with \(code)")
+        try await Task.sleep(for: time)
+        try await self.start([node])
+    }
+
+    /// Shorter or longer than nodes take to hold each other dead, and far below the two minutes that a `DEL` is remembered.
+    private mutating func cutTime() -> Duration { .milliseconds(self.random.within(2_000...12_000)) }
+}

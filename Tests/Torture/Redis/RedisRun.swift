@@ -1,0 +1,196 @@
+import Foundation
+import GyreBase
+import Synchronization
+
+/// Redis clients count, lock, transact and pass jobs through all nodes while these fail; then their history is judged.
+///
+/// No judge knows a time limit: what is slow is waited for, and what got no answer may have happened or not.
+struct RedisRun {
+    private let seconds: Int
+    private let hasCuts: Bool
+    private let seed: UInt64
+    private let isKept: Bool
+    private let cluster: TestCluster
+    private let recorder = Recorder()
+
+    init(_ words: Words, _ cluster: TestCluster) {
+        self.seconds = words.number("seconds", or: 35)
+        self.hasCuts = words.number("cuts", or: 0) == 1
+        self.seed = words.seed
+        self.isKept = words.isKept
+        self.cluster = cluster
+    }
+
+    func run() async throws {
+        say("redis: seed \(self.seed), \(self.cluster.addresses.count) nodes, \(self.seconds) s, N=3 W=2 R=2")
+        say("  the judges find the fault in each of \(try Forgeries.check()) forged histories")
+        let network = self.hasCuts ? try await Network(self.cluster) : nil
+        var faults = Faults(cluster: self.cluster, network: network, random: SeededRandom(seed: self.seed))
+        try await faults.start(Array(self.cluster.addresses.indices))
+        try await self.cluster.waitUntilNormal(within: Faults.patience)
+        let clients = self.startClients()
+        defer { self.recorder.isOver.store(true, ordering: .relaxed) }
+        try await self.serve(clients, rounds: 10)
+        try await self.inflict(&faults)
+        try await self.serve(clients, rounds: 1)
+        self.recorder.isOver.store(true, ordering: .relaxed)
+        try await wait(Faults.patience, until: "the clients end") { self.recorder.count("ended") == clients.count }
+        try await self.readBack()
+        try self.cluster.expectRunning()
+        try self.judge(self.recorder.history.withLock { $0 })
+    }
+
+    // MARK: - Clients
+
+    /// One client of each kind for each node; their names.
+    private func startClients() -> [String] {
+        let rounds: [(name: String, pause: Int, round: @Sendable (RedisUser) -> Bool)] =
+            [
+                ("members a", 8, Members.round), ("members b", 8, Members.round), ("tickets", 15, Tickets.round),
+                ("locks", 15, Locks.round), ("swaps", 10, Swaps.round), ("batches", 60, Writes.batch),
+                ("producer", 25, Queues.produce),
+            ] + Queues.Kind.allCases.map { kind in ("\(kind)", 0, { @Sendable in Queues.consume(kind, $0) }) }
+        var names: [String] = []
+        for node in self.cluster.addresses.indices {
+            for (kind, pause, round) in rounds {
+                let name = "\(kind) at \(self.cluster.name(node))"
+                names.append(name)
+                self.spawn(node, names.count) { user in user.work(name, pause: pause) { round(user) } }
+            }
+            let name = "messages at \(self.cluster.name(node))"
+            names.append(name)
+            self.spawn(node, names.count) { user in
+                // The first node listens to itself, each other one is heard by the node before it.
+                let other = max(0, node - 1)
+                let listener = RedisUser(node: other, ports: user.ports, recorder: user.recorder, random: user.random)
+                let ear = RedisLink(port: user.ports[other], waitSeconds: 2)
+                user.work(name, pause: 40) { Writes.tell(user, listener, ear, channel: name) }
+            }
+        }
+        return names
+    }
+
+    private func spawn(_ node: Int, _ number: Int, _ body: @escaping @Sendable (RedisUser) -> Void) {
+        let random = SeededRandom(seed: self.seed).split("client", index: UInt64(number))
+        Thread.detachNewThread { [ports = self.cluster.redisPorts, recorder = self.recorder] in
+            body(RedisUser(node: node, ports: ports, recorder: recorder, random: random))
+            recorder.next("ended")
+        }
+    }
+
+    /// Waits until each client was served so many more times.
+    private func serve(_ clients: [String], rounds: Int) async throws {
+        var waiting = clients.map { (name: $0, goal: self.recorder.count($0) + rounds) }
+        try await wait(Faults.patience, until: "all nodes are up, and serve \(waiting.map(\.name))") {
+            waiting.removeAll { self.recorder.count($0.name) >= $0.goal }
+            return waiting.isEmpty
+        }
+    }
+
+    // MARK: - Faults
+
+    /// Each kind once, however long that takes, and then any until the time is up.
+    ///
+    /// Of three nodes every write needs two, so all promises hold throughout. More nodes have fallbacks and can write on two
+    /// sides: there the faults that allow that are kept for the second half.
+    private func inflict(_ faults: inout Faults) async throws {
+        let kinds = Faults.Kind.allCases.filter { self.hasCuts || !$0.isCut }
+        let hasFallbacks = self.cluster.addresses.count > 3
+        let stages = hasFallbacks ? [kinds.filter { !$0.isWide }, kinds.filter(\.isWide)] : [kinds]
+        let start = self.recorder.now
+        for (stage, kinds) in stages.enumerated() {
+            // A kill finds something only in the moment between two writes, so there are more of those.
+            var deck = (kinds + [.kill, .kill]).shuffled(using: &faults.random)
+            let end = start + self.seconds * 1_000_000 * (stage + 1) / stages.count
+            while !deck.isEmpty || self.recorder.now < end {
+                let kind = deck.popLast() ?? kinds[Int(faults.random.below(UInt64(kinds.count)))]
+                let began = self.recorder.now
+                let name = try await faults.inflict(kind)
+                let ended = self.recorder.now
+                self.recorder.history.withLock { history in
+                    history.faults.append((name, began...ended))
+                    if hasFallbacks { history.freshUntil = min(history.freshUntil, began) }
+                    if hasFallbacks, kind.isWide { history.exclusiveUntil = min(history.exclusiveUntil, began) }
+                }
+                // A node that was started holds no key for 2.2 s. The next fault comes within that time, or after it.
+                try await Task.sleep(for: .milliseconds(faults.random.within(500...3_000)))
+            }
+        }
+    }
+
+    // MARK: - The end
+
+    /// Reads every key once more, through all nodes.
+    private func readBack() async throws {
+        if self.cluster.addresses.count > 3 {
+            // What fallbacks have acknowledged is promised to a read only when its owners have it.
+            try await wait(.seconds(600), every: .seconds(1), until: "all hints are handed over") {
+                try await self.cluster.hintsPending() == 0
+            }
+            _ = try await self.cluster.repair()
+        }
+        let history = self.recorder.history.withLock { $0 }
+        var reads: [@Sendable (RedisUser) -> [Event]] = []
+        for events in history.byKey(.add, .write, .count, .swap) {
+            let (verb, key, item) = (events[0].verb, events[0].key, events[0].item)
+            reads.append { user in
+                switch verb {
+                case .add: [Members.read(key, user)]
+                case .write: [Writes.look(key, count: item ?? 1, user)]
+                default: [user.ask(verb == .count ? .total : .latest, key, nil, ["GET", key], RedisUser.value)]
+                }
+            }
+        }
+        for kind in Queues.Kind.allCases { reads.append { Queues.rests(kind, $0) } }
+        let readers = 3 * self.cluster.addresses.count
+        for reader in 0..<readers {
+            self.spawn(reader / 3, reader) { [reads] user in
+                for index in stride(from: reader, to: reads.count, by: readers) { Self.readFinally(reads[index], user) }
+            }
+        }
+        try await wait(.seconds(600), until: "every key is read once more") {
+            try demand(self.recorder.count("unread") == 0, "all nodes are up, and a key cannot be read")
+            return self.recorder.count("read") == reads.count
+        }
+    }
+
+    /// A read may time out on a busy machine, which says nothing about what is stored.
+    private static func readFinally(_ read: (RedisUser) -> [Event], _ user: RedisUser) {
+        let deadline = ContinuousClock.now + Faults.patience
+        while .now < deadline {
+            let events = user.link.open() ? read(user) : []
+            let isRead = !events.isEmpty && events.allSatisfy { $0.outcome == .done }
+            for var event in events where isRead || event.oddity != nil {
+                event.isFinal = isRead
+                user.record(event)
+            }
+            if isRead {
+                user.recorder.next("read")
+                return
+            }
+            user.rest(100)
+        }
+        user.recorder.next("unread")
+    }
+
+    private func judge(_ history: History) throws {
+        say("  faults: \(history.faults.map(\.name).joined(separator: ", "))")
+        let verbs = Dictionary(grouping: history.events, by: \.verb)
+        let figures = Event.Verb.allCases.map { verb in
+            (
+                verb,
+                [.done, .refused, .unknown].map { outcome in verbs[verb, default: []].count { $0.outcome == outcome } }
+            )
+        }
+        say("  done/refused/unknown: " + figures.map { "\($0) \($1[0])/\($1[1])/\($1[2])" }.joined(separator: ", "))
+        let verdict = Verdict(history)
+        for line in verdict.lines { say(line) }
+        let file = self.cluster.directory + "/history.txt"
+        if self.isKept || !verdict.breaches.isEmpty {
+            try history.text.write(toFile: file, atomically: false, encoding: .utf8)
+        }
+        try demand(
+            verdict.breaches.isEmpty, "\(verdict.breaches.count) promises are broken; seed \(self.seed), \(file)")
+        for (verb, counts) in figures { try demand(counts[0] > 0, "no '\(verb)' was acknowledged, so none was judged") }
+    }
+}
