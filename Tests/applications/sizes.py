@@ -1,0 +1,214 @@
+"""Applications at real sizes: a thousand jobs that are due at once, arguments of 100 KB, a worker at each node, and the calls that tidy up.
+
+usage: sizes.py PORT,PORT,… [--list | NAME …]
+"""
+
+import asyncio
+import multiprocessing
+import random
+import sys
+import time
+from datetime import UTC, datetime
+from uuid import uuid4
+
+import checks
+from redis import Redis
+
+ports = [int(port) for port in sys.argv[1].split(",")]
+urls = [f"redis://127.0.0.1:{port}" for port in ports]
+# As docs/works-with.md says: a large addBulk takes longer than the five seconds after which BullMQ would send it again.
+patient = [{"connection": f"{url}?socket_timeout=120"} for url in urls]
+JOBS = 1000
+# Some libraries compress what they store.
+LARGE = random.Random(1).randbytes(50_000).hex()
+
+
+def argument(number):
+    return LARGE if number % 100 == 0 else "small"
+
+
+def join(text, number):
+    return text + str(number)
+
+
+def keys(pattern):
+    return sorted(Redis(port=ports[-1], decode_responses=True).keys(pattern))
+
+
+def bullmq_jobs(count, options):
+    return [{"name": "job", "data": {"number": number, "text": argument(number)}, "opts": dict(options)} for number in range(count)]
+
+
+def bullmq_due_together():
+    from bullmq import Queue, Worker
+
+    async def use():
+        done = []
+
+        async def work(job, _):
+            done.append((job.data["number"], job.data["text"]))
+
+        queue = Queue("due", patient[0])
+        await queue.addBulk(bullmq_jobs(JOBS, {"delay": 1}))
+        assert await queue.getDelayedCount() == JOBS
+        workers = [Worker("due", work, options | {"concurrency": 2}) for options in patient]
+        while await queue.getCompletedCount() < JOBS:
+            # The counts are not read as one step, so only a queue that stays empty has lost jobs.
+            for _ in range(20):
+                await asyncio.sleep(0.1)
+                if await queue.getJobCountByTypes("delayed", "waiting", "active") or await queue.getCompletedCount() == JOBS:
+                    break
+            else:
+                raise AssertionError(f"{len(done)} of {JOBS} jobs have run, and the queue is empty")
+        assert sorted(done) == [(number, argument(number)) for number in range(JOBS)]
+        for worker in workers:
+            await worker.close()
+        assert len(await queue.clean(0, JOBS, "completed")) == JOBS
+        assert keys("bull:due:[0-9]*") == []
+        await queue.close()
+
+    asyncio.run(use())
+
+
+def bullmq_drain_and_obliterate():
+    from bullmq import Queue
+
+    async def use():
+        queue, other = Queue("upkeep", patient[0]), Queue("upkeep", patient[-1])
+        await queue.addBulk(bullmq_jobs(JOBS // 2, {}) + bullmq_jobs(JOBS // 2, {"delay": 3_600_000}))
+        await other.drain(delayed=True)
+        assert await queue.getJobCountByTypes("delayed", "waiting") == 0 and keys("bull:upkeep:[0-9]*") == []
+        await queue.addBulk(bullmq_jobs(JOBS, {}))
+        await other.obliterate()
+        assert keys("bull:upkeep:*") == []
+        for one in (queue, other):
+            await one.close()
+
+    asyncio.run(use())
+
+
+def rq_work(port):
+    from rq import SimpleWorker
+
+    SimpleWorker(["due"], connection=Redis(port=port)).work(burst=True, logging_level="WARNING")
+
+
+def rq_due_together():
+    from rq import Queue
+    from rq.scheduler import RQScheduler
+
+    connection = Redis(port=ports[0])
+    queue = Queue("due", connection=connection)
+    jobs = [queue.enqueue_at(datetime.now(UTC), "operator.add", argument(number), str(number)) for number in range(JOBS)]
+    scheduler = RQScheduler([queue], connection=Redis(port=ports[-1]))
+    scheduler.acquire_locks()
+    scheduler.enqueue_scheduled_jobs()
+    scheduler.release_locks()
+    assert len(queue) == JOBS
+    with multiprocessing.Pool(len(ports)) as pool:
+        pool.map(rq_work, ports, chunksize=1)
+    assert [job.return_value() for job in jobs] == [join(argument(number), number) for number in range(JOBS)]
+    assert len(queue) == 0 and queue.finished_job_registry.count == JOBS
+
+
+def rq_empty():
+    from rq import Queue
+
+    queue = Queue("upkeep", connection=Redis(port=ports[0]))
+    queue.enqueue_many([Queue.prepare_data("builtins.len", [argument(number)], job_id=f"upkeep{number}") for number in range(JOBS)])
+    assert Queue("upkeep", connection=Redis(port=ports[-1])).empty() == JOBS
+    assert len(queue) == 0 and keys("rq:job:upkeep*") == []
+
+
+def celery_task(url):
+    from celery import Celery
+
+    return Celery("sizes", broker=f"{url}/3", backend=f"{url}/3").task(join, name="join", shared=False)
+
+
+def celery_work(url):
+    celery_task(url).app.worker_main(["--quiet", "worker", "--pool=solo", "--without-mingle", "--without-gossip", f"--hostname={uuid4()}"])
+
+
+def celery_workers_and_purge():
+    task = celery_task(urls[0])
+    for number in range(JOBS):
+        task.apply_async((argument(number), number), ignore_result=True)
+    assert celery_task(urls[-1]).app.control.purge() == JOBS
+    workers = [multiprocessing.Process(target=celery_work, args=(url,)) for url in urls]
+    for worker in workers:
+        worker.start()
+    try:
+        # Each result is awaited while it is written, so the message about it must not come first.
+        for number in range(0, JOBS, 10):
+            assert task.delay(argument(number), number).get(timeout=30) == join(argument(number), number)
+    finally:
+        for worker in workers:
+            worker.kill()
+
+
+def huey_due_together():
+    from huey import RedisHuey
+
+    apps = [RedisHuey("due", port=port, results=False) for port in ports]
+    done = []
+    tasks = [app.task(name="note")(lambda text, number: done.append((number, text))) for app in apps]
+    for number in range(JOBS):
+        apps[0].add_schedule(tasks[0].s(argument(number), number, delay=-1))
+    consumers = [app.create_consumer(workers=2, periodic=False, check_worker_health=False, initial_delay=0.01) for app in apps]
+    for consumer in consumers:
+        consumer.start()
+    try:
+        while len(done) < JOBS:
+            time.sleep(0.05)
+    finally:
+        for consumer in consumers:
+            consumer.stop()
+    assert sorted(done) == [(number, argument(number)) for number in range(JOBS)]
+    apps[-1].flush()
+    assert keys("huey.*due") == []
+
+
+def cacheops_invalidation():
+    import django
+    from django.conf import settings
+    from django.core.management import call_command
+
+    settings.configure(
+        INSTALLED_APPS=["django.contrib.contenttypes", "django.contrib.auth", "cacheops"],
+        DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
+        CACHEOPS_REDIS=f"{urls[0]}/4",
+        CACHEOPS={"auth.group": {"ops": "all", "timeout": 1000}},
+    )
+    django.setup()
+    call_command("migrate", verbosity=0)
+    from cacheops import invalidate_model
+    from django.contrib.auth.models import Group
+
+    def names(count):
+        """Each of these queries is a key of its own, and all depend on the one row."""
+        return {row.name for number in range(count) for row in Group.objects.filter(pk=group.pk)[: number + 1]}
+
+    group = Group.objects.create(name="first")
+    assert names(JOBS) == {"first"}
+    Group.objects.update(name="behind the cache")
+    assert names(10) == {"first"}
+    group.name = "second"
+    group.save()
+    cache = Redis(port=ports[-1], db=4)
+    assert cache.keys("q:*") == []
+    assert names(100) == {"second"} and len(cache.keys("q:*")) == 100
+    invalidate_model(Group)
+    assert cache.keys("q:*") == []
+
+
+ALL = [
+    bullmq_due_together,
+    bullmq_drain_and_obliterate,
+    rq_due_together,
+    rq_empty,
+    celery_workers_and_purge,
+    huey_due_together,
+    cacheops_invalidation,
+]
+checks.run(ALL)
