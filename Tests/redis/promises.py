@@ -1,0 +1,213 @@
+"""What counters, transactions and scripts promise, tried through four nodes, so that the node that is asked is not always an owner.
+
+usage: promises.py GYRE [NAME…]
+"""
+
+import hashlib
+import socket
+import struct
+import sys
+import tempfile
+import time
+import traceback
+from concurrent.futures import ThreadPoolExecutor
+
+from nodes import Error, cluster, settle, until
+
+GYRE = sys.argv[1]
+SET_ALL = "for i=1,tonumber(ARGV[2]) do redis.call('set',ARGV[1]..i,i) end"
+
+
+def together(*jobs):
+    with ThreadPoolExecutor(len(jobs)) as pool:
+        return [future.result() for future in [pool.submit(job) for job in jobs]]
+
+
+def is_error(reply, code):
+    return isinstance(reply, Error) and reply.startswith(code)
+
+
+def watch_protects_beside_any_command(nodes):
+    others = [
+        ["PUBLISH", "c", "x"], ["MSET", "w:a", 1, "w:b", 2], ["MGET", "w:a", "w:b"], ["TIME"], ["DEL", "w:a", "w:b"], ["INFO", "server"],
+        ["EVAL", "return redis.call('INCR', KEYS[1])", 1, "w:c"], ["RENAME", "w:a", "w:b"], ["EXISTS", "w:a", "w:b"], ["SELECT", 0],
+    ]  # fmt: skip
+    for other in others:
+        key = f"watched:{other[0]}"
+
+        def add(node, key=key, other=other):
+            client, done = node.client(), 0
+            for _ in range(25):
+                assert client("WATCH", key) == "OK"
+                reply = client.multi(["SET", key, int(client("GET", key) or 0) + 1], other)
+                assert reply is None or reply[0] == "OK" and len(reply) == 2, reply
+                done += reply is not None
+            return done
+
+        done = sum(together(*(lambda node=node: add(node) for node in nodes)))
+        assert done > 0 and nodes[0].client()("GET", key) == str(done), (other, done, nodes[0].client()("GET", key))
+
+
+def what_cannot_be_isolated_is_refused(nodes):
+    client = nodes[0].client()
+    for other in (["KEYS", "*"], ["FLUSHDB"], ["SCAN", 0], ["DBSIZE"], ["RANDOMKEY"], ["GYRE.PUT", "redis", "iso", 2]):
+        client("WATCH", "iso")
+        assert is_error(client.multi(["SET", "iso", 1], other), "EXECABORT"), other
+    assert is_error(client("WATCH", *range(4097)), "ERR at most 4096")
+    assert client.multi(["SET", "iso", 1]) is None, "a refused WATCH protects nothing"
+    assert client.pipeline([["WATCH", "iso"], ["SET", "iso", 0]]) == ["OK", "OK"]
+    assert client.multi(["SELECT", 1], ["SET", "iso", 1]) is None
+    assert client("GET", "iso") == "0", "an aborted EXEC selects no database"
+
+
+def a_push_follows_the_writes_before_it(nodes):
+    script = "redis.call('HSET', KEYS[1], 'data', ARGV[1]) redis.call('LPUSH', KEYS[2], KEYS[1])"
+    data = "x" * 20_000
+
+    def watched(client, job):
+        client("WATCH", job)
+        return client.multi(["HSET", job, "data", data], ["LPUSH", "queue", job])
+
+    ways = [
+        lambda client, job: client.multi(["HSET", job, "data", data], ["LPUSH", "queue", job]),
+        lambda client, job: client("EVAL", script, 2, job, "queue", data),
+        watched,
+    ]
+
+    def produce():
+        client = nodes[0].client()
+        for number in range(150):
+            assert not isinstance(ways[number % 3](client, f"job:{number}"), Error)
+
+    def work():
+        client = nodes[1].client()
+        return [job for _, job in (client("BRPOP", "queue", 30) for _ in range(150)) if not client("EXISTS", job)]
+
+    missing = together(produce, work)[1]
+    assert not missing, f"{len(missing)} jobs were in the queue before their hashes"
+
+
+def a_message_follows_the_writes_before_it(nodes):
+    listener, reader, client = nodes[1].client(), nodes[1].client(), nodes[0].client()
+    listener("SUBSCRIBE", "results")
+    for number in range(100):
+        commands = [["SET", f"result:{number}", "v"], ["PUBLISH", "results", f"result:{number}"]]
+        commands = [commands, [["MULTI"], *commands, ["EXEC"]], [["MULTI"], ["INCR", "n"], *commands, ["EXEC"]]][number % 3]
+        client.send(commands)
+        assert reader("GET", listener.reply()[2]) == "v", commands
+        for _ in commands:
+            client.reply()
+
+
+def an_exec_outlives_its_client(nodes):
+    client = nodes[0].client()
+    client.send([["MULTI"], *(["RPUSH", f"chain:{number}", "x"] for number in range(200)), ["EXEC"]])
+    reader = nodes[1].client()
+    until(lambda: reader("EXISTS", "chain:0"), "the EXEC has begun")
+    client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    client.close()
+    until(lambda: reader("EXISTS", "chain:199"), "the EXEC has ended", 20)
+
+
+def thousands_of_keys_are_one_script(nodes):
+    client = nodes[0].client()
+    keys = [f"many:{number}" for number in range(1, 4097)]
+    assert client("EVAL", SET_ALL, 0, "many:", 4096) is None
+    assert client("EVAL", "for _,k in ipairs(KEYS) do redis.call('incr',k) end", 4096, *keys) is None
+    assert nodes[1].client()("MGET", *keys) == [str(number + 1) for number in range(1, 4097)]
+    assert client("WATCH", *keys) == "OK"
+    assert client.multi(["DEL", *keys]) == [4096]
+    assert client("SADD", keys[-1], "m") == 1 and client("SUNIONSTORE", "union", *keys) == 1
+
+
+def a_limit_stops_a_script_without_effect(nodes):
+    client = nodes[0].client()
+    for rest in [
+        "pcall(redis.call, 'set', string.rep('k', 5000), 1)", "redis.pcall('get', '')", "redis.pcall('setrange', 'long', 9000000, 'x')",
+        "redis.call('set', 'long', string.rep('x', 9000000))", "redis.call('xreadgroup', 'group', 'g', 'c', 'streams', 's', '>')",
+        "coroutine.resume(coroutine.create(function() redis.call('get', '') end))",
+    ]:  # fmt: skip
+        reply = client("EVAL", f"redis.call('set', 'before', 1) {rest} redis.call('set', 'behind', 1)", 0)
+        assert isinstance(reply, Error) and client("EXISTS", "before", "behind") == 0, (rest, reply)
+    assert client("EVAL", "redis.call('set', 'before', 1) return redis.pcall('nope')['err'] ~= nil", 0) == 1, "a probe is no limit"
+    assert is_error(client("EVAL", "redis.call('set', 'kept', 'x') redis.call('incr', 'kept')", 0), "ERR value is not")
+    assert client("GET", "kept") == "x", "after an error that Redis has too, earlier writes stay"
+
+
+def a_script_is_known_once_it_was_sent(nodes):
+    clients = [node.client() for node in nodes]
+    for number in range(40):
+        script = f"return {number}"
+        digest = hashlib.sha1(script.encode()).hexdigest()
+        first = ["EVAL", script, 1, "s:a"] if number % 2 else ["SCRIPT", "LOAD", script]
+        assert clients[0].pipeline([["GET", "s:a"], first, ["EVALSHA", digest, 1, "s:b"]])[2] == number
+        assert [client("EVALSHA", digest, 0) for client in clients] == [number] * 4
+    loaded = hashlib.sha1(b"return 77").hexdigest()
+    assert clients[0].multi(["SCRIPT", "LOAD", "return 77"], ["EVALSHA", loaded, 0]) == [loaded, 77]
+    assert clients[1]("SCRIPT", "FLUSH") == "OK"
+    assert [client("SCRIPT", "EXISTS", digest) for client in clients] == [[0]] * 4
+    assert all(is_error(client("EVALSHA", digest, 0), "NOSCRIPT") for client in clients)
+    assert clients[2]("EVAL", script, 0) == number
+    assert [client("EVALSHA", digest, 0) for client in clients] == [number] * 4
+
+
+def a_node_that_is_behind_loses_no_increment(nodes):
+    keys = [f"counter:{number}" for number in range(200)]
+    deleted = keys[::2]
+    client = nodes[0].client()
+    assert client.pipeline([["INCRBY", key, 100] for key in keys]) == [100] * 200
+    nodes[2].stop()
+    assert client.pipeline([["INCRBY", key, 50] for key in keys]) == [150] * 200
+    assert client.pipeline([["DEL", key] for key in deleted]) == [1] * 100
+    nodes[2].start()
+    behind = nodes[2].client()
+    until(lambda: behind("SET", "ready", 1) == "OK", "the node serves")
+    wanted = [1 if key in deleted else 151 for key in keys]
+    assert behind.pipeline([["INCR", key] for key in keys]) == wanted
+    wrong = [(key, value) for key, value, right in zip(keys, client("MGET", *keys), wanted, strict=True) if value != str(right)]
+    assert not wrong, (len(wrong), wrong[:3])
+    settle(GYRE, nodes)
+
+
+def a_node_alone_answers_nothing_from_its_copy(nodes):
+    client = nodes[2].client()
+    keys = [f"absent:{number}" for number in range(12)]
+    with nodes[0].paused(), nodes[1].paused(), nodes[3].paused():
+        # Once it takes the others for dead, it is refused at once.
+        def is_alone():
+            began = time.monotonic()
+            replies = client.pipeline([["SET", f"alone:{key}", 1, "NX"] for key in keys])
+            return all(is_error(reply, "UNAVAILABLE") for reply in replies) and time.monotonic() - began < 0.5
+
+        until(is_alone, "the others are dead")
+        for words in (["GET"], ["DEL"], ["SREM", "m"], ["EXPIRE", 5], ["RPOP"], ["GETDEL"], ["SET", "v", "XX"]):
+            for reply in client.pipeline([[words[0], key, *words[1:]] for key in keys]):
+                assert is_error(reply, "UNAVAILABLE"), (words, reply)
+        for key in keys:
+            assert is_error(client("EVAL", "return redis.call('get', KEYS[1])", 1, key), "UNAVAILABLE")
+
+
+def main():
+    tests = [
+        watch_protects_beside_any_command, what_cannot_be_isolated_is_refused, a_push_follows_the_writes_before_it,
+        a_message_follows_the_writes_before_it, an_exec_outlives_its_client, thousands_of_keys_are_one_script,
+        a_limit_stops_a_script_without_effect, a_script_is_known_once_it_was_sent, a_node_that_is_behind_loses_no_increment,
+        a_node_alone_answers_nothing_from_its_copy,
+    ]  # fmt: skip
+    tests = [test for test in tests if test.__name__ in sys.argv[2:]] or tests
+    failed = 0
+    with tempfile.TemporaryDirectory() as home, cluster(GYRE, home, 4) as nodes:
+        for test in tests:
+            began = time.monotonic()
+            try:
+                test(nodes)
+                print(f"ok: {test.__name__} ({time.monotonic() - began:.1f} s)")
+            except (AssertionError, OSError, TypeError):
+                failed += 1
+                print(f"FAILED: {test.__name__}\n{traceback.format_exc()[-600:]}")
+    print(f"{len(tests) - failed} passed, {failed} failed")
+    return failed > 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
