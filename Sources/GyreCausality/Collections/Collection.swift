@@ -45,7 +45,7 @@ package struct Collection: Equatable, Sendable {
     package private(set) var bytes = 0
     /// How many members have an end.
     private var ending = 0
-    /// The order of scores, for a sorted set that is kept for long.
+    /// The order of scores, for a sorted set that is kept for long or looked at after a change.
     private var ranks: Ranking?
 
     /// One without members.
@@ -87,6 +87,8 @@ package struct Collection: Equatable, Sendable {
     /// Makes looks by place and by score quick again after changes.
     package mutating func settle() {
         if self.isShifted || self.ranks != nil { self.settleAll() }
+        // Commands that add and look in turn would otherwise sort all members each time.
+        if self.kind == .sorted, self.ranks == nil, self.isChanged { self.ranks = Ranking(self.members) }
     }
 
     private mutating func settleAll() {
