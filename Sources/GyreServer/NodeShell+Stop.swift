@@ -6,7 +6,7 @@ import NIOCore
 /// The end of a node.
 extension NodeShell {
     struct StopState {
-        let deadline: Instant
+        var deadline: Instant
         /// When the node refuses what is new, whoever still waits for an answer.
         let drainAt: Instant
         var isDraining = false
@@ -39,6 +39,16 @@ extension NodeShell {
         for case .native(let connection) in self.connections.all { connection.sayGoodbye() }
     }
 
+    /// How much longer a stop waits for transactions and scripts that it would leave half written.
+    private static let writesPatience = TimeSpan.seconds(8)
+
+    private var isAmidWrites: Bool {
+        self.redis.transactions.values.contains(where: \.isWriting)
+            || self.connections.all.contains {
+                if case .resp(let connection) = $0 { connection.outliving > 0 } else { false }
+            }
+    }
+
     func continueStop() {
         guard let stop = self.stop, !stop.isComplete else { return }
         let now = self.now.instant
@@ -51,6 +61,10 @@ extension NodeShell {
                 }
             }
             if isAwaited, now < stop.drainAt { return }
+            if self.isAmidWrites, now < stop.drainAt.advanced(by: Self.writesPatience) {
+                self.stop?.deadline = max(stop.deadline, now.advanced(by: self.limits.drainTimeout / 2))
+                return
+            }
             self.stop?.isDraining = true
             return self.deliver(.drain)
         }

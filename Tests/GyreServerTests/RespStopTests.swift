@@ -1,4 +1,5 @@
 import Foundation
+import GyreBase
 import GyreMembership
 import GyreServer
 import GyreWire
@@ -6,6 +7,19 @@ import Testing
 
 @Suite("A Redis client of a node that stops", .serialized, .timeLimit(.minutes(1)))
 struct RespStopTests {
+    @Test("gets to the end of a script that has begun to write")
+    func finishesWrites() async throws {
+        var limits = ShellLimits()
+        limits.drainTimeout = .milliseconds(40)
+        let test = try await TestServer.start(limits: limits) { $0.resp = PeerAddress(host: "127.0.0.1", port: 0) }
+        let (socket, reader) = (try RespSocket(port: test.resp), try RespSocket(port: test.resp))
+        while case .error = try reader.ask("SET", "ready", "yes") { try await Task.sleep(for: .milliseconds(20)) }
+        try socket.send("EVAL", "for i=1,300 do redis.call('rpush','q'..i,'x') end return 1", "0")
+        while try reader.ask("EXISTS", "q1") == .integer(0) {}
+        try await test.stop()
+        #expect(try socket.receive() == .integer(1))
+    }
+
     /// Sets a key again and again until the connection ends, and returns every answer there was, each once.
     private static func setUntilTheEnd(_ key: String, _ port: UInt16) async -> [RespAnswer] {
         await withCheckedContinuation { continuation in

@@ -48,6 +48,8 @@ final class KeyTransaction {
     /// What counts in the node's memory.
     private var keptBytes = 0
     private var attempts = 0
+    /// Whether its first write has begun.
+    private(set) var isWriting = false
     private var forwardAt = Instant.start
     private var renewAt = Instant.start
 
@@ -219,6 +221,7 @@ final class KeyTransaction {
 
     private func write(_ stages: ArraySlice<[RespCells.Write]>, hasWritten: Bool) {
         guard let stage = stages.first else { return self.announce() }
+        self.isWriting = true
         var hasFailed = false
         let job = RespJob(
             count: stage.count, combine: { RespJob.failure(ofWrites: $0, hasWritten: hasWritten) ?? .null },
