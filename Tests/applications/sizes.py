@@ -16,7 +16,7 @@ from redis import Redis
 
 ports = [int(port) for port in sys.argv[1].split(",")]
 urls = [f"redis://127.0.0.1:{port}" for port in ports]
-# As docs/works-with.md says: a large addBulk takes longer than the five seconds after which BullMQ would send it again.
+# Beside other load a large addBulk may take longer than the five seconds after which BullMQ would send it again.
 patient = [{"connection": f"{url}?socket_timeout=120"} for url in urls]
 JOBS = 1000
 # Some libraries compress what they store.

@@ -151,6 +151,16 @@ def a_script_is_known_once_it_was_sent(nodes):
     assert [client("EVALSHA", digest, 0) for client in clients] == [number] * 4
 
 
+def a_script_keeps_its_place_in_a_pipeline(nodes):
+    client = nodes[0].client()
+    for key in (f"place:{number}" for number in range(10)):
+        commands = [["EVAL", "redis.call('set', ARGV[1], 'old')", 1, "named", key], ["GET", key], ["SET", key, "new"]]
+        assert client.pipeline(commands)[1] == "old" and client("GET", key) == "new"
+    digest = hashlib.sha1(b"return 80").hexdigest()
+    assert client.multi(["SCRIPT", "FLUSH"], ["EVAL", "return 80", 0]) == ["OK", 80]
+    assert nodes[1].client()("EVALSHA", digest, 0) == 80
+
+
 def a_node_that_is_behind_loses_no_increment(nodes):
     keys = [f"counter:{number}" for number in range(200)]
     deleted = keys[::2]
@@ -192,7 +202,7 @@ def main():
         watch_protects_beside_any_command, what_cannot_be_isolated_is_refused, a_push_follows_the_writes_before_it,
         a_message_follows_the_writes_before_it, an_exec_outlives_its_client, thousands_of_keys_are_one_script,
         a_limit_stops_a_script_without_effect, a_script_is_known_once_it_was_sent, a_node_that_is_behind_loses_no_increment,
-        a_node_alone_answers_nothing_from_its_copy,
+        a_script_keeps_its_place_in_a_pipeline, a_node_alone_answers_nothing_from_its_copy,
     ]  # fmt: skip
     tests = [test for test in tests if test.__name__ in sys.argv[2:]] or tests
     failed = 0

@@ -33,7 +33,7 @@ extension RespConnection {
         }
         let operation: OperationLabel = work.hasScript ? .other : work.isRead ? .get : .put
         let slot = RespSlot(
-            shape: .value, access: work.access(isInExec: isExec || self.session.isInExec), operation: operation,
+            shape: .value, access: work.access, operation: operation,
             version: self.session.version, bytes: bytes, values: max(1, work.names.count),
             started: self.shell.now.instant)
         // Such commands may change the session, and their answers come right behind.

@@ -41,9 +41,9 @@ struct KeyWork {
     var hasScript: Bool { self.parts.contains { if case .script = $0 { true } else { false } } }
     var hasLater: Bool { self.parts.contains { if case .later = $0 { true } else { false } } }
 
-    /// What it waits for in its pipeline. Among other commands, a script or a message follows the writes of all keys.
-    func access(isInExec: Bool) -> RespAccess {
-        let isAboutNames = !isInExec || self.parts.allSatisfy { if case .command = $0 { true } else { false } }
+    /// What it touches in its pipeline. A script may use any key, and a message follows the writes of all.
+    var access: RespAccess {
+        let isAboutNames = self.parts.allSatisfy { if case .command = $0 { true } else { false } }
         return RespAccess(self.isRead ? .read : .update, isAboutNames ? self.names : [])
     }
 }

@@ -97,7 +97,7 @@ extension RespSession {
         guard command.mayBeQueued else {
             throw RespRefusal("ERR \(command.rawValue.uppercased()) inside MULTI is not allowed")
         }
-        guard self.watch == nil || command.mayBeIsolated else {
+        guard self.watch == nil || command.mayBeIsolated(words) else {
             throw RespRefusal(
                 "ERR \(command.rawValue.uppercased()) cannot be isolated, so it is not allowed after WATCH")
         }
@@ -148,7 +148,7 @@ extension RespSession {
             let part = session.part(command, words, at: now)
             parts.append(part)
             guard watch == nil else { continue }
-            guard command.mayBeIsolated else { return .transaction(commands) }
+            guard command.mayBeIsolated(words) else { return .transaction(commands) }
             guard !hasScript, case .command(let command) = part else { continue }
             only = only ?? command.names.first
             if command.names.contains(where: { $0 != only }) { return .transaction(commands) }
@@ -194,9 +194,10 @@ extension RespCommand {
     fileprivate var runsScript: Bool { [.eval, .evalsha, .evalRo, .evalshaRo].contains(self) }
 
     /// Whether it touches no keys but those that it names in the database: listings and flushes go through all.
-    fileprivate var mayBeIsolated: Bool {
+    fileprivate func mayBeIsolated(_ words: RespParser) -> Bool {
         switch self {
         case .gyreGet, .gyrePut: false
+        case .script: words.word(1) != RespParser.packed("FLUSH")
         default: self.permissions.map { !$0.contains(.list) } ?? true
         }
     }
