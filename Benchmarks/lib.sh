@@ -4,7 +4,7 @@
 gyre=${GYRE_BINARY:-}
 if [ -z "$gyre" ]; then
     echo "building gyre (release)" >&2
-    bash -c 'source cluster/lib.sh && build_release gyre' 2>&1 | tail -n 1 >&2
+    cluster/build 2>&1 | tail -n 1 >&2
     gyre=.build/release/gyre
 fi
 work=$(mktemp -d "${TMPDIR:-/tmp}/gyre-compare.XXXXXX")

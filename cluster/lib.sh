@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What cluster/up, cluster/down and Tests/run share. Sourced, never run; needs bash and coreutils only.
+# What the scripts of this folder and Tests/run share. Sourced, never run; needs bash and coreutils only.
 #
 # Overrides, all optional:
 #   GYRE_BINARY        a ready gyre executable; nothing is installed or built then
@@ -28,25 +28,39 @@ as_root() {
     if ((EUID == 0)); then "$@"; else sudo "$@"; fi
 }
 
-# Installs the C libraries of Gyre that are missing.
-install_libraries() { install_packages libleveldb-dev libsnappy-dev libxxhash-dev libyaml-dev libjemalloc-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev; }
+libraries=(libleveldb-dev libsnappy-dev libxxhash-dev libyaml-dev libjemalloc-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev)
 
-# The same for packages of servers, which Debian would start at once.
+# Installs the C libraries of Gyre that are missing.
+install_libraries() { install_packages "${libraries[@]}"; }
+
+# Prints those of these Debian packages that are not installed.
+missing_packages() {
+    local package
+    for package in "$@"; do
+        [[ $(dpkg-query --show --showformat='${Status}' "$package" 2>/dev/null) == *'ok installed'* ]] || echo "$package"
+    done
+}
+
+# As install_packages, for packages of servers, which Debian would start at once.
 install_servers() {
     local policy=/usr/sbin/policy-rc.d
-    if [[ -e $policy ]]; then install_packages "$@"; return; fi
+    if [[ -e $policy || -z $(missing_packages "$@") ]]; then
+        install_packages "$@"
+        return
+    fi
     printf '#!/bin/sh\nexit 101\n' | as_root tee "$policy" >/dev/null
     as_root chmod +x "$policy"
-    install_packages "$@" || { as_root rm "$policy"; return 1; }
-    as_root rm "$policy"
+    # Also after a failure or ^C, or no package of this machine could start its server again.
+    (
+        trap 'as_root rm "$policy"' EXIT
+        install_packages "$@"
+    )
 }
 
 # Installs those of these Debian packages that are missing; says so and asks nothing.
 install_packages() {
-    local package missing=()
-    for package in "$@"; do
-        dpkg-query --show --showformat='${Status}' "$package" 2>/dev/null | grep -q 'install ok installed' || missing+=("$package")
-    done
+    local missing
+    mapfile -t missing < <(missing_packages "$@")
     ((${#missing[@]})) || return 0
     say "installing ${missing[*]} (Debian packages)"
     # A fresh machine has no package lists, an old one may have stale ones: either way one update cures it.
@@ -59,25 +73,22 @@ apt_install() {
     as_root env DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends "$@" </dev/null
 }
 
-# Builds the release binary of product $1: one file that runs without Swift's libraries.
-# Swift's checks of overlapping access at run time are an eighth of a request's instructions; the debug build and its tests keep them.
-build_release() {
-    # As an object: Swift hides what comes from archives, and the C library would go on with a malloc of its own.
-    local allocator=$project_root/.build/jemalloc.o
-    install_libraries
-    mkdir -p "$project_root/.build"
-    ld --relocatable --undefined=mallctl --output="$allocator" "$(gcc --print-file-name=libjemalloc_pic.a)"
-    swift build -c release --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked -Xlinker "$allocator" --product "$1"
-}
+# Runs `swift` without the variables that differ from call to call. It compiles all manifests anew for each environment.
+swift_plainly() (
+    unset "${!GYRE_@}" SWIFT_BACKTRACE
+    exec env --unset=_ --unset=OLDPWD --unset=SHLVL swift "$@"
+)
 
-# Prints the folder with the programs of Python package $1, which is installed under the build folder if it is missing.
-python_tools() {
-    local tools=$project_root/.build/python-$1
-    if [[ ! -x $tools/bin/python ]] || ! "$tools/bin/python" -m pip show --quiet "$1" 2>/dev/null; then
-        python3 -m venv "$tools" >&2 || { apt_install python3-venv && python3 -m venv "$tools"; } >&2
-        "$tools/bin/pip" install --quiet "$1" >&2
-    fi
-    echo "$tools/bin"
+# `swift build` without what only editors and debuggers use. Backtraces and profiles keep files and lines, and Swift finds tests by
+# what is left of the index.
+swift_build() {
+    local cxx=$project_root/cluster/cxx flag flags=()
+    for flag in -fmodules -fno-implicit-module-maps "-fmodules-cache-path=$project_root/.build/cxx-modules" \
+        "-fmodule-map-file=$cxx/common.modulemap" "--include=$cxx/common.h"; do
+        flags+=(-Xcxx "$flag")
+    done
+    swift_plainly build -debug-info-format none -Xswiftc -gline-tables-only \
+        -Xswiftc -index-ignore-system-modules -Xswiftc -index-ignore-clang-modules "${flags[@]}" "$@"
 }
 
 node_port() { echo $((first_port + 10 * ($1 - 1))); }

@@ -45,14 +45,15 @@ def celery():
 
 def rq():
     from redis import Redis
-    from rq import Queue, Retry, SimpleWorker
+    from rq import Queue, Retry
+    from rq_worker import Worker
 
     connection = Redis(port=port)
     queue = Queue("rq", connection=connection)
     jobs = [queue.enqueue("operator.mul", n, 2, result_ttl=100) for n in range(10)]
     failing = queue.enqueue("operator.truediv", 1, 0, retry=Retry(max=2))
     assert len(queue) == 11
-    SimpleWorker([queue], connection=connection).work(burst=True)
+    Worker([queue], connection=connection).work(burst=True)
     assert [job.return_value() for job in jobs] == [2 * n for n in range(10)]
     assert failing.get_status(refresh=True) == "failed" and failing.id in queue.failed_job_registry
 

@@ -88,9 +88,9 @@ def bullmq_drain_and_obliterate():
 
 
 def rq_work(port):
-    from rq import SimpleWorker
+    from rq_worker import Worker
 
-    SimpleWorker(["due"], connection=Redis(port=port)).work(burst=True, logging_level="WARNING")
+    Worker(["due"], connection=Redis(port=port)).work(burst=True, logging_level="WARNING")
 
 
 def rq_due_together():

@@ -18,6 +18,9 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "redis"))
+from nodes import Client
+
 GYRE, HOME = sys.argv[1], Path(sys.argv[2])
 PADDING = "." * 200
 ARCHIVE = Path(__file__).resolve().parent / "format1.tar.xz"
@@ -82,7 +85,7 @@ class Cluster:
         command = [*PLAIN_USER, GYRE, *words, "--node", f"127.0.0.1:{self.nodes[place]}"]
         return subprocess.run(command, check=False, input="", capture_output=True, text=True, timeout=300)
 
-    def call(self, *commands: tuple[str, ...]) -> list[str | None]:
+    def call(self, *commands: tuple[str, ...]) -> list:
         return Redis(self.redis[min(self.processes)]).call(*commands)
 
     def fill(self, keys: list[str], suffix: str = "") -> None:
@@ -101,27 +104,9 @@ class Cluster:
             shutil.rmtree(HOME / f"{self.name}{number}", ignore_errors=True)
 
 
-class Redis:
-    """As much of the Redis protocol as is needed here."""
-
-    def __init__(self, port: int) -> None:
-        self.file = socket.create_connection(("127.0.0.1", port), 30).makefile("rwb")
-
-    def send(self, *words: str) -> None:
-        parts = [f"${len(word.encode())}\r\n{word}\r\n" for word in words]
-        self.file.write(f"*{len(words)}\r\n{''.join(parts)}".encode())
-
-    def answer(self) -> str | None:
-        line = self.file.readline().decode().rstrip("\r\n")
-        if line.startswith("$"):
-            return None if line == "$-1" else self.file.read(int(line[1:]) + 2)[:-2].decode()
-        return line[1:] if line[:1] in "+:" else line
-
-    def call(self, *commands: tuple[str, ...]) -> list[str | None]:
-        for words in commands:
-            self.send(*words)
-        self.file.flush()
-        return [self.answer() for _ in commands]
+class Redis(Client):
+    def call(self, *commands: tuple[str, ...]) -> list:
+        return self.pipeline(commands)
 
 
 class Writer(threading.Thread):
@@ -309,7 +294,7 @@ def restore_removes_only_what_it_wrote() -> None:
     # Killed as soon as a key is there: what it has written by then is known as restored all the same.
     command = [GYRE, "restore", store, "--node", f"127.0.0.1:{target.nodes[0]}"]
     restore = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    while restore.poll() is None and target.call(("EXISTS", *brought[:50])) == ["0"]:
+    while restore.poll() is None and target.call(("EXISTS", *brought[:50])) == [0]:
         time.sleep(0.005)
     restore.kill()
     restore.wait()
@@ -333,8 +318,8 @@ def restore_removes_only_what_it_wrote() -> None:
     check("--bucket removes in that bucket only", counts["removed"] == 1 and missing(target, brought) == 0, counts)
     counts = target.report("restore", store)
     check("what was brought and deleted goes, without the earlier backup", missing(target, brought) == len(brought), counts)
-    check("so do counters and collections", target.call(("EXISTS", "counter", "set", "journal")) == ["0"], counts)
-    check("what was changed since the restore stays", target.call(("EXISTS", "changed", "prolonged")) == ["2"], counts)
+    check("so do counters and collections", target.call(("EXISTS", "counter", "set", "journal")) == [0], counts)
+    check("what was changed since the restore stays", target.call(("EXISTS", "changed", "prolonged")) == [2], counts)
     check("a key that the cluster had before stays, also if a backup had the same", missing(target, ["twin", *own]) == 0, counts)
     counts = target.report("restore", str(earlier), "--backup", first, "--dry-run")
     check("an older backup does not remove what a later one has brought", counts["removed"] == 0, counts)
@@ -467,18 +452,18 @@ def owners_that_differ_are_merged() -> None:
     pair.report("bucket", "set", "redis", "r=1", "w=1")
     wait_for(lambda: pair.run("bucket", "show", "redis", place=1).stdout == pair.run("bucket", "show", "redis").stdout)
 
-    def alone(*commands: tuple[str, ...]) -> list[str | None]:
+    def alone(*commands: tuple[str, ...]) -> list:
         # A node that is left alone takes a moment to go on without the other.
-        wait_for(lambda: pair.call(("EXPIRE", "nothing", "1")) == ["0"])
+        wait_for(lambda: pair.call(("EXPIRE", "nothing", "1")) == [0])
         return pair.call(*commands)
 
     pair.halt(1)
     answers = alone(("INCRBY", "counter", "20"), ("HINCRBY", "hash", "field", "20"), ("DEL", "set", *deleted))
-    assert answers == ["120", "120", "41"], answers
+    assert answers == [120, 120, 41], answers
     pair.halt(0)
     pair.start(1)
     answers = alone(("INCRBY", "counter", "3"), ("HINCRBY", "hash", "field", "3"), ("SADD", "set", "new"))
-    assert answers == ["103", "103", "1"], answers
+    assert answers == [103, 103, 1], answers
     pair.start(0)
     receipts = [pair.report("backup", store) for _ in range(2)]
     check("an owner that missed a delete brings no key into the backup", [one["keys"] for one in receipts] == [3, 3], receipts)
@@ -486,7 +471,7 @@ def owners_that_differ_are_merged() -> None:
     target = single("merged")
     target.report("restore", store)
     seen = target.call(("GET", "counter"), ("HGET", "hash", "field"), ("SISMEMBER", "set", "new"), ("SCARD", "set"))
-    check("counters and collections are restored with what each owner had", seen == ["123", "123", "1", "1"], seen)
+    check("counters and collections are restored with what each owner had", seen == ["123", "123", 1, 1], seen)
     target.stop()
 
 
@@ -512,7 +497,7 @@ def backups_of_an_older_program_go_on() -> None:
     former, target, keys = single("former"), single("heir"), named("key", 80)
     whole, copied = HOME / "whole", HOME / "copied"
     refused = target.run("restore", str(copied))
-    check("a damaged record is found before a key is written", refused.returncode == 74 and target.call(("DBSIZE",)) == ["0"], refused)
+    check("a damaged record is found before a key is written", refused.returncode == 74 and target.call(("DBSIZE",)) == [0], refused)
     target.report("restore", str(whole), "--backup", listed(whole)[0])
     check("the first backup of an older program is restored", missing(target, keys) == 0)
     target.report("restore", str(whole))

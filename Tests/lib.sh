@@ -1,0 +1,145 @@
+# shellcheck shell=bash
+# What the steps of Tests/run share. Sourced, never run. The step goes on in the project's root, with the program under test in `gyre`
+# and an empty folder in `home`. When it ends, the processes in `started` and its cluster are stopped, and the folder is removed.
+
+set -euo pipefail
+step=$(realpath "$0")
+gyre=${GYRE_BINARY:+$(realpath --canonicalize-missing --no-symlinks "$GYRE_BINARY")}
+cd -P "$(dirname "${BASH_SOURCE[0]}")/.."
+# The release binary, since its speed is part of what is promised.
+gyre=${gyre:-$PWD/.build/release/gyre}
+home=$(mktemp --directory "${TMPDIR:-/tmp}/gyre-${step##*/}.XXXXXX")
+# The backtracer of a process that a test kills may hang, and would block the whole run.
+export GYRE_BINARY=$gyre GYRE_CLUSTER_HOME=$home SWIFT_BACKTRACE=enable=no
+# shellcheck source=cluster/lib.sh
+source cluster/lib.sh
+
+started=() passed=0 failed=0
+clean_up() {
+    trap '' INT TERM
+    if ((${#started[@]})); then
+        kill "${started[@]}" 2>/dev/null || true
+        wait "${started[@]}" 2>/dev/null || true
+    fi
+    if [[ -d $home/data ]]; then "$project_root/cluster/down" >/dev/null 2>&1 || true; fi
+    rm -rf --one-file-system "$home"
+    # Whatever came after the check that failed.
+    ((failed == 0)) || exit 1
+}
+trap clean_up EXIT
+
+# Tests/run has installed them with those of the other steps; a step that is started by hand does it here.
+mapfile -t packages < <(sed -n 's/^# packages: //p' "$step" | tr ' ' '\n')
+install_servers "${packages[@]}"
+
+# Ends a step that this machine cannot try, for the reason $1.
+skip() {
+    say "skipped: $1"
+    exit 77
+}
+
+# Counts the claim $1, whose command has ended with the code $2 and has said what is in the file $3.
+count() {
+    if (($2 == 0)); then
+        passed=$((passed + 1))
+    else
+        failed=$((failed + 1))
+        say "FAILED: $1 (exit code $2)"
+        tail --lines=40 "$3"
+    fi
+}
+
+# Counts the claim $1, which the command behind it proves. What that says is in `$home/out.txt` afterwards.
+check() {
+    local code=0
+    "${@:2}" >"$home/out.txt" 2>&1 || code=$?
+    count "$1" "$code" "$home/out.txt"
+}
+
+# Counts the claim that a line of `$home/seen.txt` matches $1.
+expect() { check "a line matches $1" grep --extended-regexp -e "$1" "$home/seen.txt"; }
+is() { [[ $1 == "$2" ]] || { say "'$1' is not '$2'" && return 1; }; }
+not() { ! "$@"; }
+
+# The last line of a step that counts.
+conclude() {
+    say "$passed passed, $failed failed"
+    ((failed == 0))
+}
+
+# Takes the 50 ports from `first_port` on, which no other step has meanwhile, of whichever run. The kernel hands out none of them.
+take_ports() {
+    local lock
+    for ((first_port = 20000; first_port < 30000; first_port += 50)); do
+        # What the step starts inherits the lock, so it lasts as long as any node does.
+        exec {lock}>"/tmp/gyre-ports-$UID-$first_port"
+        # Another user's run has other locks, but a node that answers.
+        if flock --nonblock "$lock" && ! (: <>"/dev/tcp/127.0.0.1/$first_port") 2>/dev/null; then
+            export GYRE_CLUSTER_PORT=$first_port
+            return
+        fi
+        exec {lock}>&-
+    done
+    fail "no ports are free"
+}
+
+# Starts $1 nodes with cluster/up. Their ports for Redis clients are in `resp_ports`.
+start_cluster() {
+    local node
+    take_ports
+    cluster/up "$1" >"$home/up.txt" 2>&1 || { cat "$home/up.txt" && exit 1; }
+    resp_ports=()
+    for ((node = 1; node <= $1; node++)); do resp_ports+=($(($(node_port "$node") + 2))); done
+}
+
+# Waits until a line of the file $2 matches $1. A process in the background may not have made the file yet.
+await_line() {
+    for _ in {1..600}; do
+        grep --quiet --no-messages -e "$1" "$2" && return
+        sleep 0.1
+    done
+    fail "no line matches '$1' after a minute: $(<"$2")"
+}
+
+# Starts a node that is a cluster of its own, at `address`. Its process is the last of `started`.
+start_one_node() {
+    "$gyre" serve --name n1 --data "$home/n1" --listen 127.0.0.1:0 --replicas 1 >"$home/n1.log" 2>&1 &
+    started+=($!)
+    await_line '^ready ' "$home/n1.log"
+    # shellcheck disable=SC2034 # The step reads it.
+    address=$(sed -n 's/^ready .* listen=\([^ ]*\).*/\1/p' "$home/n1.log")
+}
+
+# Starts a redis-server beside the cluster, at `redis_port`.
+start_redis() {
+    redis_port=$((first_port + 45))
+    redis-server --port "$redis_port" --bind 127.0.0.1 --save '' --dir "$home" >"$home/redis.txt" 2>&1 &
+    started+=($!)
+    await_line 'Ready to accept' "$home/redis.txt"
+}
+
+# Puts the Python environment of Tests/requirements.txt first in PATH, and makes it if that file has changed.
+use_python() {
+    local place=$project_root/.build/python
+    mkdir -p "$place"
+    (
+        flock 9
+        cmp --silent Tests/requirements.txt "$place/requirements.txt" && exit
+        say "installing Tests/requirements.txt in $place"
+        python3 -m venv --clear "$place"
+        "$place/bin/pip" install --quiet --no-compile --disable-pip-version-check --requirement Tests/requirements.txt
+        # The clients of step 70 are tried with the major version before, too.
+        "$place/bin/pip" install --quiet --no-compile --disable-pip-version-check --no-deps --target "$place/redis-7" redis==7.4.1
+        cp Tests/requirements.txt "$place"
+    ) 9>"$place.lock"
+    export PATH=$place/bin:$PATH
+}
+
+# The programs of step `build`.
+torture() { .build/debug/gyre-torture "$@"; }
+
+# Runs the Swift tests that these options choose. Not through `swift test`, which lets only one run at a time.
+swift_tests() {
+    NO_COLOR=1 .build/debug/gyrePackageTests.xctest --testing-library swift-testing "$@" 2>&1 | tee "$home/tests.txt"
+    grep --extended-regexp --quiet 'Test run with [1-9][0-9]* tests?.* passed' "$home/tests.txt" || fail "no test was reported as passed"
+}
