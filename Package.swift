@@ -118,6 +118,8 @@ let package = Package(
                 nioCore,
             ]
         ),
+        module("GyreData", ["GyreBase", "GyreCausality", "GyreMessages", nioCore]),
+        module("GyreRedis", ["GyreBase", "GyreCausality", "GyreData", "GyreMessages", nioCore]),
         module("GyreWire", ["GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", nioCore]),
         module(
             "GyreLevelDB", ["CLevelDB", "CLevelLog", "GyreBase", "GyreCausality", "GyreStorage", nioCore, nioLocks]),
@@ -126,7 +128,7 @@ let package = Package(
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreStorage",
                 "GyreNode", "GyreWire", "GyreLevelDB", "GyreMetrics", "GyreTracing", "GyreSecurity", "GyreTLS",
-                "GyreSockets", "CScripts", nioCore, nioPosix, nioLocks, logging,
+                "GyreSockets", "GyreData", "GyreRedis", "CScripts", nioCore, nioPosix, nioLocks, logging,
                 coreMetrics, lifecycle, tracing,
             ]
         ),
@@ -134,6 +136,7 @@ let package = Package(
             "GyreClient",
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreWire", "GyreSockets",
+                "GyreData",
                 nioCore, nioPosix, nioLocks, heap, clientLifecycle,
                 .target(name: "GyreTLS", condition: .when(traits: ["TLS"])),
             ]
@@ -158,7 +161,7 @@ let package = Package(
             "GyreHTTP",
             [
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreServer", "GyreClient",
-                "GyreReports",
+                "GyreData", "GyreReports",
                 "GyreMetrics", "GyreTracing", "GyreRing", "GyreTLS", "GyreSecurity", httpServer, httpTypes, httpParts,
                 coreMetrics, nioHTTP1,
                 nioCore, nioPosix, logging, lifecycle, tracing,
@@ -169,7 +172,7 @@ let package = Package(
             "GyreSimulator",
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreStorage", "GyreNode",
-                "GyreWire", nioCore, bitSet, heap,
+                "GyreWire", "GyreData", "GyreRedis", nioCore, bitSet, heap,
             ]
         ),
         .executableTarget(
@@ -231,7 +234,9 @@ let package = Package(
         // What must hold for any bytes, for the tests above and for the fuzzer. Never installed.
         .target(
             name: "WireChecks",
-            dependencies: ["GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreWire", nioCore],
+            dependencies: [
+                "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreWire", "GyreRedis", nioCore,
+            ],
             path: "Tests/WireChecks", swiftSettings: settings),
         tests(
             "StorageConformanceTests",
@@ -254,7 +259,7 @@ let package = Package(
             [
                 "TestSocket",
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreWire", "GyreServer", "GyreClient",
-                "GyreSecurity", "GyreSockets", "GyreTLS", nioCore, nioPosix, nioEmbedded, logging,
+                "GyreRedis", "GyreSecurity", "GyreSockets", "GyreTLS", nioCore, nioPosix, nioEmbedded, logging,
             ]
         ),
         tests(
@@ -265,8 +270,11 @@ let package = Package(
             ],
             data: ["Seeds"]
         ),
+        tests(
+            "GyreRedisTests",
+            ["GyreBase", "GyreCausality", "GyreData", "GyreMessages", "GyreRedis", "GyreSimulator", nioCore]),
         tests("ScenarioTests", ["GyreSimulator"], data: ["Scenarios", "Sweeps"]),
-        // Breaks real nodes and checks what they promised (Tests/torture.sh). Never installed.
+        // Breaks real nodes and checks what they promised (docs/testing.md). Never installed.
         .executableTarget(
             name: "gyre-torture",
             dependencies: [
@@ -276,6 +284,9 @@ let package = Package(
             path: "Tests/Torture",
             swiftSettings: settings
         ),
+        // A program for the client of 8569ea5. It has neither `settings` nor `package` access, as in a package of its own.
+        .executableTarget(
+            name: "earlier-client", dependencies: ["GyreClient", nioCore], path: "Tests/package", packageAccess: false),
         tests(
             "GyreHTTPTests",
             [

@@ -1,4 +1,4 @@
-/// Micro workloads: `swift run -c release gyre-micro [--tiny] [NAME-PART]`.
+/// Micro workloads: `gyre-micro [--tiny] [NAME-PART]`.
 ///
 /// Prints nanoseconds an operation: median, least and most of five runs after a warm-up, and the hash of the results.
 @main

@@ -3,7 +3,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-// Weak: `build_release` in cluster/lib.sh links jemalloc, and any other build does without.
+// Weak: cluster/build links jemalloc, and any other build does without.
 int mallctl(const char *name, void *old, size_t *old_size, void *new, size_t new_size) __attribute__((weak));
 
 // jemalloc(3): pieces of 8 MiB and more would go back to the system at once. Then each large value lies in new pages, and the faults keep the

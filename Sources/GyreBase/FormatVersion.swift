@@ -9,7 +9,7 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
 
     /// What is in a data directory that every program opens.
     package static let first = Self(rawValue: 1)
-    /// That of commit 8569ea5, the first program that others can be upgraded from. Its nodes do not say what they read.
+    /// That of the oldest build that can be upgraded from. Its nodes do not say what they read.
     package static let unsaid = Self(rawValue: 2)
     /// Contexts over HTTP in the alphabet that clients of Riak decode.
     package static let riakContexts = Self(rawValue: 3)
@@ -25,21 +25,20 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
     package static let journals = Self.valueFiles
     /// Owners renew the claims of a node that needs them for longer.
     package static let renewals = Self(rawValue: 8)
+    /// Nodes tell each other how many subscribers each channel has, and which keyspace notifications are wanted.
+    package static let subscriptionCounts = Self(rawValue: 9)
     /// What this program reads, and writes where all members read it.
-    package static let newest = Self.renewals
+    package static let newest = Self.subscriptionCounts
 
     /// Whether a form of this version stays on disks: once one was written, a program that does not read it must not open them.
     package var staysOnDisks: Bool { self == .access || self == .valueFiles || self > .newest }
 
-    /// The first program that read this version, as people know it; nil for a version newer than this program.
-    package var program: String? {
+    /// The first version of Gyre that reads this format, as in the table of docs/upgrade.md; nil for a format newer than this program.
+    package var firstRelease: String? {
         switch self.rawValue {
-        case 1, 2: "8569ea5"
-        case 3: "985fed9"
-        case 4: "0d0a198"
-        case 5, 6: "9dc2900"
-        case 7: "da8d741"
-        case 8: "aa2cbbf"
+        case 1...7: "0.1.0"
+        case 8: "0.2.0"
+        case 9: "0.3.0"
         default: nil
         }
     }

@@ -35,6 +35,8 @@ extension VersionMetadata {
 
     /// Whether it is that of a put that deletes.
     package var isEnding: Bool { self.control(.end) != nil }
+    /// What a put with it adds to a counter; nil for any other put.
+    package var increment: Int64? { self.control(.addition).flatMap { $0.getInteger(at: $0.readerIndex) } }
 
     /// Whether there are fields of the store's own.
     var hasControls: Bool {

@@ -101,7 +101,7 @@ package struct Siblings: Hashable, Sendable {
         copy.versions =
             living.max { ($0.time, $0.dot) < ($1.time, $1.dot) }.map { latest in
                 latest.collectionKind == nil
-                    ? [Tally.joined(latest, with: self.versions)]
+                    ? [Counter.joined(latest, with: self.versions)]
                     : [Collection.joined(latest, with: self.versions, living: living)]
             } ?? []
         return copy

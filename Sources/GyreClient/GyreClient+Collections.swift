@@ -1,8 +1,8 @@
 import Glibc
 package import GyreBase
 import GyreCausality
+import GyreData
 import GyreMessages
-import GyreWire
 import NIOCore
 
 /// Collections: values whose members merge one by one, so that nothing is lost where several change them at the same time.
@@ -27,8 +27,9 @@ extension GyreClient {
 
     /// As the public one, for names that are not text.
     package func collection(_ name: ObjectName, timeout: Duration? = nil) async throws(GyreError) -> StoredCollection? {
-        let found = try await self.read(name, .set, timeout)
-        return found.all.isEmpty ? nil : StoredCollection(found.all, at: found.now)
+        var key = try await self.read(name, timeout)
+        let all = try Self.members(of: &key, else: .set)
+        return key.exists ? StoredCollection(all, at: key.now) : nil
     }
 
     /// As the public one, for names that are not text.
@@ -36,8 +37,9 @@ extension GyreClient {
         _ name: ObjectName, _ changes: [MemberChange], timeout: Duration? = nil
     ) async throws(GyreError) -> StoredCollection {
         let kinds = Set(changes.compactMap(\.kind))
-        var found = try await self.read(name, kinds.first ?? .set, timeout)
-        guard kinds.isSubset(of: [found.all.kind]), found.all.kind != .stream else {
+        var key = try await self.read(name, timeout)
+        var all = try Self.members(of: &key, else: kinds.first ?? .set)
+        guard kinds.isSubset(of: [all.kind]), all.kind != .stream else {
             throw GyreError(
                 .badRequest,
                 "members are added to sets, fields put into hashes, scores given in sorted sets, and elements appended to lists"
@@ -45,41 +47,43 @@ extension GyreClient {
         }
         for change in changes {
             switch change.what {
-            case .add: found.all.put(change.name)
-            case .put(let value): found.all.put(change.name, value)
+            case .add: all.put(change.name)
+            case .put(let value): all.put(change.name, value)
             case .score(let score):
                 guard !score.isNaN else { throw GyreError(.badRequest, "a score must be a number") }
-                found.all.put(change.name, ByteBuffer(string: RespAnswer.decimal(score)))
-            case .push(let isFront): found.all.push([change.name], isFront: isFront) { .random(in: 0 ... .max) }
-            case .remove where found.all.kind == .list:
-                let before = found.all
-                before.forEach(at: 0) { key, value in value != change.name || found.all.remove(key, at: 0) }
-            case .remove: found.all.remove(change.name, at: found.now)
+                all.put(change.name, ByteBuffer(string: score.text))
+            case .push(let isFront): all.push([change.name], isFront: isFront) { .random(in: 0 ... .max) }
+            case .remove where all.kind == .list:
+                let before = all
+                before.forEach(at: 0) { place, value in value != change.name || all.remove(place, at: 0) }
+            case .remove: all.remove(change.name, at: key.now)
             }
         }
-        guard found.all.isChanged else { return StoredCollection(found.all, at: found.now) }
-        let (value, metadata) = found.written
-        let put = PutRequest(
-            id: self.requests.next(), name: name, seen: .given(found.context), value: value, metadata: metadata,
-            timeToLiveMilliseconds: found.left)
-        guard case .stored = try await self.call(.put(put), timeout: timeout) else { throw Self.nonsense }
-        return StoredCollection(found.all, at: found.now)
+        try GyreError.on { () throws(KeyError) in try key.change(all.kind) { $0 = all } }
+        try await self.write(key, timeout)
+        return StoredCollection(all, at: key.now)
     }
 
-    /// What is there, or an empty one of that kind.
-    private func read(
-        _ name: ObjectName, _ kind: Collection.Kind, _ timeout: Duration?
-    ) async throws(GyreError) -> ReadCollection {
-        switch try await self.call(.get(GetRequest(name: name)), timeout: timeout) {
-        case .notFound(let context): return ReadCollection(kind, context, at: .current)
-        case .found(let record):
-            guard let siblings = try? Siblings(encoded: record) else { throw Self.nonsense }
-            guard let found = ReadCollection(siblings, at: .current) else {
-                throw GyreError(.badRequest, "the value is no set, hash, list or the like")
-            }
-            return found
-        default: throw Self.nonsense
+    /// What is there, or an empty collection of that kind.
+    private static func members(of key: inout KeyState, else kind: Collection.Kind) throws(GyreError) -> Collection {
+        guard key.kind != nil || !key.exists else {
+            throw GyreError(.badRequest, "the value is no set, hash, list or the like")
         }
+        return try GyreError.on { () throws(KeyError) in try key.collection(key.kind ?? kind) }
+    }
+
+    /// Reads the key of a counter or a collection, without a lock.
+    func read(_ name: ObjectName, _ timeout: Duration?) async throws(GyreError) -> KeyState {
+        let response = try await self.call(.get(GetRequest(name: name)), timeout: timeout)
+        do { return try KeyState(response, name, at: .current) } catch { throw GyreError(error) }
+    }
+
+    /// Stores what was changed, if anything was.
+    func write(_ key: KeyState, _ timeout: Duration?) async throws(GyreError) {
+        guard let request = try GyreError.on({ () throws(KeyError) in try key.request(self.requests.next()) }) else {
+            return
+        }
+        guard case .stored = try await self.call(request, timeout: timeout) else { throw Self.nonsense }
     }
 }
 

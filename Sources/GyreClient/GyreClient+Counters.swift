@@ -1,13 +1,13 @@
 package import GyreBase
 import GyreCausality
+package import GyreData
 import GyreMessages
-import NIOCore
 
 /// Counters: numbers that many may add to at the same time, also where they cannot reach each other. Every increment is in the sum once.
 extension GyreClient {
-    /// Adds `change` to the number under a key; a key that is not there begins at 0.
+    /// Adds `change` to the number under a key; a key that is not there begins at 0, and one that has a TTL keeps it.
     /// - Returns: the sum as it is read afterwards, in which others may have counted meanwhile.
-    /// - Throws: `GyreError`; look at `mayHaveHappened` before doing it again. `badRequest` when the value is no number.
+    /// - Throws: `GyreError`; look at `mayHaveHappened` before doing it again. `badRequest` when the value is no number, or the sum would leave 64 bits.
     @discardableResult
     public func increment(
         bucket: String, key: String, by change: Int64 = 1, timeout: Duration? = nil
@@ -24,25 +24,34 @@ extension GyreClient {
     package func increment(
         _ name: ObjectName, by change: Int64, timeout: Duration? = nil
     ) async throws(GyreError) -> Int64 {
-        // A text is not written over.
-        let before = try await self.count(name, timeout: timeout) ?? 0
-        let put = PutRequest(
-            id: self.requests.next(), name: name, seen: .overwrite, value: ByteBuffer(string: String(before &+ change)),
-            metadata: Tally.adding(change))
-        guard case .stored = try await self.call(.put(put), timeout: timeout) else { throw Self.nonsense }
-        return try await self.count(name, timeout: timeout) ?? change
+        var key = try await self.read(name, timeout)
+        let sum = try GyreError.on { () throws(KeyError) in try key.increment(by: change) }
+        try await self.write(key, timeout)
+        return try await self.count(name, timeout: timeout) ?? sum
     }
 
     /// As the public one, for names that are not text.
     package func count(_ name: ObjectName, timeout: Duration? = nil) async throws(GyreError) -> Int64? {
-        switch try await self.call(.get(GetRequest(name: name)), timeout: timeout) {
-        case .notFound: return nil
-        case .found(let record):
-            guard let value = Siblings.latestValue(of: record), let number = Tally.number(value) else {
-                throw GyreError(.badRequest, "the value is no whole number of 64 bits, so nothing can be added to it")
-            }
-            return number
-        default: throw Self.nonsense
+        let key = try await self.read(name, timeout)
+        return try GyreError.on { () throws(KeyError) in try key.integer() }
+    }
+}
+
+extension GyreError {
+    /// Why a key cannot be used as a counter or a collection.
+    package init(_ error: KeyError) {
+        switch error {
+        case .wrongType: self.init(.badRequest, "there is a value of another type under this key")
+        case .notInteger:
+            self.init(.badRequest, "the value is no whole number of 64 bits, so nothing can be added to it")
+        case .overflow: self.init(.badRequest, "the sum would overflow 64 bits; nothing was added")
+        case .valueTooLarge: self.init(Failure.tooLarge(limit: UInt64(KeyState.valueBytesMax)))
+        case .collectionTooLarge: self.init(Failure.tooLarge(limit: UInt64(Collection.bytesMax)))
+        case .corrupt: self.init(Failure.corrupt)
         }
+    }
+
+    static func on<Value>(_ body: () throws(KeyError) -> Value) throws(GyreError) -> Value {
+        do { return try body() } catch { throw GyreError(error) }
     }
 }

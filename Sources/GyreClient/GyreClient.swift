@@ -143,12 +143,30 @@ public final class GyreClient: Sendable {
 
     /// As the public one, for names that are not text.
     package func get(_ name: ObjectName, options: GetOptions) async throws(GyreError) -> GetResult {
+        try await self.getWithRecord(name, options).result
+    }
+
+    /// A get, and from the same read the members at `now` (milliseconds since 1970) if every sibling is a collection.
+    package func get(
+        _ name: ObjectName, options: GetOptions, membersAt now: UInt64
+    ) async throws(GyreError) -> (result: GetResult, collection: StoredCollection?) {
+        let (result, response) = try await self.getWithRecord(name, options)
+        guard !options.headOnly, case .found(let record) = response, let siblings = try? Siblings(encoded: record),
+            siblings.versions.allSatisfy({ Collection.Kind($0.metadata) != nil }),
+            let latest = siblings.showingLatest().versions.first, let all = Collection(latest)
+        else { return (result, nil) }
+        return (result, StoredCollection(all, at: now))
+    }
+
+    private func getWithRecord(
+        _ name: ObjectName, _ options: GetOptions
+    ) async throws(GyreError) -> (result: GetResult, response: ClientResponse) {
         let request = GetRequest(
             name: name, reads: options.reads.size, primaryReads: options.primaryReads.size, headOnly: options.headOnly
         )
         let response = try await self.call(.get(request), within: self.time(options.timeout))
         let (context, versions) = try Self.found(response)
-        return GetResult(context: CausalContext(context, of: name), siblings: versions.map(Sibling.init))
+        return (GetResult(context: CausalContext(context, of: name), siblings: versions.map(Sibling.init)), response)
     }
 
     /// As the public one, for names that are not text.

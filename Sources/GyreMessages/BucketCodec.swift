@@ -78,7 +78,7 @@ extension BucketName {
     }
 }
 
-extension BucketRecord: SpreadRecord {
+extension BucketRecord: GossipedRecord {
     /// The fewest bytes of a record: a name of one byte, counter, node, flags.
     package static let encodedBytesMin = 2 + 1 + 8 + 1
     /// What is wrong with records that are not sorted by name.

@@ -182,4 +182,4 @@ package struct BucketReport: Hashable, Sendable {
 }
 
 /// What nodes tell each other about buckets.
-package typealias BucketMessage = SpreadMessage<BucketRecord>
+package typealias BucketMessage = GossipMessage<BucketRecord>

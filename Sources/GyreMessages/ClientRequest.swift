@@ -113,20 +113,22 @@ package struct GetRequest: Hashable, Sendable {
     package var headOnly: Bool
     /// Hold the object at its owners until whoever asked has written and releases it under this name, so that nobody else changes it in
     /// between in the same way. Only within a process; never on the wire.
-    package var hold: RequestID?
+    package var lock: RequestID?
+    /// Whether it waits for a lock that somebody else has; if not, it fails with `exists`. Never on the wire either.
+    package var waitsForLock = true
     /// How much of a journal the reader knows: it is shown what follows, or all of it. Nil for one that knows no journals.
     package var journal: JournalMark?
 
     /// A get with the cluster's default quorum.
     package init(
         name: ObjectName, reads: QuorumSize = .standard, primaryReads: QuorumSize = .standard, headOnly: Bool = false,
-        hold: RequestID? = nil
+        lock: RequestID? = nil
     ) {
         self.name = name
         self.reads = reads
         self.primaryReads = primaryReads
         self.headOnly = headOnly
-        self.hold = hold
+        self.lock = lock
     }
 }
 

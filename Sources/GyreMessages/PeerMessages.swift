@@ -53,7 +53,7 @@ package enum PeerMessage: Hashable, Sendable {
     /// The answer to `forward`.
     case forwarded(tag: UInt64, ClientResponse)
     /// About holding an object while it is read and then written.
-    indirect case claim(ClaimMessage)
+    indirect case lock(LockMessage)
     /// What the sender's clocks show: the first message of a connection, and again from time to time.
     case clocks(wall: WallTime, hybrid: HybridTime)
     /// About collecting what is left of deleted objects.
@@ -101,9 +101,9 @@ package enum PeerMessage: Hashable, Sendable {
 }
 
 /// What a node asks of an owner of an object that it reads and then writes as one step.
-package enum ClaimMessage: Hashable, Sendable {
+package enum LockMessage: Hashable, Sendable {
     /// Hold the object for the sender, for at most so long: answered by `waits`, `granted` or `refused`.
-    case hold(tag: UInt64, milliseconds: UInt32, name: ObjectName)
+    case acquire(tag: UInt64, milliseconds: UInt32, name: ObjectName)
     /// The sender needs it no longer; not answered.
     case release(tag: UInt64, name: ObjectName)
     /// Somebody else holds the object: `granted` comes later.

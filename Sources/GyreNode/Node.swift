@@ -14,9 +14,6 @@ import NIOCore
 ///
 /// Invariants: an operation in flight is in exactly one table and ends by its deadline; a dot is issued once, and only
 /// below the leased ceiling; a coordinated update leaves for other replicas only once the own disk has it.
-///
-/// What requests go through is `mutating` even where it only looks: then it is lent the node where it lies, while for a
-/// call of any other method from a mutating one the compiler copies the node's three kilobytes.
 package struct Node: ~Copyable {
     /// The settings, fixed for the life of the process.
     package let options: NodeOptions
@@ -29,7 +26,7 @@ package struct Node: ~Copyable {
     /// While the ring changes: the other owners, who are written to as well.
     package internal(set) var otherRing: Ring?
     /// Counts the changes of the ring that are over.
-    package var ringEpoch: UInt64 { self.ringKeeper.state.version }
+    package var ringEpoch: UInt64 { self.ringChange.state.version }
     /// What happened so far.
     package internal(set) var counters = NodeCounters()
 
@@ -46,21 +43,21 @@ package struct Node: ~Copyable {
     var lists: SlotTable<ListOperation>
     var explains: SlotTable<ExplainOperation>
     var inspections: SlotTable<InspectOperation>
-    var holds: HoldTable
+    var locks: LockTable
     var clears: SlotTable<ClearOperation>
     /// Answers to what clears have asked for, until the end of the step.
     var clearAnswers: [ClearAnswer] = []
     var diskWork: SlotTable<DiskWork>
     var writes = WriteLoad()
     var requestLog: RequestLog
-    var buckets: Spread<BucketTable>
+    var buckets: GossipedTable<BucketTable>
     var access: AccessState
-    var ringKeeper: RingKeeper
-    var tombstones: TombstoneKeeper
+    var ringChange: RingChangeState
+    var tombstones: TombstoneState
     var notices = ExpiryNotices()
     var handoff: Handoff
     var catchUps: CatchUps
-    var trees: TreeKeeper
+    var trees: TreeState
     var healing: Healing
     var status = StatusQueue()
     var disk = DiskSpace()
@@ -76,6 +73,9 @@ package struct Node: ~Copyable {
     private var membershipEffects: [MembershipEffect] = []
     /// Places of a table that were just looked for; a buffer.
     var found: [Int] = []
+    /// An existential makes the compiler pass the node by address. As a value it is copied for each call of a method that is not
+    /// `mutating`, and the check that no such method consumes a part of it takes four fifths of this module's build.
+    private let byAddress: Any = ()
 
     /// A node that has read its disk and has not spoken to anyone. Nothing happens until `start`.
     ///
@@ -95,9 +95,9 @@ package struct Node: ~Copyable {
             members: [],
             options: RingOptions(partitionCount: options.partitionCount, replicas: options.quorum.replicas))
         let shape = try MerkleShape(partitionCount: options.partitionCount)
-        let buckets = Spread(try BucketTable(document: recovered.buckets))
+        let buckets = GossipedTable(try BucketTable(document: recovered.buckets))
         let access = AccessState(try AccessTable(document: recovered.access, leastMode: options.leastAccess))
-        let ringKeeper = try RingKeeper(document: recovered.ring, ring: ring)
+        let ringChange = try RingChangeState(document: recovered.ring, ring: ring)
         var me = me
         me.note(leased: recovered.counterFloor)
         self.options = options
@@ -108,8 +108,8 @@ package struct Node: ~Copyable {
         self.ring = ring
         self.buckets = buckets
         self.access = access
-        self.ringKeeper = ringKeeper
-        self.tombstones = TombstoneKeeper(life: StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds))
+        self.ringChange = ringChange
+        self.tombstones = TombstoneState(life: StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds))
         self.peers = Peers(reachable: [me.node])
         self.clocks = Clocks(of: me.node, at: now, expiryDelay: options.deletion.expiryDelay)
         self.dots = DotSource(
@@ -125,14 +125,14 @@ package struct Node: ~Copyable {
         self.clears = SlotTable(kind: .clear, life: life)
         self.diskWork = SlotTable(kind: .replica, life: life)
         let mayHaveHeld = recovered.counterFloor > 1 && !known.isEmpty
-        self.holds = HoldTable(
-            life: life, from: mayHaveHeld ? now.instant.advanced(by: options.claimFarewell) : .start)
+        self.locks = LockTable(
+            life: life, from: mayHaveHeld ? now.instant.advanced(by: options.lockFarewell) : .start)
         self.handoff = Handoff(targets: recovered.hints.map(\.target), life: life)
         self.catchUps = CatchUps(last: RequestID(client: StableHash.xxh3(life, seed: me.node.rawValue), sequence: 0))
         self.healing = Healing(
             life: life, budget: options.exchange.bytesPerSecond / 10,
             mustRebuild: me.replaces != nil && !recovered.isRefilled && options.trees.isOn)
-        self.trees = TreeKeeper(options: options.trees, shape: shape, salt: MerkleSalt(cluster: options.cluster))
+        self.trees = TreeState(options: options.trees, shape: shape, salt: MerkleSalt(cluster: options.cluster))
         self.requestLog = RequestLog(
             entriesMax: options.requestLogMax, age: options.requestLogAge, ageLeast: options.resendMost * 2)
         self.recoverTrees(recovered)
@@ -148,11 +148,11 @@ package struct Node: ~Copyable {
     package var inFlight: Int {
         @inline(__always) get {
             self.puts.count - self.writes.answered + self.writes.silent + self.gets.count + self.forwards.count
-                + self.diskWork.count + self.healing.heals.count + self.lists.count + self.holds.count
+                + self.diskWork.count + self.healing.heals.count + self.lists.count + self.locks.count
         }
     }
 
-    /// The same with its limit, for who asks at each request and would have the node copied for it.
+    /// The same with its limit.
     package mutating func load() -> (inFlight: Int, most: Int) { (self.inFlight, self.options.inFlightMax) }
 
     /// Whether a put, get or forward has that tag.
@@ -212,8 +212,8 @@ package struct Node: ~Copyable {
             }
             self.peers.quiet.forget(node)
             self.greetWithClocks(node)
-            if !self.holds.releasesOwed.isEmpty { self.sendReleasesOwed(to: node) }
-            self.ringKeeper.witnesses[node] = nil
+            if !self.locks.releasesOwed.isEmpty { self.sendReleasesOwed(to: node) }
+            self.ringChange.witnesses[node] = nil
             self.withMembership { membership, now, out in
                 membership.onPeerUp(node, address: address, at: now, random: &random, into: &out)
             }
@@ -226,14 +226,14 @@ package struct Node: ~Copyable {
         case .peerDown(let node):
             self.peers.connected.removeAll { $0 == node }
             self.peers.unheard.removeAll { $0 == node }
-            self.ringKeeper.witnesses[node] = nil
-            self.ringKeeper.versions[node] = nil
+            self.ringChange.witnesses[node] = nil
+            self.ringChange.versions[node] = nil
             self.withMembership { membership, now, out in
                 membership.onPeerDown(node, at: now, random: &random, into: &out)
             }
             self.giveUpOn(node)
             self.interruptTombstones(by: node)
-        case .tellExpired(let span): self.tellExpired(for: span)
+        case .notify(let span): self.notify(for: span)
         case .rest:
             self.checkpointTrees()
         case .drain:
@@ -243,7 +243,7 @@ package struct Node: ~Copyable {
             self.continueAccess()
             self.withMembership { membership, _, out in membership.stop(into: &out) }
         }
-        if !self.holds.writes.isEmpty { self.endHeldWrites() }
+        if !self.locks.writes.isEmpty { self.endLockedWrites() }
         if !self.clearAnswers.isEmpty { self.continueClears() }
         if self.draining { self.noticeDrained() }
         if !self.traces.isEmpty { self.traces.mark(&self.effects, from: first) }
@@ -252,7 +252,7 @@ package struct Node: ~Copyable {
     private mutating func noticeDrained() {
         let waiting =
             self.puts.count - self.writes.answered + self.gets.count + self.forwards.count + self.lists.count
-            + self.holds.count + self.clears.count
+            + self.locks.count + self.clears.count
         guard !self.drained, waiting == 0 else { return }
         self.drained = true
         self.event(.drained)
@@ -261,7 +261,7 @@ package struct Node: ~Copyable {
     private mutating func onPeer(_ node: NodeID, _ message: PeerMessage, random: inout SeededRandom) {
         if !self.peers.unheard.isEmpty { self.noteHeard(node) }
         self.peers.quiet.forget(node)
-        if self.ringKeeper.isBanned(node) {
+        if self.ringChange.isBanned(node) {
             // It may not know yet; membership tells it, and nothing else is said to it.
             guard case .membership = message else { return }
         }
@@ -295,7 +295,7 @@ package struct Node: ~Copyable {
         case .repair(let message): self.onRepair(from: node, message)
         case .inspect(let tag, let name): self.inspect(name, for: node, tag)
         case .inspected(let tag, let inspection): self.onInspected(from: node, tag, inspection)
-        case .claim(let message): self.onClaim(from: node, message)
+        case .lock(let message): self.onLockMessage(from: node, message)
         case .clocks(let wall, let hybrid): self.onClocks(of: node, wall: wall, hybrid: hybrid)
         case .tombstones(let message): self.onTombstones(from: node, message)
         case .membership(let message):
@@ -324,7 +324,7 @@ package struct Node: ~Copyable {
         case .put: self.onOwnWrite(tag, reply.outcome)
         case .get: self.onOwnRead(tag, reply.outcome)
         case .replica: self.onDiskWork(tag, reply.outcome)
-        case .hold: self.onHeldRead(tag, reply.outcome)
+        case .lock: self.onLockedRead(tag, reply.outcome)
         case .forward, .heal, .delivery, .exchange, .served, .inspection, .explain, .list, .clear, nil: break
         }
     }
@@ -387,7 +387,7 @@ package struct Node: ~Copyable {
     mutating func answer(_ target: ReplyTarget, _ response: ClientResponse) {
         switch target {
         case .nobody: break
-        case .hold(let tag): self.holds.writes.append((tag, response))
+        case .lock(let tag): self.locks.writes.append((tag, response))
         case .clear(let tag, let place):
             self.clearAnswers.append(ClearAnswer(tag: tag, place: place, response: response))
         case .client(let address): self.effects.append(.reply(address, response))

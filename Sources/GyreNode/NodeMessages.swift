@@ -25,7 +25,7 @@ package enum NodeInput: Sendable {
     indirect case tracedClient(ReplyAddress, ClientRequest, timeout: TimeSpan, TraceContext)
     /// Whoever was answered a get that holds its object is done with it.
     case release(RequestID)
-    /// Whoever was answered such a get needs its object for longer; wanted several times within `NodeOptions.claimLease`.
+    /// Whoever was answered such a get needs its object for longer; wanted several times within `NodeOptions.lockLease`.
     case renew(RequestID)
     /// A peer says something.
     case peer(NodeID, PeerMessage)
@@ -41,8 +41,8 @@ package enum NodeInput: Sendable {
     case room(DiskRoom)
     /// Time passes; wanted about every `NodeOptions.tickInterval`.
     case tick
-    /// Clients want to hear for so long which values come to their end.
-    case tellExpired(TimeSpan)
+    /// Clients want to be notified of all changes and expiries for so long.
+    case notify(TimeSpan)
     /// The process is about to end and nothing more will be asked: write down what is costly to find out again.
     case rest
     /// The process is asked to stop: refuse new requests, finish what is in flight.
@@ -110,6 +110,8 @@ package enum NodeEvent: Hashable, Sendable {
     case user(UserName, isEnabled: Bool)
     /// Values under these keys have come to their end; told by one of their owners.
     case expired([ObjectName])
+    /// A write of a client of this node was acknowledged. Reported for lists and sorted sets, and after `NodeInput.notify` for all.
+    indirect case changed(Change)
     /// A request took longer than `NodeOptions.slowThreshold`.
     indirect case slow(SlowRequest)
 }

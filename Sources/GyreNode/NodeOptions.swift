@@ -57,10 +57,10 @@ package struct NodeOptions: Sendable {
     /// did it.
     package var resendMost = TimeSpan.milliseconds(500)
     /// How long a node may write after it has read an object that is held for it.
-    package var claimLease = TimeSpan.seconds(2)
+    package var lockLease = TimeSpan.seconds(2)
     /// How long an object stays held for a node whose connection was lost, and how long a node that was started again holds nothing:
-    /// longer than `claimLease`, so that whoever may still write is let to.
-    package var claimFarewell = TimeSpan.milliseconds(2_200)
+    /// longer than `lockLease`, so that whoever may still write is let to.
+    package var lockFarewell = TimeSpan.milliseconds(2_200)
     /// Corrupt records being healed at once.
     package var healsMax = 64
     /// How long one attempt to heal waits for all other replicas.
@@ -131,7 +131,7 @@ package struct NodeCounters: Sendable, Equatable {
     /// Operations that ran out of time.
     package var timeouts: UInt64 = 0
     /// Objects read and then written while most of their owners were taken for dead, so that others may have done the same.
-    package var heldByFew: UInt64 = 0
+    package var lockedByFew: UInt64 = 0
     /// Operations handed to an owner.
     package var forwards: UInt64 = 0
     /// Records sent to stale replicas after a get.
@@ -192,7 +192,7 @@ package struct NodeCounters: Sendable, Equatable {
             ("exchanges_done", self.exchangesDone), ("exchanges_failed", self.exchangesFailed),
             ("exchanges_in_sync", self.exchangesInSync),
             ("forwards", self.forwards), ("healed", self.healed), ("hedges", self.hedges),
-            ("held_by_few", self.heldByFew),
+            ("held_by_few", self.lockedByFew),
             ("hints_delivered", self.hintsDelivered), ("hints_kept", self.hintsKept),
             ("hints_refused", self.hintsRefused), ("keys_repaired", self.keysRepaired),
             ("leaves_corrected", self.leavesCorrected), ("objects_scanned", self.objectsScanned),

@@ -1,7 +1,7 @@
 package import GyreClient
 
 extension GyreError {
-    /// The shape of any failure (docs/operations.md).
+    /// The shape of any failure (docs/cli.md).
     package var json: JSONText {
         .object([
             ("error", .text(self.isDiskFull ? "diskFull" : self.code.rawValue)), ("message", .text(self.message)),

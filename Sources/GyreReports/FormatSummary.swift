@@ -5,49 +5,55 @@ import GyreMembership
 struct FormatSummary {
     /// What all members read.
     private let readByAll: FormatVersion
-    /// Members that read less than others: new forms of records and messages wait for them.
-    private let late: [StatusSummary.Row]
+    /// Members that run an older program than others: while there are any, an upgrade is under way.
+    private let older: [MemberRecord]
+    /// Those of them that read less than others: new forms of records and messages wait for them.
+    private let late: [MemberRecord]
     /// The oldest program that opens every data directory; nil when none does that is older than the newest that runs.
-    private let oldestProgram: String?
-    /// Whether a data directory has forms that older programs do not read.
-    private let isBound: Bool
+    private let oldest: (version: String, format: FormatVersion)?
 
     /// Nil without members.
     init?(_ rows: [StatusSummary.Row]) {
-        let members = rows.filter { $0.state != "removed" }
-        guard let newest = members.map(\.record.format).max(), let least = members.map(\.record.format).min(),
-            let disk = members.map(\.record.diskFormat).max()
+        let members = rows.filter { $0.state != "removed" }.map(\.record)
+        guard let newest = members.max(by: { Self.isOlder($0.softwareVersion, $0.format, than: $1) }),
+            let least = members.map(\.format).min(), let disk = members.map(\.diskFormat).max()
         else { return nil }
         self.readByAll = least
-        self.late = members.filter { $0.record.format < newest }
-        self.oldestProgram = disk.program == newest.program ? nil : disk.program
-        self.isBound = disk > .first
+        self.older = members.filter { Self.isOlder($0.softwareVersion, $0.format, than: newest) }
+        self.late = members.filter { $0.format < newest.format }
+        let needed = max(disk, .unsaid)
+        self.oldest = needed.firstRelease.flatMap { Self.isOlder($0, needed, than: newest) ? ($0, needed) : nil }
     }
 
-    /// For people.
-    var text: String {
-        let late = self.late.map { row in
-            "\(row.record.name) still runs \(row.record.softwareVersion)"
-                + (row.record.format.program.map { " of \($0)" } ?? "")
-        }
-        let versions =
-            late.isEmpty
-            ? "all nodes read format \(self.readByAll)" : late.joined(separator: ", ") + ": new features wait for it"
-        if let oldest = self.oldestProgram { return "\(versions); you can go back to \(oldest)" }
-        return self.isBound ? "\(versions); there is no way back to an older program" : versions
+    /// The format decides first, since builds of several formats call themselves 0.1.0.
+    private static func isOlder(_ version: String, _ format: FormatVersion, than other: MemberRecord) -> Bool {
+        func numbers(_ version: String) -> [Int] { version.split(separator: ".").map { Int($0) ?? 0 } }
+        guard format == other.format else { return format < other.format }
+        return numbers(version).lexicographicallyPrecedes(numbers(other.softwareVersion))
     }
 
-    /// For programs.
+    /// For people; nil unless an upgrade is under way.
+    var text: String? {
+        guard !self.older.isEmpty else { return nil }
+        var text = self.older.map { "\($0.name) still runs \($0.softwareVersion) (format \($0.format))" }
+            .joined(separator: ", ")
+        if !self.late.isEmpty { text += ": new features wait for \(self.older.count == 1 ? "it" : "them")" }
+        guard let (version, format) = self.oldest else { return "\(text); there is no way back to an older version" }
+        return "\(text); you can go back to \(version)" + (format > .unsaid ? " (format \(format))" : "")
+    }
+
+    /// For programs, with or without an upgrade.
     var json: JSONText {
         .object([
             ("read_by_all", .unsigned(UInt64(self.readByAll.rawValue))),
-            ("waits_for", .list(self.late.map { .text($0.record.name) })),
-            ("can_go_back_to", self.oldestProgram.map { .text($0) } ?? .null),
+            ("waits_for", .list(self.late.map { .text($0.name) })),
+            ("can_go_back_to", self.oldest.map { .text($0.version) } ?? .null),
+            ("can_go_back_to_format", self.oldest.map { .unsigned(UInt64($0.format.rawValue)) } ?? .null),
         ])
     }
 }
 
 extension StatusSummary {
-    /// Which versions run and from when there is no way back, in one line; nil when nobody answered.
+    /// Who still runs an older version and how far back one can go, in one line; nil when all run the same.
     package var versions: String? { FormatSummary(self.rows)?.text }
 }

@@ -76,7 +76,7 @@ struct Placement {
     /// no node on the walk takes it.
     private mutating func ask(for partition: Int) -> Int? {
         let start = partition * self.walkLength
-        for rank in 0..<self.walkLength where self.mayHold(rank, partition) {
+        for rank in 0..<self.walkLength where self.mayLock(rank, partition) {
             let node = self.walk.nodes[start + rank]
             let claim = Claim(rank: rank, distance: self.walk.distances[start + rank], partition: partition)
             if self.claims[node].count < self.caps[node] {
@@ -101,7 +101,7 @@ struct Placement {
     }
 
     /// Whether `partition` may have the node of `rank` beside those that it has.
-    private func mayHold(_ rank: Int, _ partition: Int) -> Bool {
+    private func mayLock(_ rank: Int, _ partition: Int) -> Bool {
         let start = partition * self.walkLength
         let zone = self.zones[self.walk.nodes[start + rank]]
         var shared = 0

@@ -39,7 +39,7 @@ package final class GyreServer: Sendable {
     /// The certificate in force; nil where nothing is encrypted.
     package var tls: ServerTLS? { self.security.tls }
     /// The users, for whoever serves clients beside the node.
-    package var access: AccessBoard { self.security.board }
+    package var access: AccessSnapshot { self.security.board }
     /// The audit log; nil where nobody wants one.
     package var audit: AuditTrail? { self.security.audit }
     private let security: ShellSecurity
@@ -93,7 +93,7 @@ package final class GyreServer: Sendable {
 
     private init(
         _ options: ServerOptions, _ limits: ShellLimits, _ memory: MemoryBudget, _ directory: DataDirectory,
-        _ presence: PresenceKeeper, _ group: MultiThreadedEventLoopGroup, _ inbox: LoopInbox, _ sockets: SocketThreads?,
+        _ presence: PresenceState, _ group: MultiThreadedEventLoopGroup, _ inbox: LoopInbox, _ sockets: SocketThreads?,
         _ tracer: FileTracer?, _ security: ShellSecurity, _ log: Logger
     ) async throws(ServerError) {
         let loop = group.next()
@@ -166,7 +166,7 @@ package final class GyreServer: Sendable {
     }
 
     /// What happened in the last seconds, for code outside the node's loop. Throws once the node has stopped.
-    package func statsBoard() async throws(ServerError) -> StatsBoard {
+    package func statsSnapshot() async throws(ServerError) -> StatsSnapshot {
         let shell = self.shell
         do {
             return try await self.loop.submit {
@@ -271,7 +271,7 @@ extension GyreServer {
     /// Opens the data directory once others had their say: a store that was put back from a copy is set aside, as if it was lost.
     private static func openAsked(
         _ options: inout ServerOptions, tablesOpenMax: Int, _ tls: ServerTLS?, _ loop: any EventLoop, _ log: Logger
-    ) async throws(ServerError) -> (DataDirectory, PresenceKeeper) {
+    ) async throws(ServerError) -> (DataDirectory, PresenceState) {
         while true {
             let directory = try Self.openDirectory(options, tablesOpenMax: tablesOpenMax, log)
             try RingNumbers.check(options, against: directory)
@@ -298,7 +298,7 @@ extension GyreServer {
     /// back from a copy.
     private static func checkIdentity(
         _ options: ServerOptions, _ directory: DataDirectory, _ tls: ServerTLS?, _ loop: any EventLoop, _ log: Logger
-    ) async throws(ServerError) -> PresenceKeeper? {
+    ) async throws(ServerError) -> PresenceState? {
         let recovered = directory.engine.recovered
         let check = IdentityCheck(
             node: directory.identity.node, name: options.name, cluster: options.cluster,
@@ -308,7 +308,7 @@ extension GyreServer {
             firstNumbers: directory.hasPlacement && directory.identity.numbers == nil ? RingNumbers(options) : nil)
         let now = ShellClock().now.wall
         switch directory.origin {
-        case .created, .storeWasLost: return PresenceKeeper(check, isConfirmed: true)
+        case .created, .storeWasLost: return PresenceState(check, isConfirmed: true)
         case .kept, .identityWasLost: break
         }
         let known = recovered.members.flatMap(MembersDocument.decoded) ?? []
@@ -319,8 +319,8 @@ extension GyreServer {
         do throws(ServerError) {
             switch try await check.run(asking: asked, at: now, on: loop) {
             case .diskIsBehind: return nil
-            case .isKnown: return PresenceKeeper(check, isConfirmed: true)
-            case .none: return PresenceKeeper(check, isConfirmed: !check.isInDoubt(at: now))
+            case .isKnown: return PresenceState(check, isConfirmed: true)
+            case .none: return PresenceState(check, isConfirmed: !check.isInDoubt(at: now))
             }
         } catch {
             log.critical("node may not start", metadata: ["reason": "\(error)"])
@@ -330,7 +330,7 @@ extension GyreServer {
 
     private static func makeShell(
         _ options: ServerOptions, _ limits: ShellLimits, _ memory: MemoryBudget, _ directory: DataDirectory,
-        _ presence: PresenceKeeper, listen: PeerAddress,
+        _ presence: PresenceState, listen: PeerAddress,
         _ storage: StorageThreads, _ loop: any EventLoop, _ ended: EventLoopPromise<Void>,
         _ tracer: FileTracer?, _ security: ShellSecurity, _ log: Logger
     ) throws -> NodeShell {

@@ -55,7 +55,7 @@ struct Listeners: Sendable {
         _ shell: GyreServer.ShellBox, _ limits: ShellLimits
     ) async throws -> any Channel {
         let initializer = Self.initializer(shell, tls?.door(PlainRefusal.redis), (sockets, limits)) {
-            $0.makeRespConnection()
+            $0.makeRedisConnection()
         }
         func listener(_ group: any EventLoopGroup) -> ServerBootstrap {
             // A client may say that it has no more to say, and is answered all the same.
@@ -184,6 +184,7 @@ struct Listeners: Sendable {
             // megabyte, and a client that reads slowly looks for a minute like one that reads nothing.
             .serverChannelOption(.tcpOption(NIOBSDSocket.Option(rawValue: 25)), value: 128 << 10)
             .serverChannelOption(.socketOption(.so_keepalive), value: 1)
+            .serverChannelOption(KeepAlive.idle, value: KeepAlive.idleSeconds)
             .serverChannelInitializer { channel in
                 // Without descriptors left, accepting is tried again a little later instead of in a busy loop.
                 channel.eventLoop.makeCompletedFuture {

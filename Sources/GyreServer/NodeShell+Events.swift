@@ -2,6 +2,7 @@ import GyreBase
 import GyreMembership
 import GyreMessages
 import GyreNode
+import GyreRedis
 import Logging
 import NIOCore
 
@@ -46,10 +47,11 @@ extension NodeShell {
         case .user(let name, let isEnabled):
             self.log.notice("user changed", metadata: ["user": "\(name)", "enabled": "\(isEnabled)"])
             self.refreshAccess()
-        case .expired(let names): self.tell("expired", names)
+        case .expired(let names): self.redis.onExpired(names)
+        case .changed(let change): self.redis.onChange(change)
         case .slow(let slow):
             self.notice("slow request", slow.metadata)
-            self.redis.note(slow, at: self.clusterTime)
+            self.slowLog.note(slow, at: self.clusterTime)
         }
     }
 }

@@ -1,5 +1,6 @@
 import GyreBase
 import GyreNode
+import GyreRedis
 import Logging
 import NIOCore
 
@@ -33,6 +34,23 @@ extension NodeShell {
         self.continueStop()
     }
 
+    /// The same for the Redis clients of a node that leaves its cluster; says whether all are gone, so that it may refuse requests.
+    ///
+    /// Nobody waits to kill this node, so commands get their whole time. A connection that takes longer is closed without an answer.
+    func dismissRedisClients() -> Bool {
+        guard let since = self.departingSince else {
+            self.departingSince = self.now.instant
+            for case .resp(let connection) in self.connections.all { connection.finish() }
+            return false
+        }
+        let (waited, isAmidWrites) = (self.now.instant.since(since), self.redis.isAmidWrites)
+        guard isAmidWrites || self.isAwaitedByRedisClients else { return true }
+        if waited < self.limits.respTimeout { return false }
+        if isAmidWrites, waited < self.limits.respFarewell { return false }
+        for case .resp(let connection) in self.connections.all { connection.close() }
+        return true
+    }
+
     /// The node has answered everybody, and takes nothing more.
     func noteDrained() {
         self.stop?.drainedAt = self.now.instant
@@ -42,26 +60,18 @@ extension NodeShell {
     /// How much longer a stop waits for transactions and scripts that it would leave half written.
     private static let writesPatience = TimeSpan.seconds(8)
 
-    private var isAmidWrites: Bool {
-        self.redis.transactions.values.contains(where: \.isWriting)
-            || self.connections.all.contains {
-                if case .resp(let connection) = $0 { connection.outliving > 0 } else { false }
-            }
+    private var isAwaitedByRedisClients: Bool {
+        self.connections.all.contains {
+            if case .resp(let connection) = $0 { !connection.isClosing || !connection.isAnswered } else { false }
+        }
     }
 
     func continueStop() {
         guard let stop = self.stop, !stop.isComplete else { return }
         let now = self.now.instant
         guard stop.isDraining else {
-            let isAwaited = self.connections.all.contains { caller in
-                if case .resp(let connection) = caller {
-                    !connection.isClosing || !connection.isAnswered
-                } else {
-                    false
-                }
-            }
-            if isAwaited, now < stop.drainAt { return }
-            if self.isAmidWrites, now < stop.drainAt.advanced(by: Self.writesPatience) {
+            if self.isAwaitedByRedisClients, now < stop.drainAt { return }
+            if self.redis.isAmidWrites, now < stop.drainAt.advanced(by: Self.writesPatience) {
                 self.stop?.deadline = max(stop.deadline, now.advanced(by: self.limits.drainTimeout / 2))
                 return
             }

@@ -1,7 +1,9 @@
 import GyreBase
+import GyreData
 import GyreMembership
 import GyreMessages
 import GyreNode
+import GyreRedis
 import GyreSecurity
 import GyreStorage
 import GyreTracing
@@ -49,15 +51,21 @@ final class NodeShell {
     /// Asks the node on behalf of commands that outlive their connection.
     private(set) lazy var calls = self.changeCallers { $0.insert(Caller.calls) { CallbackCaller(id: $0, shell: self) } }
     /// What Redis clients share.
-    private(set) lazy var redis = RedisSide(self)
+    private(set) lazy var redis = RedisService(
+        self, memory: self.memory, requests: self.requests,
+        timeouts: Timeouts(plain: self.limits.respTimeout, locked: self.limits.respUpdateTimeout),
+        clientNumber: self.clientNumber)
+    /// Whose long command is read when.
+    private(set) lazy var longCommands = LongCommands(self)
+    var slowLog = SlowLog()
+    /// Whether all members know how counters and collections end.
+    private(set) var endsCounters = false
     /// Who each connection of a peer says it is, and where; never more than there are connections.
     var peerClaims: [UInt64: (node: NodeID, address: PeerAddress)] = [:]
     /// Markers that came while an older connection of their peer was still open: the last of each peer.
     var markersHeld: [(node: NodeID, message: PeerMessage)] = []
-    /// Bytes of all values that clients are putting at the moment.
-    var requestBytes = 0 {
-        didSet { if self.requestBytes != oldValue { self.memory.count(self.requestBytes - oldValue) } }
-    }
+    /// What all clients' requests take of the memory.
+    let requests: Account
     /// What clients make the node keep, requests and answers together.
     let memory: MemoryBudget
     var coming = ComingAnswers()
@@ -77,6 +85,8 @@ final class NodeShell {
     let clientNumber: UInt64
     var respConnections: UInt64 = 0
     var stop: StopState?
+    /// Since when Redis connections are closed because the node leaves its cluster.
+    var departingSince: Instant?
     private var metrics = ServerMetrics()
     let startedAt: WallTime
     let processNumber: UInt64
@@ -84,9 +94,9 @@ final class NodeShell {
     var twinAt: Instant?
     var twinDialAt = Instant.start
     /// Whether the node takes part in its cluster, and since when.
-    var presence: PresenceKeeper
+    var presence: PresenceState
     /// Where code outside the loop reads what happened in the last seconds.
-    let board = StatsBoard()
+    let board = StatsSnapshot()
     /// What the store has counted; asked for once a second.
     var storageFigures: (() -> EngineSample)?
     /// What is left on its disk; asked for at every tick.
@@ -98,7 +108,7 @@ final class NodeShell {
     /// The users that the node knows, kept here since every request asks for them.
     var access = AccessTable()
     /// The same for code outside the loop.
-    let accessBoard: AccessBoard
+    let accessSnapshot: AccessSnapshot
     /// What was refused last.
     var denials = CircularBuffer<Denial>()
     /// Whether other machines reach the node.
@@ -129,7 +139,7 @@ final class NodeShell {
     /// fails. Traces of requests are carried on without `tracer` too.
     init(
         node: consuming Node, identity: ShellIdentity, limits: ShellLimits, clock: ShellClock, random: SeededRandom,
-        loop: any EventLoop, presence: PresenceKeeper, ended: EventLoopPromise<Void>, log: Logger, tracer: FileTracer?,
+        loop: any EventLoop, presence: PresenceState, ended: EventLoopPromise<Void>, log: Logger, tracer: FileTracer?,
         security: ShellSecurity = ShellSecurity(), memory: MemoryBudget? = nil,
         submit: @escaping ([StorageRequest]) -> Int,
         lookUp: @escaping (ObjectName, ReadDepth) -> StorageOutcome? = { _, _ in nil }
@@ -138,6 +148,7 @@ final class NodeShell {
         self.identity = identity
         self.limits = limits
         self.memory = memory ?? MemoryBudget(most: limits.memoryMax)
+        self.requests = Account(most: limits.requestBytesMax, of: self.memory)
         self.clock = clock
         self.startedAt = clock.now.wall
         self.presence = presence
@@ -152,7 +163,7 @@ final class NodeShell {
         self.tracer = tracer
         self.tls = security.tls
         self.audit = security.audit
-        self.accessBoard = security.board
+        self.accessSnapshot = security.board
         self.isReachedByOthers = security.isReachedByOthers
         self.spans = tracer.map(PeerSpans.init)
         self.notices = NoticeGate(perSecondMax: limits.noticesPerSecondMax)
@@ -201,8 +212,8 @@ final class NodeShell {
     /// What the cluster's clocks show: what values live by.
     var clusterTime: WallTime { self.node.clusterTime(at: self.now) }
 
-    /// Whether a stop was asked for.
-    var isStopping: Bool { self.stop != nil }
+    /// Whether the node is about to end: a stop was asked for, or it takes the last step out of its cluster.
+    var isStopping: Bool { self.stop != nil || self.departingSince != nil }
 
     /// Whether the end was reached, after which nothing is answered any more.
     var isOver: Bool { self.stop?.isComplete ?? false }
@@ -213,6 +224,7 @@ final class NodeShell {
         self.loop.preconditionInEventLoop()
         self.clock = self.clock.synchronized()
         self.refreshAccess()
+        self.node.waitForClients(true)
         self.isStepping = true
         var effects: [NodeEffect] = []
         self.node.start(at: self.now, ownClient: self.clientNumber, into: &effects)
@@ -231,9 +243,6 @@ final class NodeShell {
 
     /// Reads the clock; wanted once per event, before the inputs that it brings.
     func readClock() { self.clock = self.clock.reading() }
-
-    /// The longest value that the node stores.
-    var valueBytesMax: Int { self.node.options.valueBytesMax }
 
     /// For how long the key that was locked under `id` may still be written.
     func leaseLeft(of id: RequestID) -> TimeSpan { self.node.leaseLeft(of: id, at: self.now.instant) }
@@ -290,7 +299,8 @@ final class NodeShell {
         // Once a second would be too late: a fast disk takes more than the whole reserve in that time.
         if let room = self.diskRoom?() { self.deliver(.room(room)) }
         self.deliver(.tick)
-        self.redis.onTick(at: self.now.instant)
+        if self.node.isDeparting, self.dismissRedisClients() { self.node.waitForClients(false) }
+        self.redis.onTick()
         self.board.givesRiakContexts.store(self.node.givesRiakContexts, ordering: .relaxed)
         if !self.isReady { self.noticeServing() }
         if !self.flushIsScheduled { self.submitBatch() }
@@ -301,14 +311,14 @@ final class NodeShell {
 
     private func onSecond() {
         self.readClock()
-        self.redis.onSecond(self.node.membership.members)
+        self.endsCounters = self.node.membership.members.allSatisfy { $0.state == .removed || $0.format >= .messages }
         self.coming.age()
         self.dialClaims()
         self.checkCertificates()
         self.releaseMarkers()
         self.continuePresence()
         var sample = ServerSample(
-            node: self.node.counters, connections: self.connections.count, requestBytes: self.requestBytes,
+            node: self.node.counters, connections: self.connections.count, requestBytes: self.requests.bytes,
             loopDelay: self.longestDelay)
         sample.keptBytes = self.memory.held
         sample.keptBytesMax = self.memory.most

@@ -1,5 +1,5 @@
 package import GyreBase
-package import GyreWire
+package import GyreRedis
 package import NIOCore
 
 /// The limits that the shell around the node keeps; each answers with a refusal and is counted.
@@ -24,7 +24,7 @@ package struct ShellLimits: Sendable {
     /// Bytes to a peer that did not leave yet; beyond, messages are dropped, which the node's deadlines notice.
     package var peerOutputBytesMax = 32 << 20
     /// What a Redis client may send at once; beyond, its connection is told so and closed.
-    package var resp = RespLimits()
+    package var resp = ParserLimits()
     /// How long a Redis client may leave a command unfinished without a further byte; then its connection is closed.
     package var respCommandTimeout = TimeSpan.seconds(30)
     /// How long a Redis client that says no more is still answered what it asked before.

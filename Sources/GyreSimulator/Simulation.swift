@@ -74,8 +74,7 @@ extension SimWorld {
         self.links.rates = self.plan.links
         self.scheduleFaults()
         if self.plan.races { self.scheduleRace() }
-        if self.plan.gathers { self.queue.schedule(.gather, after: .milliseconds(100)) }
-        if self.plan.counts { self.queue.schedule(.count, after: .milliseconds(100)) }
+        if self.plan.speaksRedis { self.queue.schedule(.redisClient, after: .milliseconds(100)) }
         let span = TimeSpan.seconds(Int64(self.options.virtualSeconds))
         try self.run(until: self.queue.now.advanced(by: span))
     }
@@ -91,8 +90,7 @@ extension SimWorld {
         try self.awaitEquality()
         try self.readEverything()
         if let difference = self.firstDifference() { throw difference }
-        try self.checkCounters()
-        try self.checkCollections()
+        try self.checkRedis()
         for name in self.workload.names {
             try self.checkOwners(of: name)
             let owners = self.owners(of: name)
@@ -199,7 +197,7 @@ extension SimWorld {
 
     /// INV 7: all owners are byte-equal. INV 9: nobody else holds anything.
     private func firstDifference() -> Violation? {
-        for name in self.workload.names + self.collections.names {
+        for name in self.workload.names + self.redisNames {
             let owners = self.owners(of: name)
             guard let first = owners.first else { continue }
             for machine in self.members where !owners.contains(machine.index) && machine.disk.held(name) != nil {

@@ -110,6 +110,8 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case countOnOwnRecord
     /// Changing a set stores it like any other value, in place of all that is there.
     case gatherByValue
+    /// The commands of a transaction run without locks, though keys are watched.
+    case watchWithoutLocks
     /// A write that was handed to an owner is handed to it again over their next connection.
     case forwardAgain
     /// A clear takes what was written after it had begun.
@@ -178,8 +180,12 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case counted
     /// Members of sets were added and removed, and it was right at the end.
     case gathered
-    /// A change of a collection was appended to its journal.
+    /// A collection was a journal at the end.
     case appended
+    /// A client took an element out of a queue.
+    case popped
+    /// Transactions of several keys had a serial order.
+    case serialized
     /// A write missed its quorum after it had begun.
     case writeUnknown
     /// An operation was refused because too few replicas could be reached.

@@ -61,10 +61,8 @@ struct SimulationPlan: Sendable {
     var managesUsers = false
     /// Whether several clients want one thing at the same time now and then.
     var races = false
-    /// Whether there are counters that clients add to.
-    var counts = false
-    /// Whether there are sets that clients change.
-    var gathers = false
+    /// Whether Redis clients use counters, collections and transactions.
+    var speaksRedis = false
     /// Whether nodes are dialled at several addresses: a new connection then takes the place of one that still seems to be open, and
     /// nobody is told that the old one is gone.
     var replacesConnections = false
@@ -211,7 +209,7 @@ struct SimulationPlan: Sendable {
             + "keys=\(self.keyCount) faults=\(faults)" + (self.setsBuckets ? " buckets" : "")
             + (self.managesUsers ? " users" : "")
             + (self.lists ? " lists" : "") + (self.clears ? " clears" : "") + (self.races ? " races" : "")
-            + (self.counts ? " counters" : "") + (self.gathers ? " sets" : "")
+            + (self.speaksRedis ? " redis" : "")
             + (self.isGentle ? " gentle" : "")
             + (self.keepsOrder ? " order" : "") + (self.replacesConnections ? " readdressed" : "")
             + (self.absenceMost > 5_000 ? " away" : "")

@@ -77,7 +77,7 @@ package enum RecordRules {
                 }
                 (version, entry) = (longer, longer.last(longer.bytes(after: mark)))
             } else {
-                version = Tally.version(version, beside: siblings, covered: { seen.covers($0.dot) }, at: now)
+                version = Counter.version(version, beside: siblings, covered: { seen.covers($0.dot) }, at: now)
                 if mark != nil { version = version.entry(after: .start) ?? version }
             }
             siblings.put(version, seen: seen)

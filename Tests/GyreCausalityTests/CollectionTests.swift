@@ -138,7 +138,7 @@ struct CollectionTests {
             var hash = Collection(.hash)
             hash.add(1, to: Self.bytes("f"), at: 0)
             let put = Self.version(hash, Dot(node: NodeID(rawValue: 1), counter: counter))
-            siblings.put(Tally.version(put, beside: siblings, covered: { _ in false }, at: now), seen: .blind)
+            siblings.put(Counter.version(put, beside: siblings, covered: { _ in false }, at: now), seen: .blind)
         }
         #expect(siblings.versions.count == 3)
         let shown = try #require(siblings.showingLatest().versions.first.flatMap { Collection($0) })
@@ -162,9 +162,9 @@ struct CollectionTests {
         let now = WallTime(milliseconds: 1_000_000)
         let put = Version(
             dot: Dot(node: a, counter: 2), time: HybridTime(wall: now, logical: 0), expiry: nil,
-            metadata: Tally.ending(.set), value: end.encoded)
+            metadata: Counter.ending(.set), value: end.encoded)
         siblings.put(
-            Tally.version(put, beside: siblings, covered: { context.covers($0.dot) }, at: now), seen: .given(context))
+            Counter.version(put, beside: siblings, covered: { context.covers($0.dot) }, at: now), seen: .given(context))
         #expect(siblings.showingLatest(at: now).versions.isEmpty)
         siblings.merge(other)
         let latest = try #require(siblings.showingLatest(at: now).versions.first)

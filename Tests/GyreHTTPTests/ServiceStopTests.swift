@@ -41,7 +41,7 @@ struct ServiceStopTests {
         let port = listener.address.port
         async let first = Self.putUntilTheEnd(port)
         async let second = Self.putUntilTheEnd(port)
-        let local = try await server.statsBoard()
+        let local = try await server.statsSnapshot()
         while local.samples.last?.operations.first?.count ?? 0 == 0 { try await Task.sleep(for: .milliseconds(10)) }
         await group.triggerGracefulShutdown()
         try await running

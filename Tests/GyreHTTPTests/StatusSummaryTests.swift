@@ -87,22 +87,33 @@ import Testing
         #expect(text(tombstones: 0, .dead) == nil)
     }
 
-    /// What each member reads, and what a program must read to open its disk.
+    /// What each member runs and reads, and what a program must read to open its disk.
     @Test(
         arguments: [
-            ([(3, 1), (3, 1)], "all nodes read format 3; you can go back to 8569ea5"),
-            ([(3, 1), (2, 1)], "n2 still runs 0.1.0 of 8569ea5: new features wait for it; you can go back to 8569ea5"),
-            ([(2, 1), (2, 1)], "all nodes read format 2"),
-            ([(900, 3), (900, 1)], "all nodes read format 900; you can go back to 985fed9"),
-            ([(900, 900), (900, 1)], "all nodes read format 900; there is no way back to an older program"),
+            ([("0.3.0", 9, 1), ("0.3.0", 9, 1)], nil),
+            ([("0.3.0", 9, 7), ("0.3.0", 9, 7)], nil),
+            (
+                [("0.3.0", 9, 1), ("0.1.0", 2, 1)],
+                "n2 still runs 0.1.0 (format 2): new features wait for it; you can go back to 0.1.0"
+            ),
+            (
+                [("0.1.0", 7, 5), ("0.1.0", 8, 7), ("0.3.0", 9, 7)],
+                "n1 still runs 0.1.0 (format 7), n2 still runs 0.1.0 (format 8): new features wait for them; "
+                    + "you can go back to 0.1.0 (format 7)"
+            ),
+            ([("0.10.0", 9, 1), ("0.9.0", 9, 1)], "n2 still runs 0.9.0 (format 9); you can go back to 0.1.0"),
+            (
+                [("9.1.0", 900, 900), ("9.0.0", 900, 900)],
+                "n2 still runs 9.0.0 (format 900); there is no way back to an older version"
+            ),
             ([], nil),
-        ] as [([(UInt16, UInt16)], String?)])
-    func versionsAndTheWayBackAreShown(formats: [(UInt16, UInt16)], text: String?) {
-        var members = formats.enumerated().map { index, format in
+        ] as [([(String, UInt16, UInt16)], String?)])
+    func versionsAndTheWayBackAreShownDuringAnUpgrade(programs: [(String, UInt16, UInt16)], text: String?) {
+        var members = programs.enumerated().map { index, program in
             var record = MemberRecord(
                 node: NodeID(rawValue: UInt64(index + 1)), name: "n\(index + 1)",
-                address: PeerAddress(host: "10.0.0.1", port: 7_400), state: .normal, softwareVersion: "0.1.0")
-            record.note(format: FormatVersion(rawValue: format.0), disk: FormatVersion(rawValue: format.1))
+                address: PeerAddress(host: "10.0.0.1", port: 7_400), state: .normal, softwareVersion: program.0)
+            record.note(format: FormatVersion(rawValue: program.1), disk: FormatVersion(rawValue: program.2))
             return MemberView(record: record, ownedSlots: 64)
         }
         members.append(

@@ -14,7 +14,7 @@ struct CatchUpTests {
     private mutating func add(_ cluster: TestCluster) throws {
         self.count += 1
         let id = RequestID(client: 77, sequence: self.count)
-        var get = GetRequest(name: try cluster.name("set"), hold: id)
+        var get = GetRequest(name: try cluster.name("set"), lock: id)
         get.journal = self.known?.mark ?? .start
         var siblings = Siblings()
         if case .found(let record) = cluster.ask(0, .get(get)) { siblings = try Siblings(encoded: record) }

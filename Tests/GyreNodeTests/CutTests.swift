@@ -120,7 +120,7 @@ struct CutTests {
     @Test(arguments: 0..<3)
     func nobodyWaitsLongBehindAHolderThatIsCutOff(holder: Int) throws {
         let cluster = try TestCluster(count: 3)
-        let get = GetRequest(name: try cluster.name("k0"), hold: RequestID(client: 7, sequence: 1))
+        let get = GetRequest(name: try cluster.name("k0"), lock: RequestID(client: 7, sequence: 1))
         #expect(cluster.ask(holder, .get(get), timeout: .seconds(10)) == .notFound(context: VersionVector()))
         cluster.silent = [cluster.ids[holder]]
         let waiter = (holder + 1) % 3
@@ -141,7 +141,7 @@ struct CutTests {
                 sequence += 1
                 let id = RequestID(client: 7, sequence: sequence)
                 asked[node] = (id, cluster.now.instant, false)
-                cluster.ask(node, .get(GetRequest(name: name, hold: id)), timeout: .seconds(10))
+                cluster.ask(node, .get(GetRequest(name: name, lock: id)), timeout: .seconds(10))
             }
             for node in 0..<nodes { hold(at: (holder + node) % nodes) }
             cluster.silent = Set(cluster.ids.dropFirst(together))

@@ -135,7 +135,7 @@ import Testing
         let get = ClientRequest.get(GetRequest(name: try cluster.name("k"), reads: .all))
         #expect(cluster.ask(stranger, get, timeout: .milliseconds(1_600)) == nil)
         func count() -> Int { cluster.sent.count { if case .forward = $0.message { true } else { false } } }
-        func speak() { cluster.deliver(stranger, .peer(cluster.ids[owner], .claim(.waits(tag: 1)))) }
+        func speak() { cluster.deliver(stranger, .peer(cluster.ids[owner], .lock(.waits(tag: 1)))) }
         for _ in 0..<7 {
             cluster.advance(.milliseconds(110))
             speak()

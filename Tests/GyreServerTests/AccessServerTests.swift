@@ -1,6 +1,7 @@
 import GyreClient
 import GyreMembership
 import GyreMessages
+import GyreRedis
 import GyreSecurity
 import GyreWire
 import NIOCore
@@ -51,8 +52,8 @@ import Testing
     }
 
     /// What an answer says, in a line.
-    private func ask(_ socket: RespSocket, _ words: String...) throws -> String {
-        try socket.send(RespSocket.command(words.map { Array($0.utf8) }))
+    private func ask(_ socket: RedisSocket, _ words: String...) throws -> String {
+        try socket.send(RedisSocket.command(words.map { Array($0.utf8) }))
         return switch try socket.receive() {
         case .simple(let text): text.description
         case .error(let text): text
@@ -105,7 +106,7 @@ import Testing
 
     @Test func theConnectionsOfADisabledUserEndWithinASecond() async throws {
         try await self.withUsers { test, owner, secret in
-            let socket = try RespSocket(port: try #require(test.server.resp).port)
+            let socket = try RedisSocket(port: try #require(test.server.resp).port)
             #expect(try self.ask(socket, "AUTH", "shop", secret) == "OK")
             #expect(try self.ask(socket, "GET", "k") == "nothing")
             try await self.change(owner, "shop", [.disable])
@@ -133,7 +134,7 @@ import Testing
     @Test func redisClientsAreAskedWhoTheyAre() async throws {
         try await self.withUsers { test, _, secret in
             let port = try #require(test.server.resp).port
-            let socket = try RespSocket(port: port)
+            let socket = try RedisSocket(port: port)
             #expect(try self.ask(socket, "GET", "k") == "NOAUTH Authentication required.")
             #expect(try self.ask(socket, "AUTH", "x").hasPrefix("WRONGPASS"))
             #expect(try self.ask(socket, "AUTH", "shop", secret) == "OK")
@@ -147,7 +148,7 @@ import Testing
             #expect(try self.ask(socket, "AUTH", "ops", secret) == "OK")
             #expect(try self.ask(socket, "ACL", "SETUSER", "ann", "on", ">pass word", "~*", "+@read") == "OK")
             #expect(try self.ask(socket, "ACL", "SETUSER", "ann", "~carts:*").hasPrefix("ERR"))
-            let ann = try RespSocket(port: port)
+            let ann = try RedisSocket(port: port)
             #expect(try self.ask(ann, "HELLO", "3", "AUTH", "ann", "pass word") == "7 pairs")
             #expect(try self.ask(ann, "GET", "k") == "nothing")
             #expect(try self.ask(ann, "DEL", "k").hasPrefix("NOPERM"))
@@ -158,7 +159,7 @@ import Testing
     @Test func noCommandReachesIntoADatabaseThatIsNotItsUsers() async throws {
         try await self.withUsers { test, owner, secret in
             try await self.change(owner, "shop", [try self.grant("read,write:redis")])
-            let socket = try RespSocket(port: try #require(test.server.resp).port)
+            let socket = try RedisSocket(port: try #require(test.server.resp).port)
             #expect(try self.ask(socket, "AUTH", "shop", secret) == "OK")
             #expect(try self.ask(socket, "SET", "k", "v") == "OK")
             #expect(try self.ask(socket, "COPY", "k", "l", "DB", "0") == "1")
@@ -171,19 +172,6 @@ import Testing
             }
             #expect(try self.ask(socket, "EXEC").hasPrefix("EXECABORT"))
             #expect(try self.ask(socket, "GET", "k") == "v")
-        }
-    }
-
-    @Test func everyCommandNeedsSomethingButThoseThatSayWhoAsks() throws {
-        var parser = RespParser()
-        for command in RespCommand.allCases {
-            parser.append(ByteBuffer(bytes: RespSocket.command([Array(command.rawValue.utf8), Array("b".utf8)])))
-            #expect(try parser.next())
-            let need = command.need(parser, database: ByteBuffer(string: "redis"))
-            parser.consume()
-            #expect((need == .nothing) == [.auth, .hello, .quit, .reset].contains(command), "\(command)")
-            // What has a key needs more than to be somebody.
-            if command.firstKey > 0 { #expect(need.bucket != nil, "\(command)") }
         }
     }
 }

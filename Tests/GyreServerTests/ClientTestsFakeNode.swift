@@ -2,6 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreMembership
 import GyreMessages
+import GyreRedis
 import GyreWire
 import NIOConcurrencyHelpers
 import NIOCore

@@ -2,6 +2,7 @@ import GyreBase
 import GyreClient
 import GyreMembership
 import GyreMessages
+import GyreRedis
 import GyreServer
 import NIOCore
 import Testing
@@ -57,7 +58,7 @@ import Testing
             }
             #expect(error?.code == .tooLarge && error?.limit == 100 && error?.message.contains("100 siblings") == true)
             #expect(error?.hint.contains("context") == true)
-            let refusal = try RespSocket(port: test.resp).ask("GYRE.PUT", "b", "k", "v")
+            let refusal = try RedisSocket(port: test.resp).ask("GYRE.PUT", "b", "k", "v")
             #expect("\(refusal)".contains("GYRE.GET"), "\(refusal)")
             await client.close()
         }

@@ -2,6 +2,7 @@ import Foundation
 import GyreBase
 import GyreMembership
 import GyreMessages
+import GyreRedis
 import GyreServer
 import GyreWire
 import Testing

@@ -1,3 +1,4 @@
+import GyreRedis
 import GyreWire
 import Testing
 
@@ -10,9 +11,9 @@ struct FullLinkTests {
         var limits = ShellLimits()
         limits.peerOutputBytesMax = 1 << 20
         try await TestServer.withSilentReplica(limits: limits) { first, silence in
-            let (long, short) = (try RespSocket(port: first.resp), try RespSocket(port: first.resp))
+            let (long, short) = (try RedisSocket(port: first.resp), try RedisSocket(port: first.resp))
             let value = [UInt8](repeating: 1, count: 1 << 20)
-            let commands = (0..<16).flatMap { RespSocket.command([Array("SET".utf8), Array("k\($0)".utf8), value]) }
+            let commands = (0..<16).flatMap { RedisSocket.command([Array("SET".utf8), Array("k\($0)".utf8), value]) }
             silence(1.2)
             try long.send(commands)
             try await Task.sleep(for: .milliseconds(700))

@@ -2,6 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreMembership
 import GyreMessages
+import GyreRedis
 import GyreServer
 import GyreWire
 import NIOCore
@@ -105,10 +106,11 @@ struct HandshakeTests {
     func negotiatesDown() async throws {
         try await TestServer.with { test in
             let socket = try RawSocket(port: test.port)
-            try socket.send(.hello(Hello(protocolVersion: 9, cluster: "gyre", role: .client(name: "new"))))
+            let known = WireLimits.protocolVersion
+            try socket.send(.hello(Hello(protocolVersion: known + 1, cluster: "gyre", role: .client(name: "new"))))
             #expect(
                 try socket.receive()
-                    == .helloReply(.welcome(protocolVersion: 8, cluster: "gyre", node: test.server.node)))
+                    == .helloReply(.welcome(protocolVersion: known, cluster: "gyre", node: test.server.node)))
         }
     }
 

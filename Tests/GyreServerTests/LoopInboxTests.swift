@@ -1,4 +1,5 @@
 import Glibc
+import GyreRedis
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -35,7 +36,7 @@ struct LoopInboxTests {
             return channel.close()
         }.bind(host: "127.0.0.1", port: 0).get()
         try await group.next().submit { for number in 0..<2 { chain.submit(number) } }.get()
-        let socket = try RespSocket(port: UInt16(try #require(listener.localAddress?.port)))
+        let socket = try RedisSocket(port: UInt16(try #require(listener.localAddress?.port)))
         try await chain.ended.futureResult.get()
         try await group.shutdownGracefully()
         let done = chain.done.withLock { $0 }

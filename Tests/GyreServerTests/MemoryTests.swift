@@ -1,4 +1,5 @@
 import GyreMembership
+import GyreRedis
 import GyreWire
 import NIOCore
 import Testing
@@ -15,16 +16,16 @@ struct MemoryTests {
         func servesRedis(_ options: inout ServerOptions) { options.resp = PeerAddress(host: "127.0.0.1", port: 0) }
         try await TestServer.with(limits: limits, servesRedis) { test in
             let port = try #require(test.server.resp).port
-            let other = try RespSocket(port: port)
+            let other = try RedisSocket(port: port)
             #expect(try other.ask("SET", "short", "x") == .simple("OK"))
             let keys = (0..<24).map { Array("key\($0)".utf8) }
             for key in keys {
-                try other.send(RespSocket.command([Array("SET".utf8), key, [UInt8](repeating: 1, count: mebibyte)]))
+                try other.send(RedisSocket.command([Array("SET".utf8), key, [UInt8](repeating: 1, count: mebibyte)]))
                 #expect(try other.receive() == .simple("OK"))
             }
             // They want 288 MiB together, and take nothing of it.
-            let readers = try (0..<12).map { _ in try RespSocket(port: port, receiveBytes: 4_096) }
-            for reader in readers { try reader.send(RespSocket.command([Array("MGET".utf8)] + keys)) }
+            let readers = try (0..<12).map { _ in try RedisSocket(port: port, receiveBytes: 4_096) }
+            for reader in readers { try reader.send(RedisSocket.command([Array("MGET".utf8)] + keys)) }
             var most = 0
             for _ in 0..<100 {
                 most = max(most, test.server.memory.held)

@@ -1,6 +1,7 @@
 import GyreBase
 import GyreMembership
 import GyreMessages
+import GyreRedis
 import GyreServer
 import GyreWire
 import NIOCore
@@ -19,9 +20,9 @@ struct PaceTests {
     /// Runs `body` against a node that has to go to its disk for a hundred values of 1 MiB, since it was started again.
     private func withLongValues(_ body: (TestServer) throws -> Void) async throws {
         let first = try await TestServer.start(Self.serveRedis)
-        let socket = try RespSocket(port: first.resp)
+        let socket = try RedisSocket(port: first.resp)
         for index in 0..<Self.count {
-            try socket.send(RespSocket.command([Array("SET".utf8), Array("long\(index)".utf8), Self.value]))
+            try socket.send(RedisSocket.command([Array("SET".utf8), Array("long\(index)".utf8), Self.value]))
             #expect(try socket.receive() == .simple("OK"))
         }
         #expect(try socket.ask("SET", "short", "v") == .simple("OK"))
@@ -37,10 +38,10 @@ struct PaceTests {
     @Test("all at once over the Redis protocol, after many short ones, gets them")
     func respPipeline() async throws {
         try await self.withLongValues { test in
-            let socket = try RespSocket(port: test.resp)
+            let socket = try RedisSocket(port: test.resp)
             for _ in 0..<100 { #expect(try socket.ask("GET", "short") == .text("v")) }
             try socket.send(
-                (0..<Self.count).flatMap { RespSocket.command([Array("GET".utf8), Array("long\($0)".utf8)]) })
+                (0..<Self.count).flatMap { RedisSocket.command([Array("GET".utf8), Array("long\($0)".utf8)]) })
             for index in 0..<Self.count {
                 guard case .bulk(let bytes) = try socket.receive(), bytes.readableBytes == Self.value.count else {
                     Issue.record("answer \(index)")
@@ -83,11 +84,11 @@ struct PaceTests {
         limits.clientOutputPauseBytes = 1 << 20
         limits.clientStallTimeout = .seconds(2)
         try await TestServer.withResp(limits: limits) { test in
-            let other = try RespSocket(port: test.resp)
+            let other = try RedisSocket(port: test.resp)
             let value = [UInt8](repeating: 0x76, count: 8 << 20)
-            try other.send(RespSocket.command([Array("SET".utf8), Array("long".utf8), value]))
+            try other.send(RedisSocket.command([Array("SET".utf8), Array("long".utf8), value]))
             #expect(try other.receive() == .simple("OK"))
-            let slow = try RespSocket(port: test.resp, receiveBytes: 64 << 10)
+            let slow = try RedisSocket(port: test.resp, receiveBytes: 64 << 10)
             for _ in 0..<8 { try slow.send("GET", "long") }
             for index in 0..<8 {
                 try await Task.sleep(for: .milliseconds(400))
@@ -106,11 +107,11 @@ struct PaceTests {
         limits.clientOutputPauseBytes = 1 << 20
         limits.clientStallTimeout = .seconds(2)
         try await TestServer.withResp(limits: limits) { test in
-            let other = try RespSocket(port: test.resp)
+            let other = try RedisSocket(port: test.resp)
             let value = [UInt8](repeating: 0x76, count: 8 << 20)
-            try other.send(RespSocket.command([Array("SET".utf8), Array("long".utf8), value]))
+            try other.send(RedisSocket.command([Array("SET".utf8), Array("long".utf8), value]))
             #expect(try other.receive() == .simple("OK"))
-            let slow = try RespSocket(port: test.resp, receiveBytes: 64 << 10)
+            let slow = try RedisSocket(port: test.resp, receiveBytes: 64 << 10)
             for _ in 0..<4 { try slow.send("GET", "long") }
             // A fifth of a megabyte a second: the system has room for what it hands out in ten seconds.
             for _ in 0..<50 {
@@ -127,11 +128,11 @@ struct PaceTests {
         limits.clientOutputPauseBytes = 1 << 20
         limits.clientStallTimeout = .milliseconds(300)
         try await TestServer.withResp(limits: limits) { test in
-            let other = try RespSocket(port: test.resp)
+            let other = try RedisSocket(port: test.resp)
             let value = [UInt8](repeating: 0x76, count: 8 << 20)
-            try other.send(RespSocket.command([Array("SET".utf8), Array("long".utf8), value]))
+            try other.send(RedisSocket.command([Array("SET".utf8), Array("long".utf8), value]))
             #expect(try other.receive() == .simple("OK"))
-            let silent = try RespSocket(port: test.resp, receiveBytes: 64 << 10)
+            let silent = try RedisSocket(port: test.resp, receiveBytes: 64 << 10)
             try silent.send("GET", "long")
             for _ in 0..<500 {
                 if try test.counter("slow_readers") == 1 { break }

@@ -1,5 +1,6 @@
 import GyreBase
 import GyreMessages
+import GyreRedis
 import GyreWire
 import NIOCore
 import TestSocket

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreRedis
 import GyreWire
 import Testing
 
@@ -25,7 +26,7 @@ struct SheddingTests {
 
     @Test func aTransactionOfWhichACommandWasRefusedIsNotDone() async throws {
         try await TestServer.withSilentReplica(inFlightMax: 100) { first, silence in
-            let socket = try RespSocket(port: first.resp)
+            let socket = try RedisSocket(port: first.resp)
             silence(2)
             for index in 0..<110 { try socket.send("SET", "k\(index)", "v") }
             try socket.send("MULTI")

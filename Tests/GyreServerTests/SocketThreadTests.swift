@@ -1,4 +1,5 @@
 import GyreMembership
+import GyreRedis
 import GyreServer
 import GyreWire
 import NIOCore
@@ -10,10 +11,10 @@ struct SocketThreadTests {
     @Test("keep the pieces of many clients apart", arguments: [7, 300, 3_000])
     func pieces(bytes: Int) async throws {
         try await TestServer.withResp(socketThreads: 1) { test in
-            let crowd = try (0..<40).map { _ in try RespSocket(port: test.resp) }
+            let crowd = try (0..<40).map { _ in try RedisSocket(port: test.resp) }
             let values = crowd.indices.map { String(repeating: "\($0),", count: bytes) }
             var rests = crowd.indices.map {
-                RespSocket.command(["SET", "k\($0)", values[$0]].map { Array($0.utf8) })[...]
+                RedisSocket.command(["SET", "k\($0)", values[$0]].map { Array($0.utf8) })[...]
             }
             while rests.contains(where: { !$0.isEmpty }) {
                 for (index, socket) in crowd.enumerated() where !rests[index].isEmpty {
@@ -38,7 +39,7 @@ struct SocketThreadTests {
         }
         try await TestServer.with(servesRedis) { test in
             for _ in 0..<3 {
-                let crowd = try (0..<300).map { _ in try RespSocket(port: test.resp) }
+                let crowd = try (0..<300).map { _ in try RedisSocket(port: test.resp) }
                 for (index, socket) in crowd.enumerated() { try socket.send("SET", "k\(index)", "v") }
                 for socket in crowd { #expect(try socket.receive() == .simple("OK")) }
                 for (index, socket) in crowd.enumerated() {

@@ -39,22 +39,22 @@ struct RandomFrames {
         case 16: .peer(self.inspect())
         case 17: .peer(self.listing())
         case 18: .peer(self.traced())
-        case 19: .peer(self.claim())
+        case 19: .peer(self.lockMessage())
         case 20: .peer(.tombstones(self.tombstones()))
         case 21: .peer(.access(self.access()))
         default: .helloReply(self.helloReply())
         }
     }
 
-    private mutating func claim() -> PeerMessage {
+    private mutating func lockMessage() -> PeerMessage {
         switch self.random.below(8) {
-        case 5: .claim(.renew(tag: self.random.next(), round: self.word32(), name: self.name()))
-        case 6: .claim(.renewed(tag: self.random.next(), round: self.word32()))
-        case 0: .claim(.hold(tag: self.random.next(), milliseconds: self.word32(), name: self.name()))
-        case 4: .claim(.granted(tag: self.random.next()))
-        case 3: .claim(.refused(tag: self.random.next()))
-        case 2: .claim(.waits(tag: self.random.next()))
-        case 1: .claim(.release(tag: self.random.next(), name: self.name()))
+        case 5: .lock(.renew(tag: self.random.next(), round: self.word32(), name: self.name()))
+        case 6: .lock(.renewed(tag: self.random.next(), round: self.word32()))
+        case 0: .lock(.acquire(tag: self.random.next(), milliseconds: self.word32(), name: self.name()))
+        case 4: .lock(.granted(tag: self.random.next()))
+        case 3: .lock(.refused(tag: self.random.next()))
+        case 2: .lock(.waits(tag: self.random.next()))
+        case 1: .lock(.release(tag: self.random.next(), name: self.name()))
         default:
             .clocks(wall: WallTime(milliseconds: self.random.next()), hybrid: HybridTime(rawValue: self.random.next()))
         }

@@ -1,7 +1,7 @@
 import GyreSimulator
 import Testing
 
-/// Clusters whose members change while clients go on. Tests/steps/65-ring demands that all points of a change are passed.
+/// Clusters whose members change while clients go on. Step 31-simulate-changes demands that all points of a change are passed.
 @Suite struct RingChanges {
     @Test(arguments: UInt64(1_000)..<1_002)
     func keepEveryPromiseWhereNothingElseGoesWrong(seed: UInt64) throws {

@@ -106,7 +106,7 @@ struct PreparedWriteTests {
                 expiry: random.below(4) == 0 ? step + random.below(4) : nil, at: step + random.below(3))
             let version = Version(
                 dot: plain.dot, time: plain.time, expiry: plain.expiry,
-                metadata: random.below(40) == 0 ? Tally.adding(1) : .none, value: plain.value)
+                metadata: random.below(40) == 0 ? Counter.adding(1) : .none, value: plain.value)
             let forged = VersionVector([Dot(node: plain.dot.node, counter: step + 9)])
             let choices: [Seen] =
                 [.overwrite, .overwrite, .blind, .given(forged)] + contexts.suffix(2).map { .given($0) }

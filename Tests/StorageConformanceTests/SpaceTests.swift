@@ -90,7 +90,7 @@ struct SpaceTests {
     }
 
     @Test func aRoundIsDueWhenMuchIsGarbageAndNotAgainForWhatCannotBeWon() {
-        typealias Rule = SpaceKeeper.Rule
+        typealias Rule = SpaceState.Rule
         let unit: Int64 = 1 << 20
         // MiB of tables and what lives of them.
         let cases: [(tables: Int64, live: Int64, isDue: Bool)] = [

@@ -1,9 +1,9 @@
-/// Who may import whom: the drawing of `docs/ARCHITECTURE.md`, one module a line, bottom first.
+/// Who may import whom: one module a line, bottom first.
 enum Arrows {
     /// Modules without a socket, file, clock, task, lock or logger.
     static let pure: Set<String> = [
         "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMerkle", "GyreMessages",
-        "GyreStorage", "GyreNode", "GyreSimulator",
+        "GyreStorage", "GyreNode", "GyreData", "GyreRedis", "GyreSimulator",
     ]
 
     /// What a module may import besides the standard library.
@@ -18,15 +18,17 @@ enum Arrows {
         "GyreNode": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage NIOCore"
         ),
+        "GyreData": words("GyreBase GyreCausality GyreMessages NIOCore"),
+        "GyreRedis": words("GyreBase GyreCausality GyreMessages GyreData NIOCore"),
         "GyreWire": words("GyreBase GyreCausality GyreMembership GyreMessages NIOCore"),
         "GyreLevelDB": words("CLevelDB CLevelLog GyreBase GyreCausality GyreStorage NIOCore NIOConcurrencyHelpers")
             .union(platform),
         "GyreServer": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreNode GyreWire"
-                + " GyreLevelDB GyreMetrics GyreTracing GyreSecurity GyreSockets GyreTLS CScripts Tracing NIOCore NIOPosix NIOConcurrencyHelpers Logging CoreMetrics ServiceLifecycle"
+                + " GyreData GyreRedis GyreLevelDB GyreMetrics GyreTracing GyreSecurity GyreSockets GyreTLS CScripts Tracing NIOCore NIOPosix NIOConcurrencyHelpers Logging CoreMetrics ServiceLifecycle"
         ).union(platform),
         "GyreClient": words(
-            "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreWire GyreSockets GyreTLS NIOCore NIOPosix"
+            "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreWire GyreData GyreSockets GyreTLS NIOCore NIOPosix"
                 + " NIOConcurrencyHelpers HeapModule ServiceLifecycle"
         ).union(platform),
         "GyreSockets": words("NIOCore").union(platform),
@@ -41,11 +43,11 @@ enum Arrows {
         ).union(platform),
         "GyreHTTP": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics"
-                + " GyreTracing GyreTLS GyreSecurity Tracing HummingbirdCore HTTPTypes NIOHTTPTypes NIOHTTP1 NIOCore NIOPosix CoreMetrics Logging ServiceLifecycle"
+                + " GyreData GyreTracing GyreTLS GyreSecurity Tracing HummingbirdCore HTTPTypes NIOHTTPTypes NIOHTTP1 NIOCore NIOPosix CoreMetrics Logging ServiceLifecycle"
         ).union(platform),
         "GyreSimulator": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreStorage GyreNode GyreWire"
-                + " NIOCore BitCollections HeapModule"
+                + " GyreData GyreRedis NIOCore BitCollections HeapModule"
         ),
         "gyre": words(
             "GyreBase GyreCausality GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics GyreHTTP"

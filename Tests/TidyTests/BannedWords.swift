@@ -41,7 +41,7 @@ enum BannedWords {
     static let ofOtherFields = ["master", "slave"]
 
     /// Lower case; what clients of other systems look for in exactly these words.
-    static let ofProtocols = ["role:master"]
+    static let ofProtocols = ["role:master", #""master", "replica", "slave""#]
 
     /// True for a `.now` of a clock type (`ContinuousClock.now`, `.now`), not of a value that was passed in.
     static func readsClock(_ line: String) -> Bool {

@@ -10,6 +10,18 @@ import Testing
 
     @Test func importsFollowTheArrows() { expectNone(Project.sources.flatMap(Rules.imports)) }
 
+    @Test func theArchitectureNamesEveryModuleAndOnlyImportsThatExist() throws {
+        let page = try #require(Project.pages.first { $0.path == "docs/ARCHITECTURE.md" })
+        for module in Arrows.allowed.keys {
+            let line = try #require(page.lines.first { $0.hasPrefix("| \(module) |") }, "\(module)")
+            let row = line.split(separator: "|").map { $0.dropFirst().dropLast() }
+            let code = Project.sources.filter { $0.module == module }.flatMap(\.code)
+            for other in row[2].split(separator: ", ") {
+                #expect(code.contains { $0.hasSuffix("import \(other)") }, "\(module) does not import \(other)")
+            }
+        }
+    }
+
     @Test func theLibrariesInCHaveOneRoomEach() {
         for (library, room) in [
             ("CXXHash", "GyreBase"), ("CLevelDB", "GyreLevelDB"), ("CYAML", "gyre"), ("CArguments", "gyre"),

@@ -1,11 +1,12 @@
-// What must hold for any bytes from outside: no decoder traps, and what decodes encodes to the same bytes again.
-
 import GyreBase
 import GyreCausality
 import GyreMembership
 import GyreMessages
+import GyreRedis
 import GyreWire
 package import NIOCore
+
+// What must hold for any bytes from outside: no decoder traps, and what decodes encodes to the same bytes again.
 
 /// Decoders that do not read a whole payload. In the corpus; never renumber.
 private enum Part: UInt8 {
@@ -80,8 +81,8 @@ private func checkPayload(_ payload: ByteBuffer, kind: FrameKind) {
 }
 
 /// The commands of a Redis client fed in pieces, and whether they end in an error.
-private func commands(in stream: ByteBuffer, pieceBytes: Int) -> ([[ByteBuffer]], RespError?) {
-    var parser = RespParser()
+private func commands(in stream: ByteBuffer, pieceBytes: Int) -> ([[ByteBuffer]], ParseError?) {
+    var parser = CommandParser()
     var commands: [[ByteBuffer]] = []
     var rest = stream
     while rest.readableBytes > 0, let piece = rest.readSlice(length: min(pieceBytes, rest.readableBytes)) {
@@ -89,7 +90,7 @@ private func commands(in stream: ByteBuffer, pieceBytes: Int) -> ([[ByteBuffer]]
         do {
             while try parser.next() {
                 require(parser.count > 0 && parser.commandBytes > 0, "a command has a name")
-                _ = parser.packedName
+                _ = parser.name
                 commands.append((0..<parser.count).map { parser.argument($0) })
                 parser.consume()
             }
@@ -104,8 +105,8 @@ private func checkResp(_ stream: ByteBuffer) {
     require(whole == dripped && error == drippedError, "the cut of a stream does not matter")
     var again = ByteBuffer()
     for command in whole {
-        RespEncoder.array(count: command.count, into: &again)
-        for argument in command { RespEncoder.bulk(argument, into: &again) }
+        ReplyEncoder.array(count: command.count, into: &again)
+        for argument in command { ReplyEncoder.bulk(argument, into: &again) }
     }
     let (back, backError) = commands(in: again, pieceBytes: .max)
     require(back == whole && backError == nil, "commands that are written again are read again")

@@ -40,4 +40,4 @@ EVAL "redis.call('SADD',KEYS[1],'m1') return redis.call('SUNION',KEYS[1],KEYS[2]
 """
 
 # Redis answers these in the order in which it happens to keep the members.
-UNORDERED = ["SMEMBERS", "SUNION", "SINTER", "SDIFF", "HGETALL", "HKEYS", "HVALS", "SSCAN", "HSCAN", "SPOP", "EVAL", "EXEC"]
+UNORDERED = ["SMEMBERS", "SUNION", "SINTER", "SDIFF", "HGETALL", "HKEYS", "HVALS", "SSCAN", "HSCAN", "SPOP"]

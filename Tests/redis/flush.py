@@ -5,10 +5,11 @@ python3 flush.py KEYS PORT...
 Prints the keys a second that clients set and that a FLUSHDB deleted meanwhile.
 """
 
-import socket
 import sys
 import threading
 import time
+
+from nodes import Client
 
 BATCH = 128
 CLIENTS = 6
@@ -16,41 +17,15 @@ CLIENTS = 6
 SETTLED = 0.5
 
 
-class Client:
-    """One connection. Commands are sent in batches, and each batch is answered before the next."""
+def set_all(client, keys):
+    answers = client.pipeline([("SET", key, "12345678") for key in keys])
+    assert answers == ["OK"] * len(keys), f"SET was answered {set(answers)}"
 
-    def __init__(self, port):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=120)
-        self.rest = b""
 
-    def lines(self, count):
-        """The next answers, which have one line each."""
-        while self.rest.count(b"\r\n") < count:
-            more = self.socket.recv(1 << 16)
-            if not more:
-                raise SystemExit("a node has closed the connection")
-            self.rest += more
-        *found, self.rest = self.rest.split(b"\r\n", count)
-        return found
-
-    def ask(self, text):
-        self.socket.sendall(text.encode() + b"\r\n")
-        return self.lines(1)[0]
-
-    def set(self, keys):
-        self.socket.sendall(b"".join(b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$8\r\n12345678\r\n" % (len(k), k) for k in keys))
-        for answer in self.lines(len(keys)):
-            if answer != b"+OK":
-                raise SystemExit(f"SET was answered {answer}")
-
-    def count(self, keys):
-        """How many of the keys are there."""
-        found = 0
-        for start in range(0, len(keys), BATCH):
-            part = keys[start : start + BATCH]
-            self.socket.sendall(b"".join(b"*2\r\n$6\r\nEXISTS\r\n$%d\r\n%b\r\n" % (len(k), k) for k in part))
-            found += sum(answer == b":1" for answer in self.lines(len(part)))
-        return found
+def present(client, keys):
+    """How many of the keys are there."""
+    parts = (keys[start : start + BATCH] for start in range(0, len(keys), BATCH))
+    return sum(sum(client.pipeline([("EXISTS", key) for key in part])) for part in parts)
 
 
 def in_parallel(work):
@@ -60,7 +35,7 @@ def in_parallel(work):
     def run(number):
         try:
             work(number)
-        except (OSError, AssertionError, SystemExit) as failure:
+        except (OSError, AssertionError) as failure:
             failures.append(failure)
 
     threads = [threading.Thread(target=run, args=(number,)) for number in range(CLIENTS)]
@@ -80,7 +55,7 @@ def fill(ports, prefix, count):
         client = Client(ports[number % len(ports)])
         own = keys[number::CLIENTS]
         for start in range(0, len(own), BATCH):
-            client.set(own[start : start + BATCH])
+            set_all(client, own[start : start + BATCH])
 
     began = time.monotonic()
     in_parallel(work)
@@ -95,7 +70,7 @@ def flush(ports, keys, word):
     client = Client(ports[0])
     began = time.monotonic()
     if word == "ASYNC":
-        assert client.ask("FLUSHDB ASYNC") == b"+OK"
+        assert client("FLUSHDB", "ASYNC") == "OK"
         sure = time.monotonic()
     else:
         sure = began + SETTLED
@@ -104,8 +79,8 @@ def flush(ports, keys, word):
         if word == "ASYNC":
             time.sleep(1)
         else:
-            answer = client.ask("FLUSHDB")
-            if answer != b"+OK":
+            answer = client("FLUSHDB")
+            if answer != "OK":
                 print("FLUSHDB was answered", answer)
         took.append(time.monotonic() - began)
         done.set()
@@ -116,7 +91,7 @@ def flush(ports, keys, word):
         while not done.is_set():
             part = [b"%b:%d:%d:%d" % (word.encode(), number, batch, index) for index in range(BATCH)]
             sent = time.monotonic()
-            own.set(part)
+            set_all(own, part)
             new[number].append((sent, part))
             batch += 1
 
@@ -134,15 +109,15 @@ def main():
         flush_rate, beside, due = flush(ports, keys, word)
         client = Client(ports[-1])
         limit = time.monotonic() + 60
-        while word == "ASYNC" and client.count(keys) > 0 and time.monotonic() < limit:
+        while word == "ASYNC" and present(client, keys) > 0 and time.monotonic() < limit:
             time.sleep(0.2)
-        left, there = client.count(keys), client.count(due)
+        left, there = present(client, keys), present(client, due)
         if word == "SYNC":
             print(f"set {set_rate:.0f} keys/s; then flushed {flush_rate:.0f} and set {beside:.0f} keys/s at the same time")
         print(f"{word}: {left} old keys left, {there} of {len(due)} new keys there")
         if left or there != len(due):
             raise SystemExit(1)
-        assert client.ask("FLUSHALL") == b"+OK" and client.ask("DBSIZE") == b":0"
+        assert client("FLUSHALL") == "OK" and client("DBSIZE") == 0
 
 
 main()

@@ -28,9 +28,9 @@ class Client(Server):
         return self.ask([str(word).encode() for word in words])
 
     def number(self, *words):
-        kind, text = self(*words)
-        assert kind == b":", text
-        return int(text)
+        reply = self(*words)
+        assert reply[:1] == b":", reply
+        return int(reply[1:])
 
 
 redis = Client(int(sys.argv[2]))
@@ -40,6 +40,10 @@ nodes = [Client(port) for port in ports]
 def gyre(*words):
     environment = os.environ | {"GYRE_NODES": f"127.0.0.1:{ports[0] - 2}"}
     return subprocess.run([sys.argv[1], *words], env=environment, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
+def text_of(bulk):
+    return bulk.split(b"\r\n")[1].decode()
 
 
 def until(condition):
@@ -52,7 +56,7 @@ def until(condition):
 def both(*words, through=nodes):
     ours, theirs = chance.choice(through)(*words), redis(*words)
     if words[0] in ("SMEMBERS", "HGETALL"):
-        ours, theirs = in_order(ours), in_order(theirs)
+        ours, theirs = in_order(words[0], ours), in_order(words[0], theirs)
     assert ours == theirs, f"{words[:8]}: {str(ours)[:200]} instead of {str(theirs)[:200]}"
 
 
@@ -117,9 +121,9 @@ def other_clients_see_and_change_the_same():
     time.sleep(0.2)
     gyre("collection", "--bucket", "redis", "by-gyre", "--append", "job")
     began = time.monotonic()
-    assert nodes[2].answer()[2][1] == b"job" and time.monotonic() - began < 2
+    assert text_of(nodes[2].answer()[2]) == "job" and time.monotonic() - began < 2
     talk(200)
-    wanted = sorted(member.decode() for _, member in redis("SMEMBERS", "s")[1:])
+    wanted = sorted(map(text_of, redis("SMEMBERS", "s")[1:]))
     assert json.load(urllib.request.urlopen(address))["value"] == wanted
     assert gyre("collection", "--bucket", "redis", "s").split() == wanted
     assert "record (set)" in gyre("explain", "--bucket", "redis", "s")
@@ -149,15 +153,15 @@ def clients_that_wait_are_served_in_order_on_all_nodes():
         time.sleep(0.1)
     for number, client in enumerate(waiting):
         nodes[0]("RPUSH", "turns", number)
-        assert client.answer()[2][1] == b"%d" % number
+        assert text_of(client.answer()[2]) == str(number)
         time.sleep(0.05)
 
 
 def a_full_queue_refuses_and_can_be_worked_off():
     job = "j" * 250
-    while (answer := nodes[0]("RPUSH", "full", *[job] * 1000))[0] == b":":
-        length = int(answer[1])
-    assert answer[1].startswith(b"TOOLARGE") and length > 100_000, (answer, length)
+    while (answer := nodes[0]("RPUSH", "full", *[job] * 1000))[:1] == b":":
+        length = int(answer[1:])
+    assert answer.startswith(b"-TOOLARGE") and length > 100_000, (answer, length)
     for node in nodes:
         assert len(node("LPOP", "full", 500)) == 501
     assert nodes[0].number("RPUSH", "full", *[job] * 1000) == length - 1000

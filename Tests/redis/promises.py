@@ -6,11 +6,13 @@ usage: promises.py GYRE [NAME…]
 import hashlib
 import socket
 import struct
+import subprocess
 import sys
 import tempfile
 import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
+from http.client import HTTPConnection
 
 from nodes import Error, cluster, settle, until
 
@@ -197,12 +199,39 @@ def a_node_alone_answers_nothing_from_its_copy(nodes):
             assert is_error(client("EVAL", "return redis.call('get', KEYS[1])", 1, key), "UNAVAILABLE")
 
 
+def other_protocols_follow_the_same_rules(nodes):
+    client, listener, most = nodes[0].client(), nodes[1].client(), 2**63 - 1
+
+    def gyre(*words):
+        command = [GYRE, *words, "--bucket=redis", f"--node=127.0.0.1:{nodes[2].ports['listen']}"]
+        return subprocess.run(command, check=False, capture_output=True).returncode
+
+    def http(method, path, body=None):
+        connection = HTTPConnection("127.0.0.1", nodes[3].ports["http"], timeout=60)
+        connection.request(method, path, body, {"Content-Type": "application/json"})
+        return connection.getresponse().status
+
+    client.pipeline([["SET", "o:ttl", 5, "EX", 1000], ["SET", "o:top", most], ["MSET", "o:a", 1, "o:b", 1]])
+    counter = "/types/counters/buckets/redis/datatypes/"
+    assert (gyre("incr", "o:ttl"), http("POST", counter + "o:ttl", "1")) == (0, 204)
+    assert client("GET", "o:ttl") == "7" and 900 < client("TTL", "o:ttl") <= 1001
+    assert (gyre("incr", "o:top"), http("POST", counter + "o:top", "1")) == (64, 400)
+    assert client("GET", "o:top") == str(most)
+    listener("SUBSCRIBE", "__keyevent@0__:del")
+    until(lambda: all(node.client()("PUBSUB", "NUMSUB", "__keyevent@0__:del")[1] == 1 for node in nodes), "all count the subscriber")
+    assert (gyre("delete", "o:a"), http("DELETE", "/buckets/redis/keys/o:b")) == (0, 204)
+    assert sorted(listener.reply()[2] for _ in range(2)) == ["o:a", "o:b"]
+    assert client("EVAL", "return redis.call('PUBLISH', ARGV[1], 'end')", 0, "__keyevent@0__:del") == 1
+    assert listener.reply()[2] == "end"
+    listener.close()
+
+
 def main():
     tests = [
         watch_protects_beside_any_command, what_cannot_be_isolated_is_refused, a_push_follows_the_writes_before_it,
         a_message_follows_the_writes_before_it, an_exec_outlives_its_client, thousands_of_keys_are_one_script,
         a_limit_stops_a_script_without_effect, a_script_is_known_once_it_was_sent, a_node_that_is_behind_loses_no_increment,
-        a_script_keeps_its_place_in_a_pipeline, a_node_alone_answers_nothing_from_its_copy,
+        a_script_keeps_its_place_in_a_pipeline, other_protocols_follow_the_same_rules, a_node_alone_answers_nothing_from_its_copy,
     ]  # fmt: skip
     tests = [test for test in tests if test.__name__ in sys.argv[2:]] or tests
     failed = 0

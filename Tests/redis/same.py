@@ -1,4 +1,5 @@
-"""Asks a node and a real redis-server the same, in both versions of the protocol, and compares every answer.
+"""Asks a node and a real redis-server the same, in both versions of the protocol, and compares the bytes of every reply.
+Also compares the keyspace notifications of each conversation, and what COMMAND says of each command.
 
 usage: same.py PORT_OF_THE_NODE PORT_OF_REDIS
 """
@@ -6,13 +7,14 @@ usage: same.py PORT_OF_THE_NODE PORT_OF_REDIS
 import re
 import socket
 import sys
+import time
 
 from collection_talk import COLLECTIONS, UNORDERED
 
 # Each line is a conversation on keys of its own; commands are separated by " | ", and "''" is an empty argument.
 CONVERSATIONS = """
 SET k v | GET k | SET k w NX | SET k w XX | GET k | SET k x GET | SET k y NX GET | GET none | SET none v XX | GET none
-SET k v EX 100 | TTL k | SET k w KEEPTTL | TTL k | SET k w | TTL k | SET k v PX 99500 | TTL k | PERSIST k | PERSIST k | TTL k
+SET k v EX 100 | TTL k | SET k w KEEPTTL | TTL k | SET k w | TTL k | SET k v PX 99990 | TTL k | PERSIST k | PERSIST k | TTL k
 SET k v EX 0 | SET k v EX -1 | SET k v EX x | SET k v NX XX | SET k v EX 1 PX 1 | SET k v KEEPTTL EX 1 | SET k v FOO | SET k
 SETEX k 100 v | TTL k | SETEX k 0 v | PSETEX k 100000 v | TTL k | PSETEX k x v | SETEX k 99999999999999999 v
 SETNX k v | SETNX k w | GET k | GETSET k x | GETSET n x | GETDEL k | GETDEL k | GET k | STRLEN n | STRLEN k
@@ -24,6 +26,8 @@ INCRBYFLOAT f 10.5 | INCRBYFLOAT f 0.1 | INCRBYFLOAT f -5 | INCRBYFLOAT f 0.4 | 
 SET f 0.1 | INCRBYFLOAT f 0.2 | SET f 3.0e3 | INCRBYFLOAT f 1 | SET f abc | INCRBYFLOAT f 1 | SET f 3 | INCRBYFLOAT f 1.000 | INCR f | INCRBYFLOAT n 0
 APPEND k ab | APPEND k cd | GET k | APPEND k '' | STRLEN k | SET k v EX 100 | APPEND k w | TTL k
 SET k "hello world" | GETRANGE k 0 4 | GETRANGE k -5 -1 | GETRANGE k 4 2 | GETRANGE k 0 -1 | GETRANGE k 20 30 | GETRANGE n 0 1 | GETRANGE k x 1
+SET g a | GETRANGE g 0 -2 | GETRANGE g -5 -3 | GETRANGE g -3 -5 | BITCOUNT g -2 -2 | BITCOUNT g 0 -20 BIT | BITCOUNT g -3 -5 | SETBIT g 1 1 | SETBIT g 8 0
+COMMAND LIST FILTERBY PATTERN HINCRB? | COMMAND LIST FILTERBY MODULE none | COMMAND LIST FILTERBY | COMMAND LIST FILTERBY x y
 SUBSTR k 0 1 | SET k abc | SUBSTR k 0 1 | GETRANGE k -100 1 | GETRANGE k 1 100 | GETRANGE k -1 -100
 SETRANGE k 3 abc | GET k | SETRANGE k 0 X | GET k | SETRANGE k -1 a | SETRANGE n 5 '' | EXISTS n | SETRANGE k x a
 SETBIT b 7 1 | GET b | GETBIT b 7 | GETBIT b 0 | GETBIT b 100 | SETBIT b 7 0 | SETBIT b 20 1 | STRLEN b | SETBIT b 1 2 | SETBIT b -1 1 | GETBIT b x | GETBIT n 3
@@ -64,6 +68,8 @@ EVAL "return redis.call('INCR',KEYS[1]..KEYS[2])" 2 '' c | EVAL_RO "return redis
 EVAL "return tonumber('0x10')" 0 | EVAL "local t = {} for i=1,3 do t[i] = i*2 end return t" 0 | EVAL "return {tostring(1/2), select('#',1,2,3), (string.gsub('hello','l','L'))}" 0 | EVAL "return unpack({1,2})" 0 | EVAL "return table.concat({'a','b'},'-')" 0
 PUBLISH a x | PUBSUB NUMSUB a | PUBSUB NUMPAT | PUBSUB CHANNELS nothing* | CLUSTER INFO | UNSUBSCRIBE | PUNSUBSCRIBE x | PUBLISH a
 SUBSCRIBE a | UNSUBSCRIBE a | PSUBSCRIBE x* | PUNSUBSCRIBE
+SET n -9223372036854775808 | INCRBY n 9223372036854775807 | INCRBY n 9223372036854775807 | GET n | HSET h f1 -9223372036854775808 | HINCRBY h f1 9223372036854775807 | HINCRBY h f1 9223372036854775807 | HGET h f1
+COMMAND GETKEYS MSET a 1 b 2 | COMMAND GETKEYS ZUNIONSTORE d 2 a b | COMMAND GETKEYS EVAL return 1 k v | COMMAND GETKEYS BLPOP a b 0 | COMMAND GETKEYS LMPOP 5 a LEFT | COMMAND GETKEYS NOPE a | COMMAND INFO nope | CLIENT LIST ID xx | CLIENT LIST TYPE xx
 PING | PING hello | PING a b | ECHO x | SELECT 99 | SELECT x | SELECT 0 | FOO bar | foo | gEt k
 """
 
@@ -79,14 +85,14 @@ class Server:
         return self.answer()
 
     def answer(self):
-        line = self.file.readline()[:-2]
-        kind, rest = line[:1], line[1:]
-        if kind == b"$":
-            return None if rest == b"-1" else (b"$", self.file.read(int(rest) + 2)[:-2])
-        if kind in b"*~%>":
-            count = int(rest) * (2 if kind == b"%" else 1)
-            return None if count < 0 else [kind, *(self.answer() for _ in range(count))]
-        return None if kind == b"_" else (kind, rest)
+        """The bytes of one reply; those of an aggregate as a list of its head and its parts."""
+        line = self.file.readline()
+        kind, rest = line[:1], line[1:-2]
+        if kind in b"$=" and rest != b"-1":
+            return line + self.file.read(int(rest) + 2)
+        if kind in b"*~%>" and rest != b"-1":
+            return [line, *(self.answer() for _ in range(int(rest) * (2 if kind == b"%" else 1)))]
+        return line
 
 
 def words_of(text, prefix):
@@ -95,34 +101,93 @@ def words_of(text, prefix):
     return [f"{prefix}{word}" if place and re.fullmatch("[a-z]", word) else word for place, word in enumerate(words)]
 
 
-def in_order(answer):
-    """The same answer with all that it lists sorted."""
-    return [answer[0], *sorted(map(in_order, answer[1:]), key=str)] if isinstance(answer, list) else answer
+def in_order(command, reply):
+    """The reply with its members sorted, if Redis lists them in the order in which it happens to keep them."""
+    if command not in UNORDERED or not isinstance(reply, list):
+        return reply
+    if command.endswith("SCAN"):
+        return [*reply[:2], in_order("HGETALL" if command == "HSCAN" else "SMEMBERS", reply[2])]
+    step = 2 if command == "HGETALL" else 1
+    return [reply[0], *sorted(reply[place : place + step] for place in range(1, len(reply), step))]
 
 
-def alike(ours, theirs):
-    """Equal answers; times may differ by a second, and the list of arguments in an error is as long as it is."""
-    if isinstance(ours, tuple) and isinstance(theirs, tuple) and ours[0] == theirs[0] == b":":
-        return abs(int(ours[1]) - int(theirs[1])) <= (1 if int(theirs[1]) in range(40, 201) else 0)
-    return ours == theirs
+def alike(command, ours, theirs, seconds):
+    """A TTL is rounded, and may differ only once the conversation has taken so long that the two can have rounded differently."""
+    if command == "TTL" and seconds > 0.4 and ours[:1] == theirs[:1] == b":" and min(int(ours[1:]), int(theirs[1:])) > 0:
+        return abs(int(ours[1:]) - int(theirs[1:])) <= seconds + 1
+    return in_order(command, ours) == in_order(command, theirs)
+
+
+def events(server, listener):
+    """By key, the notifications since the last call."""
+    server.ask([b"PUBLISH", b"__keyevent@0__:over", b""])
+    found = {}
+    while not (message := listener.answer())[3].endswith(b":over\r\n"):
+        found.setdefault(message[4].split()[1].decode(), []).append(message[3].split(b":")[1].strip().decode())
+    return found
+
+
+def pop_first(events):
+    events[3:] = ["lpop", "rpush", "rpop", "lpush"]
+
+
+# Where Gyre differs, by a command of the conversation: the key, and what makes Redis's events of it into Gyre's. MSET writes a key once, a
+# list that is rotated is popped first, and a stream is deleted with its last entry.
+OTHER_EVENTS = [
+    ("MSET a 1 b 2 a 3", "a", lambda events: events.remove("set")),
+    ("RPOPLPUSH m m", "m", pop_first),
+    ("XTRIM s MAXLEN 1", "s", lambda events: events.append("del")),
+]
+
+
+def conversations(ports, version):
+    """What the node and Redis have said to the same, and whether that is alike. Nobody listens to the first run."""
+    node, redis = servers = [Server(port, version) for port in ports]
+    listeners = [Server(port, 2) for port in ports if version == 3]
+    for listener in listeners:
+        listener.ask([b"CONFIG", b"SET", b"notify-keyspace-events", b"EA"])
+        listener.ask([b"PSUBSCRIBE", b"__keyevent@0__:*"])
+    for number, conversation in enumerate((CONVERSATIONS + COLLECTIONS.lstrip()).strip().split("\n"), 1):
+        began = time.monotonic()
+        for text in conversation.split(" | "):
+            words = [word.encode() for word in words_of(text, f"same{version}.{number}.")]
+            ours, theirs = node.ask(words), redis.ask(words)
+            yield f"RESP{version}, line {number}, {text}", ours, theirs, alike(text.split()[0], ours, theirs, time.monotonic() - began)
+        if listeners:
+            ours, theirs = map(events, servers, listeners)
+            for word, key, change in OTHER_EVENTS:
+                if word in conversation:
+                    change(theirs[f"same{version}.{number}.{key}"])
+            yield f"the notifications of line {number}", ours, theirs, ours == theirs
+    node.ask([b"CONFIG", b"SET", b"notify-keyspace-events", b""])
+
+
+# Gyre has no monitor, slow log of commands or busy scripts. OBJECT and MEMORY have their keys in their own rows, as in Redis 6;
+# ZRANK and ZREVRANK take WITHSCORE, as in Redis 7.2.
+OTHER_FLAGS = {b"+skip_monitor\r\n", b"+skip_slowlog\r\n", b"+allow_busy\r\n", b"+no_mandatory_keys\r\n"}
+OTHER_ROWS = {b"object", b"memory", b"zrank", b"zrevrank"}
+
+
+def table(ports):
+    """The number of fields, name, arity, flags and keys of each command that both have, and the fields of CLIENT LIST."""
+    servers = [Server(port, 2) for port in ports]
+    ours, theirs = (
+        {row[1].split()[1]: [*row[:3], [flag for flag in row[3][1:] if flag not in OTHER_FLAGS], *row[4:7]] for row in rows[1:]}
+        for rows in (server.ask([b"COMMAND"]) for server in servers)
+    )
+    for name in sorted(ours.keys() & theirs.keys() - OTHER_ROWS):
+        yield f"COMMAND INFO {name.decode()}", ours[name], theirs[name], ours[name] == theirs[name]
+    # Redis counts idle time by whole seconds of its clock, so 1 can be a moment.
+    ours, theirs = (re.findall(rb"(cmd=\S+|idle=(?=[01] )|\b(?!idle)[a-z-]+=)", server.ask([b"CLIENT", b"INFO"])) for server in servers)
+    yield "CLIENT INFO", ours, theirs, ours == theirs
 
 
 def main():
-    differences = asked = 0
-    for version in (2, 3):
-        node, redis = (Server(int(port), version) for port in sys.argv[1:3])
-        for number, conversation in enumerate((CONVERSATIONS + COLLECTIONS.lstrip()).strip().split("\n")):
-            for text in conversation.split(" | "):
-                words = [word.encode() for word in words_of(text, f"same{version}.{number}.")]
-                ours, theirs = node.ask(words), redis.ask(words)
-                asked += 1
-                if text.split()[0] in UNORDERED:
-                    ours, theirs = in_order(ours), in_order(theirs)
-                if not alike(ours, theirs):
-                    differences += 1
-                    print(f"RESP{version}, line {number + 1}, {text}: {ours} instead of {theirs}")
-    print(f"{asked} answers compared, {differences} differ")
-    return differences > 0 or asked < 500
+    ports = [int(port) for port in sys.argv[1:3]]
+    results = [*conversations(ports, 2), *conversations(ports, 3), *table(ports)]
+    differences = [f"{what}: {ours} instead of {theirs}" for what, ours, theirs, is_alike in results if not is_alike]
+    print(*differences, f"{len(results)} replies compared, {len(differences)} differ", sep="\n")
+    return bool(differences) or len(results) < 500
 
 
 if __name__ == "__main__":

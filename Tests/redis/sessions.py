@@ -7,48 +7,27 @@ Prints a line every SECONDS/60, and fails if the last third of them slopes upwar
 """
 
 import pathlib
-import socket
 import statistics
 import sys
 import time
+
+from nodes import Client
 
 LOOKS = 60
 # Between the halves of the last third. What swings, as merges of tables do, swings in both.
 GROWTH = 1.15
 
 
-class Client:
-    def __init__(self, port):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=60)
-        self.file = self.socket.makefile("rb")
+def set_sessions(client, first, count, life):
+    answers = client.pipeline([("SET", f"session:{number}", "x" * 100, "EX", life) for number in range(first, first + count)])
+    assert answers == ["OK"] * count, f"SET was answered {set(answers)}"
 
-    def set(self, first, count, life):
-        command = b"*5\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$100\r\n%b\r\n$2\r\nEX\r\n$%d\r\n%d\r\n"
-        keys = [b"session:%d" % number for number in range(first, first + count)]
-        value = b"x" * 100
-        self.socket.sendall(b"".join(command % (len(k), k, value, len(str(life)), life) for k in keys))
-        for _ in keys:
-            answer = self.file.readline()
-            if answer != b"+OK\r\n":
-                raise SystemExit(f"SET was answered {answer}")
 
-    def timed(self, command):
-        """How long the answer takes, in seconds, and its first line."""
-        began = time.monotonic()
-        self.socket.sendall(command)
-        line = self.file.readline()
-        took = time.monotonic() - began
-        if line.startswith(b"*"):
-            self.skip(int(line[1:]))
-        return took, line
-
-    def skip(self, count):
-        for _ in range(count):
-            line = self.file.readline()
-            if line.startswith(b"*"):
-                self.skip(int(line[1:]))
-            elif line.startswith(b"$"):
-                self.file.read(int(line[1:]) + 2)
+def timed(client, *words):
+    """How long the answer takes, in seconds, and the answer."""
+    began = time.monotonic()
+    answer = client(*words)
+    return time.monotonic() - began, answer
 
 
 def disk(home):
@@ -75,13 +54,13 @@ def main():
         for client in clients:
             part = min(500, (due - sent) // len(clients))
             if part > 0:
-                client.set(sent, part, life)
+                set_sessions(client, sent, part, life)
                 sent += part
         if elapsed >= len(looks) * seconds / LOOKS:
-            size, answer = watcher.timed(b"DBSIZE\r\n")
-            scan, _ = watcher.timed(b"SCAN 0 COUNT 1000\r\n")
+            size, answer = timed(watcher, "DBSIZE")
+            scan, _ = timed(watcher, "SCAN", 0, "COUNT", 1000)
             looks.append((disk(home) / 1e6, memory(home) / 1e6, size * 1e3, scan * 1e3))
-            print(f"{elapsed:7.0f} {answer[1:-2].decode():>6}", *(f"{figure:10.1f}" for figure in looks[-1]), flush=True)
+            print(f"{elapsed:7.0f} {answer:>6}", *(f"{figure:10.1f}" for figure in looks[-1]), flush=True)
         time.sleep(0.01)
     if sent < 0.95 * rate * seconds:
         raise SystemExit(f"only {sent / seconds:.0f} sessions a second could be set")

@@ -277,8 +277,9 @@ def move(name, program, number=signal.SIGTERM):
     wait_until_healthy(NEW)
     which = "new" if program == NEW else "old"
     print(f"{name} runs the {which} program: {up:.1f} s down, healthy after {time.monotonic() - began:.1f} s", flush=True)
-    print(f"    {gyre(NEW, 'status').stdout.splitlines()[-2]}", flush=True)
     late = [node.name for node in nodes if node.program == OLD]
+    status = gyre(NEW, "status").stdout
+    assert ("go back" in status) == (0 < len(late) < len(nodes)), f"with {late} on the old program, status says\n{status}"
     waits_for = json.loads(gyre(NEW, "status", "--json").stdout)["format"]["waits_for"]
     assert waits_for == (late if len(late) < len(nodes) else []), f"status says that {waits_for} run the old program"
     time.sleep(3)

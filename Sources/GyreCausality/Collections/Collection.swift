@@ -29,8 +29,8 @@ package struct Collection: Equatable, Sendable {
     private(set) var seen = VersionVector()
     /// Single such writes, in their order. What their nodes wrote before them may lie in a sibling that nobody has seen here.
     private(set) var dots: [Dot] = []
-    /// Whether anything was changed since it was read.
-    package private(set) var isChanged = false
+    /// How often anything was changed since it was read.
+    package private(set) var changeCount = 0
     /// How often a member was put since it was read.
     package private(set) var putCount = 0
     /// What was put, or with nil removed, since it was read from a journal; nil where it has to be written whole.
@@ -88,7 +88,7 @@ package struct Collection: Equatable, Sendable {
     package mutating func settle() {
         if self.isShifted || self.ranks != nil { self.settleAll() }
         // Commands that add and look in turn would otherwise sort all members each time.
-        if self.kind == .sorted, self.ranks == nil, self.isChanged { self.ranks = Ranking(self.members) }
+        if self.kind == .sorted, self.ranks == nil, self.changeCount > 0 { self.ranks = Ranking(self.members) }
     }
 
     private mutating func settleAll() {
@@ -113,6 +113,17 @@ package struct Collection: Equatable, Sendable {
             return true
         }
         return count
+    }
+
+    /// Whether no member is shown.
+    package func isEmpty(at now: UInt64) -> Bool {
+        guard self.ending == self.size else { return false }
+        var isEmpty = true
+        self.forEach(at: now) { _, _ in
+            isEmpty = false
+            return false
+        }
+        return isEmpty
     }
 
     /// The member at a place in the order of keys, where those count that have ended.
@@ -183,25 +194,29 @@ package struct Collection: Equatable, Sendable {
 
     /// Adds to the number that a member is, and keeps its end; the caller has looked at it.
     package mutating func add(_ change: Int64, to key: ByteBuffer, at now: UInt64) {
-        var member = Member(key: key, content: .count(Tally(), adding: change))
+        var member = Member(key: key, content: .count(Counter(), adding: change))
         if let old = self.member(key), old.lives(at: now) {
             member.end = old.end
             switch (old.content, old.origin) {
             case (.count, _):
-                let (tally, added) = old.sum
-                member.content = .count(tally, adding: added &+ change)
+                let (counter, added) = old.sum
+                let (total, overflow) = added.addingReportingOverflow(change)
+                member.content =
+                    !overflow && counter.hasRoom(for: total)
+                    ? .count(counter, adding: total)
+                    : .bytes(ByteBuffer(string: String((counter.value ?? 0) &+ total)))
             case (.bytes(let value), let origin?):
-                member.content = .count(Tally(value, origin.time, origin.dot), adding: change)
+                member.content = .count(Counter(value, origin.time, origin.dot), adding: change)
             case (.bytes(let value), nil):
                 // Put by the same write: a value like any other.
-                member.content = .bytes(ByteBuffer(string: String((Tally.number(value) ?? 0) &+ change)))
+                member.content = .bytes(ByteBuffer(string: String((Counter.number(value) ?? 0) &+ change)))
             }
         }
         _ = self.change(key, to: member)
     }
 
     /// Gives a member another end; nil for none.
-    package mutating func live(_ key: ByteBuffer, until end: UInt64?, at now: UInt64) {
+    package mutating func expire(_ key: ByteBuffer, at end: UInt64?, now: UInt64) {
         guard let value = self.value(of: key, at: now) else { return }
         self.put(key, value, until: end)
     }
@@ -222,7 +237,7 @@ package struct Collection: Equatable, Sendable {
 
     /// Removes all members.
     package mutating func removeAll() {
-        self.isChanged = self.isChanged || !self.isEmpty
+        if !self.isEmpty { self.changeCount += 1 }
         self.replaceAll(with: [])
     }
 
@@ -236,7 +251,7 @@ package struct Collection: Equatable, Sendable {
         let old = self.changes == nil ? self.store(member, under: key) : known ?? self.member(key)
         guard old != nil || member != nil else { return nil }
         self.count(member, inPlaceOf: old)
-        self.isChanged = true
+        self.changeCount += 1
         if member != nil { self.putCount += 1 }
         if self.changes != nil {
             self.changes?.updateValue(member, forKey: key)
@@ -343,10 +358,10 @@ package struct Collection: Equatable, Sendable {
     mutating func joinNumbers(of other: Collection) -> Bool {
         var isChanged = false
         for var member in self.members[0..<self.size] where member.origin == nil {
-            guard case .count(var tally, let added) = member.content, let known = other.member(member.key)
+            guard case .count(var counter, let added) = member.content, let known = other.member(member.key)
             else { continue }
-            tally.join(known.sum.tally)
-            member.content = .count(tally, adding: added)
+            counter.join(known.sum.counter)
+            member.content = .count(counter, adding: added)
             self.set(member.key, to: member)
             isChanged = true
         }
@@ -369,10 +384,10 @@ package struct Collection: Equatable, Sendable {
                 guard case .count = member.content else {
                     return Member(key: member.key, content: member.content, end: member.end)
                 }
-                let (tally, added) = member.sum
-                return Member(key: member.key, content: .count(tally, adding: added), end: member.end)
+                let (counter, added) = member.sum
+                return Member(key: member.key, content: .count(counter, adding: added), end: member.end)
             })
-        copy.isChanged = true
+        copy.changeCount += 1
         return copy
     }
 }

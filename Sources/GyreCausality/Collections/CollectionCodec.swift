@@ -119,13 +119,15 @@ extension Collection {
         guard flags & Self.isCount != 0 else {
             return Member(key: key, content: .bytes(bytes), end: end, origin: origin)
         }
-        guard var tally = Tally(encoded: bytes) else { throw .truncated }
-        let added = Tally.signed(try reader.readVarint())
+        guard var counter = Counter(encoded: bytes) else { throw .truncated }
+        let added = Counter.signed(try reader.readVarint())
         if flags & Self.isOwn != 0 {
-            guard let own else { return Member(key: key, content: .count(tally, adding: added), end: end, origin: nil) }
-            tally.add(added, by: own.dot)
+            guard let own else {
+                return Member(key: key, content: .count(counter, adding: added), end: end, origin: nil)
+            }
+            counter.add(added, by: own.dot)
         }
-        return Member(key: key, content: .count(tally, adding: 0), end: end, origin: origin)
+        return Member(key: key, content: .count(counter, adding: 0), end: end, origin: origin)
     }
 
     /// The value of the version that is to carry it. Whoever stores it has called `see` with the context that it was shown, under which
@@ -186,13 +188,13 @@ extension Collection {
         writer.writeCounted(member.pointee.key)
         switch member.pointee.content {
         case .bytes(let bytes): writer.writeCounted(bytes)
-        case .count(let tally, let added):
-            writer.writeCounted(tally.encoded)
-            writer.writeVarint(Tally.zigzag(added))
+        case .count(let counter, let added):
+            writer.writeCounted(counter.encoded)
+            writer.writeVarint(Counter.zigzag(added))
         }
     }
 
-    /// The version as its coordinator stores it beside siblings that its writer had not seen. A tally has one sum for each coordinator, so what is
+    /// The version as its coordinator stores it beside siblings that its writer had not seen. A counter has one sum for each coordinator, so what is
     /// added now goes on top of what it has added there.
     static func stored(_ version: Version, beside others: [Version]) -> Version {
         guard !others.isEmpty, var all = Collection(version, isStored: false) else { return version }

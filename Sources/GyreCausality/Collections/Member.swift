@@ -12,7 +12,7 @@ extension Collection {
     enum Content: Equatable, Sendable {
         case bytes(ByteBuffer)
         /// A number, with what the write that is being made adds to it.
-        indirect case count(Tally, adding: Int64)
+        indirect case count(Counter, adding: Int64)
     }
 
     struct Member: Keyed {
@@ -41,18 +41,18 @@ extension Collection {
         /// The later of several values; increments that came about on several sides add up.
         var value: ByteBuffer {
             if case .bytes(let value) = self.content { return value }
-            let (tally, added) = self.sum
-            return ByteBuffer(string: String((tally.value ?? 0) &+ added))
+            let (counter, added) = self.sum
+            return ByteBuffer(string: String((counter.value ?? 0) &+ added))
         }
 
         func lives(at now: UInt64) -> Bool { self.end.map { $0 > now } ?? true }
 
         /// What the numbers among it and its rivals come to.
-        var sum: (tally: Tally, adding: Int64) {
-            var (tally, added) = (Tally(), Int64(0))
-            if case .count(let own, let adding) = self.content { (tally, added) = (own, adding) }
-            for case .count(let known, _) in (self.rivals ?? []).lazy.map(\.content) { tally.join(known) }
-            return (tally, added)
+        var sum: (counter: Counter, adding: Int64) {
+            var (counter, added) = (Counter(), Int64(0))
+            if case .count(let own, let adding) = self.content { (counter, added) = (own, adding) }
+            for case .count(let known, _) in (self.rivals ?? []).lazy.map(\.content) { counter.join(known) }
+            return (counter, added)
         }
 
         /// About how many bytes it is stored in.

@@ -53,7 +53,7 @@ package struct Ranking: Sendable {
 extension Double {
     /// The number that a text is; nil for what is none.
     package init?(text: ByteBuffer) {
-        if let whole = Tally.number(text) {
+        if let whole = Counter.number(text) {
             self.init(whole)
             return
         }
@@ -61,5 +61,11 @@ extension Double {
             return nil
         }
         self = value
+    }
+
+    /// The fewest digits that mean the same, as a score is stored and shown.
+    package var text: String {
+        if let whole = Int64(exactly: self), whole.magnitude < 100_000_000_000_000_000 { return String(whole) }
+        return self.isInfinite ? (self < 0 ? "-inf" : "inf") : "\(self)"
     }
 }

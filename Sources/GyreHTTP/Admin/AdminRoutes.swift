@@ -17,14 +17,14 @@ struct AdminRoutes: Sendable {
     let client: GyreClient
     /// Asks this node alone, with all rights.
     let own: GyreClient
-    let board: StatsBoard
+    let board: StatsSnapshot
     let exporter: PrometheusExporter?
     let gate: ConnectionGate
     private let gauges = ScrapeGauges()
     private let status: StatusCache
 
     init(
-        objects: ObjectRoutes, server: GyreServer, client: GyreClient, own: GyreClient, board: StatsBoard,
+        objects: ObjectRoutes, server: GyreServer, client: GyreClient, own: GyreClient, board: StatsSnapshot,
         exporter: PrometheusExporter?, gate: ConnectionGate
     ) {
         self.objects = objects
@@ -45,7 +45,7 @@ struct AdminRoutes: Sendable {
         case .healthz: return Answer(.ok, "text/plain", "ok\n")
         case .readyz: return await self.ready
         case .stats:
-            let count = try query.integer("seconds", in: 1...StatsBoard.samplesMax) ?? 1
+            let count = try query.integer("seconds", in: 1...StatsSnapshot.samplesMax) ?? 1
             return Answer(json: StatsDocument.text(self.board.samples, last: count))
         case .metrics: return try await self.metrics()
         case .status:

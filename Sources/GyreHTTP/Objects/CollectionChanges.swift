@@ -1,6 +1,7 @@
 import FoundationEssentials
 import GyreBase
 import GyreCausality
+import GyreData
 import GyreMessages
 import NIOCore
 
@@ -143,12 +144,9 @@ struct CollectionChanges {
             switch step {
             case .put(let text): all.put(key, text.isEmpty ? ByteBuffer() : ByteBuffer(string: text))
             case .add(let change):
-                guard let sum = all.value(of: key, at: now).map(Tally.number) ?? 0,
-                    !sum.addingReportingOverflow(change).overflow
-                else {
+                guard (try? all.increment(key, by: change, at: now)) != nil else {
                     throw .badRequest("'\(String(buffer: key).prefix(100))' is no number that this can be added to")
                 }
-                all.add(change, to: key, at: now)
             case .remove: remove(key)
             case .removeAll:
                 for place in before.place(of: key)..<before.count(at: 0) {
@@ -156,9 +154,6 @@ struct CollectionChanges {
                     remove(before[place].key)
                 }
             }
-        }
-        guard all.bytes <= max(before.bytes, Collection.bytesMax) else {
-            throw Refusal(.tooLarge(limit: UInt64(Collection.bytesMax)))
         }
     }
 }

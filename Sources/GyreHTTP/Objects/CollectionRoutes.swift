@@ -1,5 +1,7 @@
 import GyreBase
 import GyreCausality
+import GyreClient
+import GyreData
 import GyreMessages
 import GyreReports
 import GyreServer
@@ -10,11 +12,12 @@ import NIOCore
 extension ObjectRoutes {
     /// `GET`: what it holds.
     func show(_ type: DataType, _ request: ObjectRequest) async throws(Refusal) -> Answer {
-        let found = try await self.read(type, request)
-        guard found.all.count(at: found.now) > 0 else {
+        var key = try await self.readKey(request)
+        let all = try Refusal.on { () throws(KeyError) in try key.collection(type.kind) }
+        guard key.exists else {
             return Answer(.notFound, json: .object([("type", .text(type.name)), ("error", .text("notfound"))]))
         }
-        return self.document(type, found, found.context, request)
+        return self.document(type, all, at: key.now, key.context, request)
     }
 
     /// `POST`: adds and removes what the document says, as one change.
@@ -23,46 +26,40 @@ extension ObjectRoutes {
         // Nobody else changes it in between.
         let id = self.local.makeRequestID()
         defer { self.local.release(id) }
-        var found = try await self.read(type, request, hold: id)
-        try changes.apply(to: &found.all, at: found.now)
-        var context = found.context
-        if found.all.isChanged {
-            let (value, metadata) = found.written
-            let put = PutRequest(
-                id: id, name: request.name, seen: .given(found.context), value: value, metadata: metadata,
-                timeToLiveMilliseconds: found.left, writes: request.writes, primaryWrites: request.primaryWrites)
-            context = try await self.written(.put(put), request)
-        }
-        return request.returnsBody ? self.document(type, found, context, request) : Answer(.noContent)
+        var key = try await self.readKey(request, lock: id)
+        var all = try Refusal.on { () throws(KeyError) in try key.collection(type.kind) }
+        try changes.apply(to: &all, at: key.now)
+        try Refusal.on { () throws(KeyError) in try key.change(type.kind) { $0 = all } }
+        let context = try await self.writeKey(key, id, request)
+        return request.returnsBody ? self.document(type, all, at: key.now, context, request) : Answer(.noContent)
     }
 
-    /// What is there, or an empty one.
-    private func read(
-        _ type: DataType, _ request: ObjectRequest, hold: RequestID? = nil
-    ) async throws(Refusal) -> ReadCollection {
-        let kind: Collection.Kind = type == .sets ? .set : .hash
-        let get = GetRequest(name: request.name, reads: request.reads, primaryReads: request.primaryReads, hold: hold)
-        switch try await self.ask(.get(get), request.timeout) {
-        case .found(let record):
-            guard let siblings = try? Siblings(encoded: record), let found = ReadCollection(siblings, at: .current),
-                found.all.kind == kind
-            else { throw .badRequest("there is a value of another type under this key") }
-            return found
-        case .notFound(let context): return ReadCollection(kind, context, at: .current)
-        default: throw Self.nonsense
+    /// Reads the key of a counter or a collection.
+    func readKey(_ request: ObjectRequest, lock: RequestID? = nil) async throws(Refusal) -> KeyState {
+        let get = GetRequest(name: request.name, reads: request.reads, primaryReads: request.primaryReads, lock: lock)
+        let response = try await self.ask(.get(get), request.timeout)
+        do { return try KeyState(response, request.name, at: .current) } catch { throw Refusal(error) }
+    }
+
+    /// Stores what was changed, if anything was; returns the key's context afterwards.
+    func writeKey(_ key: KeyState, _ id: RequestID, _ request: ObjectRequest) async throws(Refusal) -> VersionVector {
+        let write = try Refusal.on { () throws(KeyError) in
+            try key.request(id, writes: request.writes, primaryWrites: request.primaryWrites)
         }
+        guard let write else { return key.context }
+        return try await self.written(write, request)
     }
 
     private func document(
-        _ type: DataType, _ found: ReadCollection, _ context: VersionVector, _ request: ObjectRequest
+        _ type: DataType, _ all: Collection, at now: UInt64, _ context: VersionVector, _ request: ObjectRequest
     ) -> Answer {
         var members: [JSONText] = []
         var map = MapValue()
-        found.all.forEach(at: found.now) { key, value in
+        all.forEach(at: now) { key, value in
             if type == .sets {
                 members.append(.text(String(buffer: key)))
             } else {
-                map.add(key, value, isNumber: found.all.isNumber(key))
+                map.add(key, value, isNumber: all.isNumber(key))
             }
             return true
         }
@@ -71,5 +68,16 @@ extension ObjectRoutes {
         ]
         if request.includesContext { fields.append(("context", .text(self.field(context, of: request).value))) }
         return Answer(json: .object(fields))
+    }
+}
+
+extension DataType {
+    fileprivate var kind: Collection.Kind { self == .sets ? .set : .hash }
+}
+
+extension Refusal {
+    /// Words what a key refuses as the Swift client does.
+    static func on<Value>(_ body: () throws(KeyError) -> Value) throws(Refusal) -> Value {
+        do { return try body() } catch { throw Refusal(GyreError(error)) }
     }
 }

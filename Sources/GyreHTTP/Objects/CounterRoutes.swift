@@ -1,5 +1,5 @@
 import GyreBase
-import GyreCausality
+import GyreData
 import GyreMessages
 import GyreReports
 import GyreServer
@@ -10,7 +10,8 @@ import NIOCore
 extension ObjectRoutes {
     /// `GET`: the sum.
     func count(_ request: ObjectRequest) async throws(Refusal) -> Answer {
-        guard let sum = try await self.sum(request) else {
+        let key = try await self.readKey(request)
+        guard let sum = try Refusal.on({ () throws(KeyError) in try key.integer() }) else {
             return Answer(.notFound, json: .object([("type", .text("counter")), ("error", .text("notfound"))]))
         }
         return Answer(json: .object([("type", .text("counter")), ("value", .integer(sum))]))
@@ -19,23 +20,10 @@ extension ObjectRoutes {
     /// `POST`: adds what `{"increment":N}`, `{"decrement":N}` or a plain number says.
     func add(_ body: ByteBuffer, to request: ObjectRequest) async throws(Refusal) -> Answer {
         let change = try Self.change(in: body)
-        // A text is not written over.
-        let before = try await self.sum(request) ?? 0
-        let put = PutRequest(
-            id: self.local.makeRequestID(), name: request.name, seen: .overwrite,
-            value: ByteBuffer(string: String(before &+ change)), metadata: Tally.adding(change), writes: request.writes,
-            primaryWrites: request.primaryWrites)
-        _ = try await self.ask(.put(put), request.timeout)
+        var key = try await self.readKey(request)
+        _ = try Refusal.on { () throws(KeyError) in try key.increment(by: change) }
+        _ = try await self.writeKey(key, self.local.makeRequestID(), request)
         return request.returnsBody ? try await self.count(request) : Answer(.noContent)
-    }
-
-    private func sum(_ request: ObjectRequest) async throws(Refusal) -> Int64? {
-        let get = GetRequest(name: request.name, reads: request.reads, primaryReads: request.primaryReads)
-        guard case .found(let record) = try await self.ask(.get(get), request.timeout) else { return nil }
-        guard let value = Siblings.latestValue(of: record), let number = Tally.number(value) else {
-            throw .badRequest("the value is no whole number of 64 bits, so it cannot be counted with")
-        }
-        return number
     }
 
     private static func change(in body: ByteBuffer) throws(Refusal) -> Int64 {

@@ -32,7 +32,7 @@ struct MapValue {
 
     /// Takes in a field of the hash.
     mutating func add(_ key: ByteBuffer, _ value: ByteBuffer, isNumber: Bool) {
-        let number = isNumber ? Tally.number(value) : nil
+        let number = isNumber ? Counter.number(value) : nil
         let shown = number.map(JSONText.integer) ?? .text(String(buffer: value))
         if self.add(key.readableBytesView, shown, depth: 0) { return }
         self.plain.append((String(buffer: key) + (number == nil ? MapField.register : .counter).rawValue, shown))

@@ -36,7 +36,7 @@ struct ObjectRoutes: Sendable {
         let id = self.local.makeRequestID()
         defer { if isJudgedHere { self.local.release(id) } }
         if isJudgedHere {
-            let siblings = try await self.look(request, request.reads, hold: id)
+            let siblings = try await self.look(request, request.reads, lock: id)
             guard request.conditions.verdict(on: siblings.versions, at: .current) == .hold else { throw .precondition }
             // What was compared is what is replaced: a write in between stays beside this one instead of being lost.
             seen = seen ?? .given(siblings.context)
@@ -67,7 +67,7 @@ struct ObjectRoutes: Sendable {
         let readsFirst = seen == nil || request.conditions.bindWrites
         defer { if readsFirst { self.local.release(id) } }
         if readsFirst {
-            let siblings = try await self.look(request, request.reads, hold: id)
+            let siblings = try await self.look(request, request.reads, lock: id)
             if siblings.versions.isEmpty { return self.answer(request, siblings).notFound }
             guard request.conditions.verdict(on: siblings.versions, at: .current) == .hold else { throw .precondition }
             seen = seen ?? siblings.context
@@ -114,9 +114,9 @@ struct ObjectRoutes: Sendable {
     /// What a get shows; without versions when there is nothing. With `hold` nobody else reads and then writes the key until that is
     /// released.
     private func look(
-        _ request: ObjectRequest, _ reads: QuorumSize, hold: RequestID? = nil
+        _ request: ObjectRequest, _ reads: QuorumSize, lock: RequestID? = nil
     ) async throws(Refusal) -> Siblings {
-        let get = GetRequest(name: request.name, reads: reads, primaryReads: request.primaryReads, hold: hold)
+        let get = GetRequest(name: request.name, reads: reads, primaryReads: request.primaryReads, lock: lock)
         switch try await self.ask(.get(get), request.timeout) {
         case .found(let record):
             guard let siblings = try? Siblings(encoded: record) else {

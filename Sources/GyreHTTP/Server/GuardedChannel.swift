@@ -1,3 +1,4 @@
+import GyreServer
 import GyreTLS
 import HummingbirdCore
 import Logging
@@ -12,9 +13,10 @@ struct GuardedChannel: ServerChildChannel {
     let makeDoor: (@Sendable () -> TLSDoor)?
 
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
-        guard let makeDoor = self.makeDoor else { return self.base.setup(channel: channel, logger: logger) }
-        return channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(makeDoor()) }
-            .flatMap { self.base.setup(channel: channel, logger: logger) }
+        channel.eventLoop.makeCompletedFuture {
+            try KeepAlive.begin(on: channel)
+            if let makeDoor = self.makeDoor { try channel.pipeline.syncOperations.addHandler(makeDoor()) }
+        }.flatMap { self.base.setup(channel: channel, logger: logger) }
     }
 
     func handle(value: Value, logger: Logger) async { await self.base.handle(value: value, logger: logger) }

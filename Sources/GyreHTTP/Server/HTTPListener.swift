@@ -52,7 +52,7 @@ package final class HTTPListener: Service, Sendable {
                 ?? client
         } catch { throw .invalidOption("\(error)") }
         let local = try await server.makeLocalClient()
-        let board = try await server.statsBoard()
+        let board = try await server.statsSnapshot()
         let gate = ConnectionGate(most: min(limits.connectionsMax, OpenFiles.share(of: OpenFiles.most)))
         let routes = HTTPRoutes(
             objects: ObjectRoutes(local: local, limits: limits), server: server, client: client, own: own, board: board,

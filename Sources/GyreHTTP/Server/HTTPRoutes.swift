@@ -28,7 +28,7 @@ struct HTTPRoutes: Sendable {
     private let classes: [Counter]
 
     init(
-        objects: ObjectRoutes, server: GyreServer, client: GyreClient, own: GyreClient, board: StatsBoard,
+        objects: ObjectRoutes, server: GyreServer, client: GyreClient, own: GyreClient, board: StatsSnapshot,
         exporter: PrometheusExporter?, gate: ConnectionGate, limits: HTTPLimits, hosts: HostNames, log: Logger
     ) {
         self.hosts = hosts

@@ -390,7 +390,7 @@ package final class LevelDBEngine: Sendable {
         return author
     }
 
-    /// About how many bytes of the store are alive: as noted, or all where nothing is. `SpaceKeeper` corrects it.
+    /// About how many bytes of the store are alive: as noted, or all where nothing is. `SpaceState` corrects it.
     private static func liveBytes(_ database: LevelDB) -> Int64 {
         guard let body = try? self.body(.liveBytes, database, "the live bytes"), body.readableBytes == 8,
             let bytes = body.getInteger(at: body.readerIndex, as: Int64.self)

@@ -243,13 +243,13 @@ package final class StorageThreads: Sendable {
     // MARK: - On the thread that keeps space
 
     private func keepSpace() {
-        var keeper = SpaceKeeper(self.engine)
+        var keeper = SpaceState(self.engine)
         var none: [StorageRequest] = []
-        var wait = SpaceKeeper.lookInterval
+        var wait = SpaceState.lookInterval
         var agedAt = Mailbox.clock
         while self.space.take(into: &none, until: Mailbox.clock + wait) == .deadline {
             if self.hasFailed.load(ordering: .relaxed) { return }
-            if Mailbox.clock - agedAt >= SpaceKeeper.lookInterval {
+            if Mailbox.clock - agedAt >= SpaceState.lookInterval {
                 agedAt = Mailbox.clock
                 self.engine.cache.age()
             }

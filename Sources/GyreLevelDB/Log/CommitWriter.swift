@@ -19,7 +19,7 @@ package struct CommitWriter: ~Copyable {
     /// Journals whose runs the commit under way has changed, so that LevelDB does not know them yet.
     var runsChanged: Set<ObjectName> = []
     /// What is dead or will be, by when.
-    var endings = EndingsIndex()
+    var endings = ExpiryIndex()
     /// What the commit under way has written and the cache does not keep; nil where something was taken away.
     private var overlay: [RecordPlace: ObjectRecord?] = [:]
     private var counts: ObjectCounts
@@ -340,7 +340,7 @@ package struct CommitWriter: ~Copyable {
             self.hints.replace(target, old: old, new: entryBytes, at: wall)
         } else {
             self.counts.replace(current, with: record)
-            if EndingsIndex.concerns(current, record) {
+            if ExpiryIndex.concerns(current, record) {
                 self.endings.replace(place.name, current, with: record, in: &self.batch)
             }
             self.forgetTrees()

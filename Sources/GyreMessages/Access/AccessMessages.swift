@@ -54,4 +54,4 @@ package struct AccessReport: Hashable, Sendable {
 }
 
 /// What nodes tell each other about users and the mode.
-package typealias AccessMessage = SpreadMessage<AccessRecord>
+package typealias AccessMessage = GossipMessage<AccessRecord>

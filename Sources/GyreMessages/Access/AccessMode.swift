@@ -68,7 +68,7 @@ package enum AccessRecord: Hashable, Sendable {
     case user(UserRecord)
 }
 
-extension AccessRecord: SpreadRecord {
+extension AccessRecord: GossipedRecord {
     /// All users and the mode.
     package static let countMax = UserRecord.countMax + 1
     /// The fewest bytes of a record: an empty name, counter, mode, node.

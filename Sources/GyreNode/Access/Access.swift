@@ -7,12 +7,12 @@ import NIOCore
 
 /// What a node holds of users and permissions.
 struct AccessState {
-    var spread: Spread<AccessTable>
+    var spread: GossipedTable<AccessTable>
     /// Changes that wait until every member has noted that there is no way back.
     var waiting: [WaitingAccess] = []
 
     /// What the disk remembers.
-    init(_ table: AccessTable) { self.spread = Spread(table) }
+    init(_ table: AccessTable) { self.spread = GossipedTable(table) }
 }
 
 /// A change of users that came before it may be written.
@@ -67,7 +67,7 @@ extension Node {
         if self.draining || self.ring.members.isEmpty || self.isBanned || self.isOut {
             return self.answer(target, .failed(.notMember))
         }
-        guard self.access.spread.keepsInFlight < Spread<AccessTable>.keepsInFlightMax else {
+        guard self.access.spread.keepsInFlight < GossipedTable<AccessTable>.keepsInFlightMax else {
             return self.refuseAccess(target)
         }
         let change: AccessChange?

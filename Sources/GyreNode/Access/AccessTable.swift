@@ -19,7 +19,7 @@ package struct AccessDocumentError: Error, Equatable, Sendable, CustomStringConv
 /// The mode of the cluster and all users that one node knows.
 ///
 /// Pure value with one owner, the node.
-package struct AccessTable: Equatable, Sendable, SpreadTable {
+package struct AccessTable: Equatable, Sendable, GossipedRecords {
     /// With this many users, removed ones too, another one is refused.
     package static let usersMax = 1_024
     /// With a longer document, what gives anybody more is refused.

@@ -19,7 +19,7 @@ package struct BucketDocumentError: Error, Equatable, Sendable, CustomStringConv
 /// The properties of all buckets that one node knows: a map from names to their latest records.
 ///
 /// Pure value with one owner, the node.
-package struct BucketTable: Equatable, Sendable, SpreadTable {
+package struct BucketTable: Equatable, Sendable, GossipedRecords {
     /// With this many records, a set of one more bucket is refused.
     package static let recordsMax = 1_024
 

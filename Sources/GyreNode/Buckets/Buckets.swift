@@ -46,7 +46,7 @@ extension Node {
     private func refusal(of changes: [BucketChange], to name: BucketName) -> Failure? {
         // A node on its way out would have nobody left to tell.
         if self.draining || self.ring.members.isEmpty || self.isBanned || self.isOut { return .notMember }
-        if self.buckets.keepsInFlight >= Spread<BucketTable>.keepsInFlightMax { return .overloaded }
+        if self.buckets.keepsInFlight >= GossipedTable<BucketTable>.keepsInFlightMax { return .overloaded }
         guard (1...BucketChange.countMax).contains(changes.count) else {
             return .badRequest("1 to \(BucketChange.countMax) properties can be set at once, not \(changes.count)")
         }

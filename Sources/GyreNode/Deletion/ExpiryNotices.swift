@@ -3,9 +3,9 @@ import GyreMessages
 import GyreRing
 import GyreStorage
 
-/// Telling that values have come to their end, as long as somebody wants to hear it.
+/// Reporting that values have changed or expired, as long as somebody wants to hear it.
 ///
-/// Of a key's owners the first that can be reached tells. So one that just went or came may tell twice, or not at all.
+/// Of a key's owners the first that can be reached reports its expiry. So one that just went or came may do so twice, or not at all.
 struct ExpiryNotices {
     /// The most keys of one look.
     static let countMax = 1_000
@@ -21,11 +21,23 @@ struct ExpiryNotices {
 
 extension Node {
     /// Somebody wants to hear it for so long from now on.
-    mutating func tellExpired(for span: TimeSpan) {
+    mutating func notify(for span: TimeSpan) {
         if self.now.instant >= self.notices.until {
             self.notices.place = EndingPlace(Ending(rawValue: max(1, self.now.wall.milliseconds)))
         }
         self.notices.until = self.now.instant.advanced(by: span)
+    }
+
+    /// Reports an acknowledged write. The node that its client asked does that, and not the coordinator: so it is reported once, also while some
+    /// nodes run a version that reports nothing.
+    mutating func announce(_ request: ClientRequest, _ target: ReplyTarget) {
+        guard self.now.instant < self.notices.until || Change.mayUnblock(request.metadata),
+            case .write(let write) = request
+        else { return }
+        switch target {
+        case .client, .lock: self.event(.changed(Change(write)))
+        case .peer, .clear, .nobody: break
+        }
     }
 
     /// Looks for what has ended since the last time.

@@ -93,14 +93,14 @@ extension Node {
         case .exchange: self.healing.exchanges.index(of: tag) != nil
         case .served: self.healing.served.index(of: tag) != nil
         case .replica: self.diskWork.index(of: tag) != nil
-        case .forward, .inspection, .explain, .list, .hold, .clear, nil: false
+        case .forward, .inspection, .explain, .list, .lock, .clear, nil: false
         }
     }
 
     /// Goes on as far as what is under way allows; wanted with every tick.
     mutating func continueTombstones() {
         if !self.tombstones.hintReaders.isEmpty {
-            self.tombstones.hintReaders.removeAll { self.gets.index(of: $0) ?? self.holds.index(of: $0) == nil }
+            self.tombstones.hintReaders.removeAll { self.gets.index(of: $0) ?? self.locks.index(of: $0) == nil }
         }
         self.leadTombstones()
         guard let part = self.tombstones.part else { return }

@@ -49,14 +49,14 @@ extension Node {
 
     /// Who belongs to the cluster and who owns what, in one number. Who is banned counts, because nobody listens to it.
     var collectionView: UInt64 {
-        self.membership.members.reduce(self.ringKeeper.state.hash) { hash, record in
+        self.membership.members.reduce(self.ringChange.state.hash) { hash, record in
             StableHash.xxh3(record.node.rawValue, seed: hash &+ (record.state == .removed ? 1 : 0))
         }
     }
 
     /// Whether nothing moves between owners, as far as this node knows: what moves may be older than a tombstone.
     var mayCollect: Bool {
-        self.isRingSettled && self.ringKeeper.staged == self.ringKeeper.state && self.hasHandedOver
+        self.isRingSettled && self.ringChange.staged == self.ringChange.state && self.hasHandedOver
             && !self.healing.mustRebuild && !self.draining && !self.isBanned && self.trees.options.isOn
             && !self.ring.members.contains { self.isPeerRebuilding($0.node) }
     }

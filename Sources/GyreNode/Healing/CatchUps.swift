@@ -46,7 +46,7 @@ extension Node {
 
     private mutating func readForCatchUp(_ lag: CatchUps.Lag, _ tag: UInt64, after mark: JournalMark?) {
         let work = self.diskTag(.catchUp(lag, put: tag, after: mark))
-        self.store(.read(work, lag.name, ReadWish(headOnly: false, journal: mark).depth))
+        self.store(.read(work, lag.name, ReadOptions(headOnly: false, journal: mark).depth))
     }
 
     /// The disk has what an owner lacks. The record may be a later one than that of the put, which it covers then.
@@ -55,7 +55,7 @@ extension Node {
         guard case .record(let record) = self.fetchOutcome(outcome, lag.name) else {
             return self.onReplicated(from: lag.node, tag, .corrupt)
         }
-        guard ReadWish(headOnly: false, journal: mark).isMet(by: record) else {
+        guard ReadOptions(headOnly: false, journal: mark).isMet(by: record) else {
             return self.readForCatchUp(lag, tag, after: nil)
         }
         self.send(lag.node, .replicate(tag: tag, name: lag.name, record: record))
@@ -77,7 +77,7 @@ extension Node {
         for line in self.catchUps.lines.indices where self.catchUps.running.count < CatchUps.runningMax {
             let node = self.catchUps.lines[line].node
             guard let (name, due) = self.catchUps.lines[line].names.first, due <= self.now.instant,
-                self.isReachable(node) || self.ringKeeper.isBanned(node)
+                self.isReachable(node) || self.ringChange.isBanned(node)
             else { continue }
             self.catchUps.lines[line].names.removeFirst()
             self.catchUps.owed.remove(CatchUps.Lag(node: node, name: name))

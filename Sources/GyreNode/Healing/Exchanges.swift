@@ -81,14 +81,14 @@ extension Node {
 
     private func isFirstFetch(_ partition: Int, for purpose: ExchangePurpose) -> Bool {
         if purpose == .rebuild { return self.healing.rebuild?.compared[partition] == nil }
-        guard let sync = self.ringKeeper.sync, sync.purpose == purpose else { return false }
+        guard let sync = self.ringChange.sync, sync.purpose == purpose else { return false }
         return !sync.begun.contains(partition)
     }
 
     /// Whether a page must wait: for the clients, or for its turn among what a change of the ring brings here.
     private func mustWait(_ index: Int, _ step: ExchangeMachine.Step) -> Bool {
         if self.mustYield { return true }
-        guard case .copy = step, self.healing.exchanges[index].purpose.isRingChange, let sync = self.ringKeeper.sync
+        guard case .copy = step, self.healing.exchanges[index].purpose.isRingChange, let sync = self.ringChange.sync
         else {
             return false
         }
@@ -106,7 +106,7 @@ extension Node {
         self.healing.exchanges[index].deadline = self.now.instant.advanced(by: self.options.exchange.timeout)
         if case .copy(let listing) = step {
             if self.healing.exchanges[index].purpose.isRingChange {
-                self.ringKeeper.sync?.charge(keys: self.healing.exchanges[index].machine.pageMax, at: self.now.instant)
+                self.ringChange.sync?.charge(keys: self.healing.exchanges[index].machine.pageMax, at: self.now.instant)
             }
             let question = ExchangeQuestion.objects(
                 first: listing.tokens.lowerBound, last: listing.tokens.upperBound, after: listing.after)
@@ -269,7 +269,7 @@ extension Node {
         let next = self.healing.exchanges[index].machine.onCopy(KeyPage(entries: entries, complete: isComplete))
         guard case .merge = next else { return self.follow(index, next) }
         if self.healing.exchanges[index].purpose.isRingChange {
-            self.ringKeeper.sync?.charge(
+            self.ringChange.sync?.charge(
                 keys: records.count - self.healing.exchanges[index].machine.pageMax, at: self.now.instant)
             self.visit(.recordsFetched)
         }

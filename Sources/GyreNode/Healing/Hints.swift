@@ -179,7 +179,7 @@ extension Node {
         let tag = self.handoff.deliveries.insert(
             HintDelivery(
                 target: target, name: name, digest: digest, waiting: receivers,
-                generation: self.ringKeeper.generation,
+                generation: self.ringChange.generation,
                 deadline: self.now.instant.advanced(by: self.options.handoff.timeout)))
         for node in receivers {
             if node == self.me {

@@ -37,7 +37,7 @@ extension Node {
     /// plan counts on may be gone for good, and has handed over what it held or lost it.
     mutating func continueRebuild() {
         guard self.healing.mustRebuild, self.ring.members.contains(where: { $0.node == self.me }) else { return }
-        let ground = Rebuild.Ground(ring: self.ring.hash, banned: self.ringKeeper.banned)
+        let ground = Rebuild.Ground(ring: self.ring.hash, banned: self.ringChange.banned)
         guard self.healing.rebuild?.ground != ground else { return }
         var rebuild = Rebuild(ground: ground, compared: self.healing.rebuild?.compared ?? [:])
         for partition in 0..<self.options.partitionCount {
@@ -47,7 +47,7 @@ extension Node {
             let before = self.healing.rebuild?.waiting[partition] ?? []
             let compared = rebuild.compared[partition] ?? []
             let others = (owners + before.filter { !owners.contains($0) }).filter {
-                $0 != self.me && !compared.contains($0) && !self.ringKeeper.isBanned($0)
+                $0 != self.me && !compared.contains($0) && !self.ringChange.isBanned($0)
             }
             if !others.isEmpty { rebuild.waiting[partition] = others }
         }

@@ -227,7 +227,7 @@ extension Node {
     }
 
     private func activeMax(for purpose: ExchangePurpose) -> Int {
-        guard let sync = self.ringKeeper.sync, sync.purpose == purpose else { return self.options.exchange.repairMax }
+        guard let sync = self.ringChange.sync, sync.purpose == purpose else { return self.options.exchange.repairMax }
         return sync.activeMax
     }
 

@@ -11,8 +11,8 @@ extension Node {
     mutating func noteChange(_ change: RecordChange?, of name: ObjectName) {
         guard let change, self.trees.options.isOn else { return }
         // A node on its way out must look once more at a partition that it has seen empty.
-        if self.membership.me.state == .leaving { self.ringKeeper.cleanCount = 0 }
-        if !self.ringKeeper.handovers.isEmpty { self.ringKeeper.spoilHandover(of: self.leaf(of: name.token).partition) }
+        if self.membership.me.state == .leaving { self.ringChange.cleanCount = 0 }
+        if !self.ringChange.handovers.isEmpty { self.ringChange.spoilHandover(of: self.leaf(of: name.token).partition) }
         if change.life != .same { self.trees.buckets.onChange(name, lives: change.life == .begun) }
         switch change.before {
         case .absent: self.trees.forest.onChange(name.token, old: nil, new: change.after.rawValue)

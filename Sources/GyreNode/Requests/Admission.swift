@@ -58,7 +58,7 @@ extension Node {
             if failure == .overloaded { self.counters.overloaded += 1 }
             return self.answer(target, .failed(failure))
         }
-        guard let needs, !self.holdsFirst(request, target, timeout: timeout) else { return }
+        guard let needs, !self.locksFirst(request, target, timeout: timeout) else { return }
         let deadline = self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), self.options.timeoutMost))
         // A fallback has nothing to append to.
         let isSloppy = !request.isAppending && self.allowsFallbacks(in: name.bucket)
@@ -82,9 +82,9 @@ extension Node {
         case .get(let get):
             self.beginGet(
                 GetOperation(
-                    target: target, name: name, wish: ReadWish(headOnly: get.headOnly, journal: get.journal),
+                    target: target, name: name, wish: ReadOptions(headOnly: get.headOnly, journal: get.journal),
                     replicas: replicas, ownPlace: ownPlace,
-                    generation: self.ringKeeper.generation, started: self.now.instant, deadline: deadline,
+                    generation: self.ringChange.generation, started: self.now.instant, deadline: deadline,
                     machine: GetMachine(
                         reachable: reachable, needed: needs.all, primaries: replicas.primaries,
                         primariesNeeded: needs.primaries)))
@@ -249,21 +249,22 @@ extension Node {
         }
         let isDone = if case .failed = response { false } else { true }
         self.noteSlow(operation, isDone: isDone)
+        if case .stored = response { self.announce(operation.request, operation.target) }
         self.answer(operation.target, response)
     }
 
     /// Whether this node does nothing for clients: it does not know the ring yet, or is on its way out and gets no more answers.
     var isNoMember: Bool {
         mutating get {
-            self.draining || self.ring.members.isEmpty || self.ringKeeper.state.version == 0 && !self.isFormed
-                || self.isBanned || self.ringKeeper.isClosed
+            self.draining || self.ring.members.isEmpty || self.ringChange.state.version == 0 && !self.isFormed
+                || self.isBanned || self.ringChange.isClosed
         }
     }
 
     /// Why `request` cannot be admitted at all, if so.
     private mutating func refusal(of request: ClientRequest, isPossible: Bool) -> Failure? {
         if self.isNoMember { return .notMember }
-        if self.inFlight >= self.options.inFlightMax, !self.isHeld(request) { return .overloaded }
+        if self.inFlight >= self.options.inFlightMax, !self.isLocked(request) { return .overloaded }
         if !isPossible {
             return .badRequest("r, w, pr and pw must be 1 to n=\(self.options.quorum.replicas)")
         }

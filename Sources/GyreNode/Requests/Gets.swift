@@ -53,7 +53,7 @@ extension Node {
     /// Another replica has answered a coordinated read, or an attempt to heal.
     mutating func onFetched(from node: NodeID, _ tag: UInt64, _ outcome: FetchOutcome) {
         guard let index = self.gets.index(of: tag) else {
-            if self.holds.index(of: tag) != nil {
+            if self.locks.index(of: tag) != nil {
                 return self.onHeld(from: node, tag, outcome)
             }
             return self.onHealFetched(from: node, tag, outcome)
@@ -176,7 +176,7 @@ extension Node {
 
     /// What a client is shown of a record: live siblings that have not expired, or only the context.
     mutating func found(
-        _ record: ByteBuffer, _ name: ObjectName, _ wish: ReadWish, _ wall: WallTime
+        _ record: ByteBuffer, _ name: ObjectName, _ wish: ReadOptions, _ wall: WallTime
     ) -> ClientResponse {
         guard record.readableBytes > 0 else { return .notFound(context: VersionVector()) }
         guard let summary = try? Siblings.peek(record) else { return .failed(.corrupt) }

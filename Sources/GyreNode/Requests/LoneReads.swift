@@ -19,6 +19,6 @@ extension Node {
             self.ring.owners(of: self.ring.partition(of: name.token)).slot(of: self.me) != nil, let record = record()
         else { return nil }
         self.counters.readsAnswered += 1
-        return self.found(record, name, ReadWish(headOnly: false), self.clocks.cluster.read(now).wall)
+        return self.found(record, name, ReadOptions(headOnly: false), self.clocks.cluster.read(now).wall)
     }
 }

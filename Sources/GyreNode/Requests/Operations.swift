@@ -12,7 +12,7 @@ enum ReplyTarget: Sendable {
     /// A peer that forwarded a client's operation under its own tag.
     case peer(NodeID, tag: UInt64)
     /// A hold of this node, whose put it is.
-    case hold(UInt64)
+    case lock(UInt64)
     /// A `ClearOperation` of this node, and the place of what it asks for.
     case clear(UInt64, place: Int)
     /// The node itself, which does not wait for it.
@@ -21,7 +21,7 @@ enum ReplyTarget: Sendable {
     /// Whether the operation may still be forwarded; once is enough.
     var mayForward: Bool {
         switch self {
-        case .client, .hold, .clear, .nobody: true
+        case .client, .lock, .clear, .nobody: true
         case .peer: false
         }
     }
@@ -75,7 +75,7 @@ struct PutOperation {
 struct GetOperation {
     let target: ReplyTarget
     let name: ObjectName
-    var wish: ReadWish
+    var wish: ReadOptions
     let replicas: ReplicaSet
     let ownPlace: Int
     let generation: UInt64

@@ -30,7 +30,7 @@ extension Node {
                 machine: PutMachine(
                     replicas: admission.replicas.all, needed: admission.needed,
                     primaries: admission.replicas.primaries, primariesNeeded: admission.primariesNeeded,
-                    lists: admission.replicas.lists), generation: self.ringKeeper.generation))
+                    lists: admission.replicas.lists), generation: self.ringChange.generation))
         self.traces.keep(tag)
         self.requestLog.begin(id, tag: tag)
         if admission.replicas.lists != nil { self.visit(.writeToBothBegun) }
@@ -46,7 +46,7 @@ extension Node {
     /// stop. False when it does not know it.
     mutating func answerAgain(_ id: RequestID, _ target: ReplyTarget) -> Bool {
         // The put of a hold has the name of the request that it is done for.
-        if case .hold = target { return false }
+        if case .lock = target { return false }
         guard let entry = self.requestLog[id] else { return false }
         self.counters.deduplicated += 1
         switch entry {
@@ -79,7 +79,7 @@ extension Node {
                 metadata: beginsJournal ? put.metadata.appending(to: .start) : put.metadata,
                 value: put.value)
             return .put(
-                version, seen: Tally.superseded(by: put.metadata, seen: put.seen), ifAbsent: put.ifAbsent,
+                version, seen: Counter.superseded(by: put.metadata, seen: put.seen), ifAbsent: put.ifAbsent,
                 now: self.now.wall,
                 collecting: self.clocks.watch.isSteady(at: self.now) ? self.collectedBefore(self.now) : nil,
                 isDated: put.time != nil)
@@ -257,6 +257,7 @@ extension Node {
             return
         case .stored(let acks):
             self.counters.writesStored += 1
+            self.announce(self.puts[index].request, self.puts[index].target)
             if self.puts[index].replicas.lists != nil { self.visit(.writeToBothAnswered) }
             let context = self.puts[index].stored?.context ?? VersionVector()
             response = .stored(context: context, acks: UInt8(acks), needed: needed)

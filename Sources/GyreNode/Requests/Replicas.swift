@@ -221,7 +221,7 @@ extension Node {
         self.expirePuts()
         self.expireGets()
         self.expireForwards()
-        self.expireHolds()
+        self.expireLocks()
         self.found.removeAll(keepingCapacity: true)
         self.healing.heals.indices(into: &self.found) { now.instant >= $0.deadline }
         for index in self.found { _ = self.healing.heals.remove(index) }
@@ -239,7 +239,7 @@ extension Node {
         self.failGets(at: node)
         self.failLists(at: node)
         self.failClears(at: node)
-        self.failHolds(at: node)
+        self.failLocks(at: node)
         self.found.removeAll(keepingCapacity: true)
         self.forwards.indices(into: &self.found) { $0.to == node }
         for index in self.found {

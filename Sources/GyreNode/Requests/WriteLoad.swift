@@ -48,8 +48,8 @@ extension Node {
             ("merges for other exchanges", self.healing.mergesServed, merges),
             ("bucket tables for the disk", self.buckets.keepsInFlight, tables),
             ("tables of users for the disk", self.access.spread.keepsInFlight, users),
-            ("rings for the disk", self.ringKeeper.keepsInFlight, rings),
-            ("held objects by request", self.holds.tags.count, self.holds.count),
+            ("rings for the disk", self.ringChange.keepsInFlight, rings),
+            ("held objects by request", self.locks.tags.count, self.locks.count),
         ]
         return pairs.first { $0.1 != $0.2 }.map { "\($0.0) are \($0.2), and \($0.1) were counted" }
     }

@@ -23,16 +23,16 @@ struct EarlyRequest {
 extension Node {
     /// Whether it is settled who owns what, so that from now on ranges move only by changes.
     package var isFormed: Bool {
-        let (state, staged) = (self.ringKeeper.state, self.ringKeeper.staged)
+        let (state, staged) = (self.ringChange.state, self.ringChange.staged)
         if state.version > 0 { return true }
-        guard self.ringKeeper.isConfirmed, self.isFormationAgreed else { return false }
+        guard self.ringChange.isConfirmed, self.isFormationAgreed else { return false }
         // A ring of others that is on its way to the disk will be in force in a moment, this one's own next version is no other.
         return staged.version == 0 || staged.version == 1 && staged.base == state.next
     }
 
     /// Whether all who found this cluster know who they are, so that nobody can be added.
     var isFormationAgreed: Bool {
-        self.ringKeeper.state.version == 0 && self.ringKeeper.hasReached(.knows, self.ringKeeper.state)
+        self.ringChange.state.version == 0 && self.ringChange.hasReached(.knows, self.ringChange.state)
     }
 
     /// Who would own ranges if the cluster were founded now. A node that waits to be told is no founder.
@@ -55,12 +55,12 @@ extension Node {
 
     /// A node without anybody else may take itself for the cluster.
     mutating func confirmAlone() {
-        guard self.ringKeeper.state.version == 0, !self.ringKeeper.isConfirmed,
+        guard self.ringChange.state.version == 0, !self.ringChange.isConfirmed,
             self.options.membership.formsCluster, self.membership.me.replaces == nil,
             self.membership.me.state.ownsRanges,
             self.membership.members.allSatisfy({ $0.node == self.me || $0.state == .removed })
         else { return }
-        self.ringKeeper.isConfirmed = true
+        self.ringChange.isConfirmed = true
     }
 
     /// Whether this node, which has no ring, may form one with another that has none either.
@@ -69,19 +69,19 @@ extension Node {
     /// it for whole. One that was started to wait begins none, but has its share in one whose initial members let it in.
     func mayForm(with theirs: RingState) -> Bool {
         if !self.options.membership.formsCluster {
-            return theirs.next?.contains { self.ringKeeper.whoActs(for: $0.node) == self.me } ?? false
+            return theirs.next?.contains { self.ringChange.whoActs(for: $0.node) == self.me } ?? false
         }
         return self.membership.me.replaces == nil || theirs.next != nil
     }
 
     /// A cluster has formed when its first members have stayed the same for a while.
     mutating func continueForming() {
-        let state = self.ringKeeper.state
+        let state = self.ringChange.state
         let forming = self.initialMembers.sorted { ($0.place, $0.node) < ($1.place, $1.node) }
         // The first node of a cluster, which was given no seeds, has nobody to wait for.
         let isFirst = forming.map(\.node) == [self.me] && !self.membership.hasSeeds
         let delay = isFirst ? TimeSpan.zero : self.options.ringChange.formingDelay
-        guard self.ringKeeper.isConfirmed, let rank = self.rank(among: forming),
+        guard self.ringChange.isConfirmed, let rank = self.rank(among: forming),
             self.hasWaited(for: forming, rank, least: delay)
         else { return }
         if state.next != nil {
@@ -96,7 +96,7 @@ extension Node {
 
     /// Whether this node founds its cluster alone and at once: it was given no seeds, and knows nobody.
     package var isFormingAlone: Bool {
-        self.ringKeeper.state.version == 0 && self.options.membership.formsCluster && !self.membership.hasSeeds
+        self.ringChange.state.version == 0 && self.options.membership.formsCluster && !self.membership.hasSeeds
             && self.membership.me.replaces == nil && self.membership.members.count == 1
     }
 
@@ -104,15 +104,14 @@ extension Node {
 
     /// Whether this node takes part in founding a cluster that is not founded yet.
     private var isForming: Bool {
-        self.ringKeeper.staged.version == 0 && self.ringKeeper.isConfirmed && !self.isFormed && !self.draining
-            && !self.isBanned && !self.ringKeeper.isClosed
+        self.ringChange.staged.version == 0 && self.ringChange.isConfirmed && !self.isFormed && !self.draining
+            && !self.isBanned && !self.ringChange.isClosed
     }
 
     /// Lets a request wait until the cluster has formed; false when it can be looked at now. One that another node hands on waits as
     /// well: that one knows already that the cluster has formed, and this one is about to.
     mutating func waits(_ request: ClientRequest, _ target: ReplyTarget, timeout: TimeSpan) -> Bool {
-        // The version first: a call of `isForming` copies the node.
-        guard self.ringKeeper.staged.version == 0, self.isForming, self.early.count < EarlyRequest.countMax else {
+        guard self.ringChange.staged.version == 0, self.isForming, self.early.count < EarlyRequest.countMax else {
             return false
         }
         let span = min(max(timeout, .milliseconds(1)), self.options.timeoutMost)

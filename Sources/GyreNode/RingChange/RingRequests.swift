@@ -105,12 +105,12 @@ extension Node {
     func lastCopies(of node: NodeID) -> LastCopies? {
         guard self.isFormed else { return nil }
         return LastCopies(
-            of: [node], base: self.ringKeeper.baseRing, next: self.ringKeeper.nextRing, state: self.ringKeeper.state,
+            of: [node], base: self.ringChange.baseRing, next: self.ringChange.nextRing, state: self.ringChange.state,
             members: self.membership.members, isUp: { self.isReachable($0) })
     }
 
     private func objection(to request: RingRequest) -> String? {
-        let owners = self.baseOwners.filter { !self.ringKeeper.isBanned($0.node) }
+        let owners = self.baseOwners.filter { !self.ringChange.isBanned($0.node) }
         switch request {
         case .report: return nil
         case .join:
@@ -166,7 +166,7 @@ extension Node {
             }
             let rival = self.membership.members.first {
                 $0.node != self.me && $0.state != .removed && $0.node != old && $0.placeTaken == place
-                    && self.ringKeeper.whoActs(for: $0.node) == $0.node
+                    && self.ringChange.whoActs(for: $0.node) == $0.node
             }
             return rival.map { "\($0.name) is already replacing \(self.nameOf(old))" }
         }
@@ -175,7 +175,7 @@ extension Node {
     /// Whom the change that goes on waits for at its present stage.
     package var ringWaitsFor: [NodeID] {
         for stage in RingStage.allCases {
-            let late = self.ringKeeper.laggards(stage, self.ringKeeper.state)
+            let late = self.ringChange.laggards(stage, self.ringChange.state)
             if !late.isEmpty { return late }
         }
         return []
@@ -183,8 +183,8 @@ extension Node {
 
     /// The ring as this node knows it, and what moves.
     func ringReport() -> RingReport {
-        var report = RingReport(state: self.ringKeeper.state, waitsFor: self.ringWaitsFor)
-        if let sync = self.ringKeeper.sync {
+        var report = RingReport(state: self.ringChange.state, waitsFor: self.ringWaitsFor)
+        if let sync = self.ringChange.sync {
             report.partitionsGained = UInt64(sync.gained)
             report.partitionsMissing = UInt64(sync.waiting.count)
             let underWay = self.healing.plans.first { $0.purpose == sync.purpose }?.counts
@@ -220,7 +220,7 @@ extension Node {
 
     /// Partitions that this node holds something of and does not own; looks at all of them.
     private var foreignPartitions: Int {
-        guard self.ringKeeper.state.version > 0, !self.ring.members.isEmpty else { return 0 }
+        guard self.ringChange.state.version > 0, !self.ring.members.isEmpty else { return 0 }
         return (0..<self.options.partitionCount).count { index in
             !self.ring.owners(of: PartitionID(index: index)).contains(self.me)
                 && !(self.otherRing?.owners(of: PartitionID(index: index)).contains(self.me) ?? false)

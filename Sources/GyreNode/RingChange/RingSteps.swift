@@ -30,7 +30,7 @@ extension Node {
             }
         }
         func isNew(_ stage: RingStage) -> Bool {
-            self.ringKeeper.hasReached(stage, state) && !self.ringKeeper.hasReached(stage, before)
+            self.ringChange.hasReached(stage, state) && !self.ringChange.hasReached(stage, before)
         }
         if isNew(.knows) { self.visit(.everybodyKnows) }
         if isNew(.synced) { self.visit(.everybodySynced) }
@@ -39,8 +39,8 @@ extension Node {
 
     private mutating func visitVersion(_ before: RingState, _ state: RingState) {
         self.visit(state.version == before.version + 1 ? .commitKept : .newerRingKept)
-        let mine = state.base.first { self.ringKeeper.whoActs(for: $0.node) == self.me }
-        let wasOwner = before.base.contains { self.ringKeeper.whoActs(for: $0.node) == self.me }
+        let mine = state.base.first { self.ringChange.whoActs(for: $0.node) == self.me }
+        let wasOwner = before.base.contains { self.ringChange.whoActs(for: $0.node) == self.me }
         if let mine, !wasOwner {
             self.visit(.joinerInRing)
             if mine.place != self.me { self.visit(.placeTaken) }

@@ -11,7 +11,7 @@ import NIOCore
 /// force changes only with what is on the disk.
 extension Node {
     /// What is known of the ring and its change.
-    package var ringState: RingState { self.ringKeeper.state }
+    package var ringState: RingState { self.ringChange.state }
 
     /// Whether a node that asks may be sure that nothing is changing, and the cluster has formed.
     package var isRingSettled: Bool {
@@ -20,7 +20,7 @@ extension Node {
 
     /// Whether this node holds nothing any more of partitions that it does not own.
     package var hasHandedOver: Bool {
-        self.ringKeeper.handovers.isEmpty && self.ringKeeper.cleanCount >= self.options.partitionCount
+        self.ringChange.handovers.isEmpty && self.ringChange.cleanCount >= self.options.partitionCount
     }
 
     /// Whether this node was removed from the cluster.
@@ -28,7 +28,7 @@ extension Node {
 
     /// Whether this node wanted to leave and owns nothing any more.
     var isOut: Bool {
-        self.membership.me.state == .leaving && self.ringKeeper.state.version > 0
+        self.membership.me.state == .leaving && self.ringChange.state.version > 0
             && !self.baseOwners.contains { $0.node == self.me }
     }
 
@@ -37,7 +37,7 @@ extension Node {
 
     /// Whether neither ring gives this node the partition of `token`.
     func isForeign(_ token: Token) -> Bool {
-        guard self.ringKeeper.state.version > 0, !self.ring.members.isEmpty else { return false }
+        guard self.ringChange.state.version > 0, !self.ring.members.isEmpty else { return false }
         let partition = self.ring.partition(of: token)
         if self.ring.owners(of: partition).contains(self.me) { return false }
         return !(self.otherRing?.owners(of: partition).contains(self.me) ?? false)
@@ -57,40 +57,40 @@ extension Node {
     /// Somebody owns ranges that did not, or no longer, or was banned, or took the place of another.
     mutating func onMembersChanged() {
         let members = self.membership.members
-        let bannedBefore = self.ringKeeper.banned
-        self.ringKeeper.banned = members.filter { $0.state == .removed }.map(\.node)
-        self.ringKeeper.substitutes = members.compactMap { record in
-            record.replaces.map { RingKeeper.Substitute(old: $0, new: record.node) }
+        let bannedBefore = self.ringChange.banned
+        self.ringChange.banned = members.filter { $0.state == .removed }.map(\.node)
+        self.ringChange.substitutes = members.compactMap { record in
+            record.replaces.map { RingChangeState.Substitute(old: $0, new: record.node) }
         }.sorted { ($0.old, $0.new) < ($1.old, $1.new) }
-        if self.ringKeeper.banned != bannedBefore { self.visit(.removalHeard) }
+        if self.ringChange.banned != bannedBefore { self.visit(.removalHeard) }
         self.rebuildRings()
     }
 
     /// The owners of today, from the ring or, while the cluster forms, from the member records.
     var baseOwners: [RingMember] {
-        let state = self.ringKeeper.state
-        if state.version > 0 { return self.ringKeeper.acting(state.base) }
-        guard self.ringKeeper.isConfirmed else { return [] }
+        let state = self.ringChange.state
+        if state.version > 0 { return self.ringChange.acting(state.base) }
+        guard self.ringChange.isConfirmed else { return [] }
         // Who comes once all initial members know each other is none: it is given its share when the cluster has formed.
-        if let initialMembers = state.next, self.isFormationAgreed { return self.ringKeeper.acting(initialMembers) }
+        if let initialMembers = state.next, self.isFormationAgreed { return self.ringChange.acting(initialMembers) }
         return self.formingOwners
     }
 
     /// Computes both rings anew and says which of them reads go to.
     mutating func rebuildRings() {
-        let state = self.ringKeeper.state
+        let state = self.ringChange.state
         // Members were validated when they came in, so a ring cannot refuse them; if it does, the old ring stands.
-        guard let base = self.ring(of: self.baseOwners, known: self.ringKeeper.baseRing) else { return }
+        guard let base = self.ring(of: self.baseOwners, known: self.ringChange.baseRing) else { return }
         var next: Ring?
         if let owners = state.next {
-            next = self.ring(of: self.ringKeeper.acting(owners), known: self.ringKeeper.nextRing)
+            next = self.ring(of: self.ringChange.acting(owners), known: self.ringChange.nextRing)
             guard next != nil else { return }
         }
-        self.ringKeeper.baseRing = base
-        self.ringKeeper.nextRing = next
+        self.ringChange.baseRing = base
+        self.ringChange.nextRing = next
         var reads = base
         var other = next
-        if let next, self.ringKeeper.hasReached(.synced, state) {
+        if let next, self.ringChange.hasReached(.synced, state) {
             reads = next
             other = base
         }
@@ -100,8 +100,8 @@ extension Node {
         let isNews = reads != self.ring
         self.ring = reads
         self.otherRing = other
-        self.ringKeeper.generation += 1
-        self.ringKeeper.cleanCount = 0
+        self.ringChange.generation += 1
+        self.ringChange.cleanCount = 0
         if isNews, self.otherRing != nil { self.visit(.readsMoved) }
         if isNews { self.event(.ring(hash: reads.hash, members: reads.members.count)) }
     }
@@ -117,34 +117,34 @@ extension Node {
     mutating func onRing(from node: NodeID, _ message: RingMessage) {
         switch message {
         case .digest(let hash):
-            guard hash != self.ringKeeper.state.hash else {
-                self.ringKeeper.versions[node] = self.ringKeeper.state.version
+            guard hash != self.ringChange.state.hash else {
+                self.ringChange.versions[node] = self.ringChange.state.version
                 return
             }
             self.tellRing(to: node, wantsRest: true)
         case .state(let theirs, let wantsRest):
-            self.ringKeeper.versions[node] = theirs.version
-            if theirs.version == 0, self.ringKeeper.state.version == 0, !self.ringKeeper.isConfirmed,
+            self.ringChange.versions[node] = theirs.version
+            if theirs.version == 0, self.ringChange.state.version == 0, !self.ringChange.isConfirmed,
                 self.mayForm(with: theirs)
             {
-                self.ringKeeper.isConfirmed = true
+                self.ringChange.isConfirmed = true
                 self.visit(.clusterFormed)
                 self.rebuildRings()
             }
             self.learn(theirs)
-            if wantsRest, self.ringKeeper.state != theirs { self.tellRing(to: node, wantsRest: false) }
+            if wantsRest, self.ringChange.state != theirs { self.tellRing(to: node, wantsRest: false) }
         }
     }
 
     /// Takes in a state and puts what it changes on the disk.
     mutating func learn(_ theirs: RingState) {
-        var merged = self.ringKeeper.staged
-        let keeper = self.ringKeeper
+        var merged = self.ringChange.staged
+        let keeper = self.ringChange
         merged.merge(theirs) { keeper.hasReached(.knows, $0) }
-        guard merged != self.ringKeeper.staged else { return }
-        if merged.version > self.ringKeeper.staged.version { self.visit(.newerRingLearned) }
-        if self.ringKeeper.staged.next == nil, merged.next != nil { self.visit(.proposalLearned) }
-        if merged.version == self.ringKeeper.staged.version, let mine = self.ringKeeper.staged.next, merged.next != mine
+        guard merged != self.ringChange.staged else { return }
+        if merged.version > self.ringChange.staged.version { self.visit(.newerRingLearned) }
+        if self.ringChange.staged.next == nil, merged.next != nil { self.visit(.proposalLearned) }
+        if merged.version == self.ringChange.staged.version, let mine = self.ringChange.staged.next, merged.next != mine
         {
             self.visit(.proposalsUnited)
         }
@@ -152,8 +152,8 @@ extension Node {
     }
 
     mutating func keepRing(_ state: RingState) {
-        self.ringKeeper.staged = state
-        self.ringKeeper.keepsInFlight += 1
+        self.ringChange.staged = state
+        self.ringChange.keepsInFlight += 1
         let tag = self.diskTag(.ring(.kept(state)))
         self.store(.keep(tag, document: .ring, state.document))
     }
@@ -169,18 +169,18 @@ extension Node {
 
     /// The disk has a state: it comes into force, and everybody connected hears of it with the next tick.
     private mutating func onRingKept(_ state: RingState) {
-        self.ringKeeper.keepsInFlight -= 1
-        let before = self.ringKeeper.state
-        self.ringKeeper.state = state
-        self.ringKeeper.isNews = true
-        if before.version != state.version || before.next != state.next { self.ringKeeper.sync = nil }
+        self.ringChange.keepsInFlight -= 1
+        let before = self.ringChange.state
+        self.ringChange.state = state
+        self.ringChange.isNews = true
+        if before.version != state.version || before.next != state.next { self.ringChange.sync = nil }
         self.visitKept(before, state)
         self.rebuildRings()
     }
 
     /// Tells a peer what is known and on the disk.
     mutating func tellRing(to node: NodeID, wantsRest: Bool) {
-        self.send(node, .ring(.state(self.ringKeeper.state, wantsRest: wantsRest)))
+        self.send(node, .ring(.state(self.ringChange.state, wantsRest: wantsRest)))
     }
 
     /// All that time brings about for the ring.
@@ -189,9 +189,9 @@ extension Node {
             self.answerEarly()
             return self.endBanned()
         }
-        if self.ringKeeper.state.version == 0, !self.ringKeeper.isConfirmed {
+        if self.ringChange.state.version == 0, !self.ringChange.isConfirmed {
             self.confirmAlone()
-            if self.ringKeeper.isConfirmed { self.rebuildRings() }
+            if self.ringChange.isConfirmed { self.rebuildRings() }
         }
         self.spreadRing(random: &random)
         self.continueSync()
@@ -204,17 +204,17 @@ extension Node {
     }
 
     private mutating func spreadRing(random: inout SeededRandom) {
-        if self.ringKeeper.isNews {
-            self.ringKeeper.isNews = false
+        if self.ringChange.isNews {
+            self.ringChange.isNews = false
             for node in self.peers.connected { self.tellRing(to: node, wantsRest: false) }
-        } else if self.ringKeeper.state.version == 0, !self.ringKeeper.isConfirmed {
-            guard self.now.instant >= self.ringKeeper.askAt else { return }
-            self.ringKeeper.askAt = self.now.instant.advanced(by: self.options.ringChange.askInterval)
+        } else if self.ringChange.state.version == 0, !self.ringChange.isConfirmed {
+            guard self.now.instant >= self.ringChange.askAt else { return }
+            self.ringChange.askAt = self.now.instant.advanced(by: self.options.ringChange.askInterval)
             for node in self.peers.connected { self.tellRing(to: node, wantsRest: true) }
-        } else if self.now.instant >= self.ringKeeper.gossipAt, !self.peers.connected.isEmpty {
-            self.ringKeeper.gossipAt = self.now.instant.advanced(by: self.options.ringChange.gossipInterval)
+        } else if self.now.instant >= self.ringChange.gossipAt, !self.peers.connected.isEmpty {
+            self.ringChange.gossipAt = self.now.instant.advanced(by: self.options.ringChange.gossipInterval)
             let peer = self.peers.connected[Int(random.below(UInt64(self.peers.connected.count)))]
-            self.send(peer, .ring(.digest(self.ringKeeper.state.hash)))
+            self.send(peer, .ring(.digest(self.ringChange.state.hash)))
         }
     }
 
@@ -222,23 +222,23 @@ extension Node {
 
     /// Says how far this node has come, and ends the change when everybody has moved.
     private mutating func continueChange() {
-        let state = self.ringKeeper.state
-        guard let next = state.next, self.ringKeeper.staged == state else { return }
-        if self.ringKeeper.hasReached(.moved, state) {
+        let state = self.ringChange.state
+        guard let next = state.next, self.ringChange.staged == state else { return }
+        if self.ringChange.hasReached(.moved, state) {
             var over = state
             over.commit()
             self.visit(.changeCommitted)
             return self.keepRing(over)
         }
-        let isConcerned = state.participants.contains { self.ringKeeper.whoActs(for: $0) == self.me }
+        let isConcerned = state.participants.contains { self.ringChange.whoActs(for: $0) == self.me }
         guard isConcerned, self.mayMark(next) else { return }
         let mine = state.stage(of: self.me)
         let stage: RingStage
         if mine == nil {
             stage = .knows
-        } else if mine == .knows, self.ringKeeper.hasReached(.knows, state), self.isSynced {
+        } else if mine == .knows, self.ringChange.hasReached(.knows, state), self.isSynced {
             stage = .synced
-        } else if mine == .synced, self.ringKeeper.hasReached(.synced, state) {
+        } else if mine == .synced, self.ringChange.hasReached(.synced, state) {
             stage = .moved
         } else {
             return
@@ -251,13 +251,13 @@ extension Node {
 
     /// Whether everything is over that this node began when it knew less, and nothing is on its way out.
     private func mayMark(_ next: [RingMember]) -> Bool {
-        if self.ringKeeper.handovers.contains(where: \.isRemoving) { return false }
-        if self.ringKeeper.state.version == 0, !self.isFormationAgreed {
-            guard self.ringKeeper.isConfirmed else { return false }
-            let known = next.map { self.ringKeeper.whoActs(for: $0.node) }
+        if self.ringChange.handovers.contains(where: \.isRemoving) { return false }
+        if self.ringChange.state.version == 0, !self.isFormationAgreed {
+            guard self.ringChange.isConfirmed else { return false }
+            let known = next.map { self.ringChange.whoActs(for: $0.node) }
             guard self.initialMembers.allSatisfy({ known.contains($0.node) }) else { return false }
         }
-        let generation = self.ringKeeper.generation
+        let generation = self.ringChange.generation
         var older: [Int] = []
         self.puts.indices(into: &older) { $0.generation < generation }
         self.gets.indices(into: &older) { $0.generation < generation }
@@ -294,14 +294,14 @@ extension Node {
     }
 
     private mutating func continueWish() {
-        let state = self.ringKeeper.state
-        guard self.ringKeeper.staged == state, !self.draining else { return }
+        let state = self.ringChange.state
+        guard self.ringChange.staged == state, !self.draining else { return }
         if state.version == 0 { return self.continueForming() }
         // With a thousand members a look costs more than a tick has.
-        guard self.now.instant >= self.ringKeeper.lookAt else { return }
-        self.ringKeeper.lookAt = self.now.instant.advanced(by: self.options.ringChange.lookInterval)
+        guard self.now.instant >= self.ringChange.lookAt else { return }
+        self.ringChange.lookAt = self.now.instant.advanced(by: self.options.ringChange.lookInterval)
         guard state.next == nil, let wanted = self.wantedOwners else {
-            self.ringKeeper.wish = []
+            self.ringChange.wish = []
             return
         }
         guard let rank = self.rank(among: self.baseOwners), self.hasWaited(for: wanted, rank) else { return }
@@ -313,20 +313,20 @@ extension Node {
 
     /// This node's place among `owners` when all of them can be reached; nil when one cannot, and when it is none.
     func rank(among owners: [RingMember]) -> Int? {
-        let acting = owners.map(\.node).filter { !self.ringKeeper.isBanned($0) }.sorted()
+        let acting = owners.map(\.node).filter { !self.ringChange.isBanned($0) }.sorted()
         guard acting.allSatisfy({ self.isReachable($0) }) else { return nil }
         return acting.firstIndex(of: self.me)
     }
 
     mutating func hasWaited(for wish: [RingMember], _ rank: Int, least: TimeSpan? = nil) -> Bool {
-        if self.ringKeeper.wish != wish {
-            self.ringKeeper.wish = wish
-            self.ringKeeper.wishSince = self.now.instant
+        if self.ringChange.wish != wish {
+            self.ringChange.wish = wish
+            self.ringChange.wishSince = self.now.instant
             return false
         }
         let settle = least ?? self.options.ringChange.settleDelay
         let patience = self.options.ringChange.patience * Int64(rank)
-        return self.now.instant.since(self.ringKeeper.wishSince).nanoseconds >= settle.nanoseconds
+        return self.now.instant.since(self.ringChange.wishSince).nanoseconds >= settle.nanoseconds
             + patience.nanoseconds
     }
 }

@@ -61,21 +61,21 @@ extension Node {
 
     /// Takes the place of a dead node of this name, or gives it back.
     mutating func continueTakeover() {
-        guard self.ringKeeper.takeover.isDue(at: self.now.instant) else { return }
+        guard self.ringChange.takeover.isDue(at: self.now.instant) else { return }
         if let old = self.membership.me.replaces {
             if self.healing.mustRebuild, self.isReachable(old) { self.giveBackPlace(of: old) }
             return
         }
         let old = self.deadNamesake
         let others = self.baseOwners.map(\.node).filter { $0 != old && self.isReachable($0) }
-        if self.ringKeeper.takeover.mustAsk(about: old, at: self.now.instant) {
+        if self.ringChange.takeover.mustAsk(about: old, at: self.now.instant) {
             for node in others {
                 self.send(node, .forward(tag: Takeover.tag, timeoutMilliseconds: 1_000, .admin(.status)))
             }
         }
         guard let old, let span = self.options.replaceAfter,
             self.membership.deadTime(of: old, at: self.now.instant) ?? .zero >= span
-                || self.ringKeeper.takeover.isDead(for: span, by: others, at: self.now.instant)
+                || self.ringChange.takeover.isDead(for: span, by: others, at: self.now.instant)
         else { return }
         // A disk that is filled from nobody is whole at once, and would ban the only one that has the keys.
         guard self.lastCopies(of: old) == nil else { return }
@@ -89,14 +89,14 @@ extension Node {
     /// owners are there, so that this is no side of a partition that the old node is beyond; or the only other one.
     private var deadNamesake: NodeID? {
         let me = self.membership.me
-        guard self.ringKeeper.state.version > 0, me.state == .normal, !me.isHeld, me.placeTaken == nil,
+        guard self.ringChange.state.version > 0, me.state == .normal, !me.isHeld, me.placeTaken == nil,
             self.trees.options.isOn, !self.draining,
-            !self.ringKeeper.state.participants.contains(self.me)
+            !self.ringChange.state.participants.contains(self.me)
         else { return nil }
         let owners = self.baseOwners.map(\.node)
         let namesakes = owners.filter { self.membership.record(of: $0)?.name == me.name }
         guard !owners.contains(self.me), namesakes.count == 1, let old = namesakes.first,
-            self.membership.record(of: old)?.liveness == .dead, !self.ringKeeper.isBanned(old)
+            self.membership.record(of: old)?.liveness == .dead, !self.ringChange.isBanned(old)
         else { return nil }
         let reachable = owners.count { self.isReachable($0) }
         return reachable * 2 > owners.count || reachable == 1 && owners.count == 2 ? old : nil
@@ -115,7 +115,7 @@ extension Node {
         guard case .status(let report) = response, let old = self.deadNamesake else { return }
         let counter = report.counters.first { $0.name == Self.deadCounter + old.description }
         let span = counter.map { TimeSpan.milliseconds(Int64(clamping: min($0.value, 1 << 40))) }
-        self.ringKeeper.takeover.note(span, from: node, at: self.now.instant)
+        self.ringChange.takeover.note(span, from: node, at: self.now.instant)
     }
 
     /// For how long this node has held each dead member dead, for status.

@@ -14,28 +14,28 @@ import NIOCore
 extension Node {
     /// Whether all that the change gives this node is here.
     var isSynced: Bool {
-        guard let sync = self.ringKeeper.sync, sync.plan == self.syncPlan else { return false }
+        guard let sync = self.ringChange.sync, sync.plan == self.syncPlan else { return false }
         return sync.waiting.isEmpty
     }
 
     private var syncPlan: RingSync.Plan? {
-        guard let next = self.ringKeeper.nextRing else { return nil }
+        guard let next = self.ringChange.nextRing else { return nil }
         return RingSync.Plan(
-            version: self.ringKeeper.state.version, from: self.ringKeeper.baseRing.hash, to: next.hash,
-            banned: self.ringKeeper.banned, substitutes: self.ringKeeper.substitutes)
+            version: self.ringChange.state.version, from: self.ringChange.baseRing.hash, to: next.hash,
+            banned: self.ringChange.banned, substitutes: self.ringChange.substitutes)
     }
 
     /// Plans the comparisons, once everybody knows, and anew when what they were planned for has changed.
     mutating func continueSync() {
-        let state = self.ringKeeper.state
-        guard state.next != nil, state.stage(of: self.me) == .knows, self.ringKeeper.hasReached(.knows, state),
-            self.trees.options.isOn, let plan = self.syncPlan, self.ringKeeper.sync?.plan != plan,
-            let next = self.ringKeeper.nextRing
+        let state = self.ringChange.state
+        guard state.next != nil, state.stage(of: self.me) == .knows, self.ringChange.hasReached(.knows, state),
+            self.trees.options.isOn, let plan = self.syncPlan, self.ringChange.sync?.plan != plan,
+            let next = self.ringChange.nextRing
         else { return }
         self.healing.plans.removeAll { $0.purpose.isRingChange }
-        self.ringKeeper.syncNumber += 1
-        let purpose = ExchangePurpose.ringChange(plan: self.ringKeeper.syncNumber)
-        let base = self.ringKeeper.baseRing
+        self.ringChange.syncNumber += 1
+        let purpose = ExchangePurpose.ringChange(plan: self.ringChange.syncNumber)
+        let base = self.ringChange.baseRing
         var sync = RingSync(plan: plan, purpose: purpose, waiting: [:], began: self.now.instant)
         var part = ComparisonPlan(
             purpose: purpose, coordinator: self.me, pairs: [], patientUntil: .distantFuture)
@@ -48,14 +48,14 @@ extension Node {
             gainedByAll += gaining.count
             guard gaining.contains(self.me) else { continue }
             sync.gained += 1
-            let sources = before.filter { !self.ringKeeper.isBanned($0) }
+            let sources = before.filter { !self.ringChange.isBanned($0) }
             if !sources.isEmpty { sync.waiting[index] = sources }
         }
         part.pairs = self.roundsOfPairs(sync.waiting, ownersMost: base.ownersPerPartition)
         sync.pace(share: Double(sync.gained) / Double(max(1, gainedByAll)), options: self.options.ringChange)
         part.counts.planned = UInt64(part.pairs.count)
         sync.planned = part.pairs.count
-        self.ringKeeper.sync = sync
+        self.ringChange.sync = sync
         self.visit(part.pairs.isEmpty ? .syncPlannedEmpty : .syncPlanned)
         if !part.pairs.isEmpty { self.healing.plans.append(part) }
     }
@@ -63,14 +63,14 @@ extension Node {
     /// A partition was compared with one of its owners of before.
     mutating func noteSynced(_ operation: ExchangeOperation) {
         self.visit(.comparisonDone)
-        guard let sync = self.ringKeeper.sync, sync.purpose == operation.purpose,
+        guard let sync = self.ringChange.sync, sync.purpose == operation.purpose,
             var sources = sync.waiting[operation.partition]
         else { return }
         sources.removeAll { $0 == operation.peer }
-        self.ringKeeper.sync?.begun.insert(operation.partition)
-        self.ringKeeper.sync?.waiting[operation.partition] = sources.isEmpty ? nil : sources
-        self.ringKeeper.sync?.bytes += operation.bytes
-        self.ringKeeper.sync?.keys += operation.keysRepaired
+        self.ringChange.sync?.begun.insert(operation.partition)
+        self.ringChange.sync?.waiting[operation.partition] = sources.isEmpty ? nil : sources
+        self.ringChange.sync?.bytes += operation.bytes
+        self.ringChange.sync?.keys += operation.keysRepaired
         if sources.isEmpty { self.visit(.partitionSynced) }
     }
 
@@ -79,66 +79,66 @@ extension Node {
         guard let old = self.membership.record(of: node)?.replaces else { return false }
         if let record = self.membership.record(of: old) { return record.state != .removed }
         // It is banned when its replacement is whole, but nobody can ban an identity that went before anybody heard of it.
-        return self.ringKeeper.state.base.contains { $0.node == old }
+        return self.ringChange.state.base.contains { $0.node == old }
     }
 
     // MARK: - Handing over
 
     /// Looks for partitions that are here and belong to others, and brings those that were found further.
     mutating func continueHandovers() {
-        let state = self.ringKeeper.state
+        let state = self.ringChange.state
         guard state.version > 0, self.trees.options.isOn, !self.ring.members.isEmpty, !self.draining else { return }
-        guard state.next == nil, self.ringKeeper.staged == state else {
+        guard state.next == nil, self.ringChange.staged == state else {
             // The owners are about to be others.
-            self.ringKeeper.handovers.removeAll { !$0.isRemoving }
-            self.ringKeeper.cleanCount = 0
+            self.ringChange.handovers.removeAll { !$0.isRemoving }
+            self.ringChange.cleanCount = 0
             return
         }
         // Another node may own the place of one that lost its disk without any change of the ring.
-        let generation = self.ringKeeper.generation
-        self.ringKeeper.handovers.removeAll { $0.generation != generation && !$0.isRemoving }
+        let generation = self.ringChange.generation
+        self.ringChange.handovers.removeAll { $0.generation != generation && !$0.isRemoving }
         self.findForeignPartitions()
-        for index in self.ringKeeper.handovers.indices { self.continueHandover(index) }
+        for index in self.ringChange.handovers.indices { self.continueHandover(index) }
     }
 
     private mutating func findForeignPartitions() {
         let partitions = self.options.partitionCount
         for _ in 0..<min(64, partitions) {
-            guard self.ringKeeper.handovers.count < self.options.ringChange.handoversMax else { return }
-            let index = self.ringKeeper.handoverCursor
-            self.ringKeeper.handoverCursor = (index + 1) % partitions
+            guard self.ringChange.handovers.count < self.options.ringChange.handoversMax else { return }
+            let index = self.ringChange.handoverCursor
+            self.ringChange.handoverCursor = (index + 1) % partitions
             let owners = self.ring.owners(of: PartitionID(index: index))
             if owners.slot(of: self.me) != nil {
-                self.ringKeeper.cleanCount += 1
+                self.ringChange.cleanCount += 1
                 continue
             }
             guard let root = self.trees.forest.root(of: index) else {
-                self.ringKeeper.cleanCount = 0
+                self.ringChange.cleanCount = 0
                 continue
             }
             if root == 0 {
-                self.ringKeeper.cleanCount += 1
+                self.ringChange.cleanCount += 1
                 continue
             }
-            self.ringKeeper.cleanCount = 0
+            self.ringChange.cleanCount = 0
             // An owner that is banned leaves the ring with the next change; until then this copy is worth something.
-            guard owners.allSatisfy({ !self.ringKeeper.isBanned($0) }),
-                !self.ringKeeper.handovers.contains(where: { $0.partition == index })
+            guard owners.allSatisfy({ !self.ringChange.isBanned($0) }),
+                !self.ringChange.handovers.contains(where: { $0.partition == index })
             else { continue }
             self.visit(.foreignPartitionFound)
-            self.ringKeeper.handovers.append(
-                Handover(partition: index, waiting: Array(owners), generation: self.ringKeeper.generation))
+            self.ringChange.handovers.append(
+                Handover(partition: index, waiting: Array(owners), generation: self.ringChange.generation))
         }
     }
 
     private mutating func continueHandover(_ index: Int) {
-        let handover = self.ringKeeper.handovers[index]
+        let handover = self.ringChange.handovers[index]
         guard !handover.isRemoving, !handover.isComparing, self.now.instant >= handover.retryAt else { return }
         if handover.isSpoilt {
             self.visit(.handoverSpoilt)
-            self.ringKeeper.handovers[index].isSpoilt = false
-            self.ringKeeper.handovers[index].removedUpTo = nil
-            self.ringKeeper.handovers[index].waiting = Array(
+            self.ringChange.handovers[index].isSpoilt = false
+            self.ringChange.handovers[index].removedUpTo = nil
+            self.ringChange.handovers[index].waiting = Array(
                 self.ring.owners(of: PartitionID(index: handover.partition)))
             return
         }
@@ -150,36 +150,36 @@ extension Node {
             self.beginExchange(
                 handover.partition, with: peer, for: .handover(generation: handover.generation))
         else {
-            self.ringKeeper.handovers[index].retryAt = self.now.instant.advanced(by: .milliseconds(200))
+            self.ringChange.handovers[index].retryAt = self.now.instant.advanced(by: .milliseconds(200))
             return
         }
         self.visit(.handoverBegun)
-        self.ringKeeper.handovers[index].isComparing = true
+        self.ringChange.handovers[index].isComparing = true
     }
 
     /// A comparison with an owner is over; all that is here is on its disk when nothing failed.
     mutating func noteHandedOver(_ operation: ExchangeOperation, succeeded: Bool) {
         self.visit(succeeded ? .handoverCompared : .handoverFailed)
         guard
-            let index = self.ringKeeper.handovers.firstIndex(where: {
+            let index = self.ringChange.handovers.firstIndex(where: {
                 $0.partition == operation.partition && .handover(generation: $0.generation) == operation.purpose
             })
         else { return }
-        self.ringKeeper.handovers[index].isComparing = false
+        self.ringChange.handovers[index].isComparing = false
         if succeeded {
-            self.ringKeeper.handovers[index].waiting.removeAll { $0 == operation.peer }
+            self.ringChange.handovers[index].waiting.removeAll { $0 == operation.peer }
         } else {
-            self.ringKeeper.handovers[index].retryAt = self.now.instant.advanced(by: .milliseconds(500))
+            self.ringChange.handovers[index].retryAt = self.now.instant.advanced(by: .milliseconds(500))
         }
     }
 
     private mutating func listForRemoval(_ index: Int) {
-        self.ringKeeper.handovers[index].isRemoving = true
-        self.ringKeeper.handovers[index].pageAt = self.now.instant
-        let partition = self.ringKeeper.handovers[index].partition
+        self.ringChange.handovers[index].isRemoving = true
+        self.ringChange.handovers[index].pageAt = self.now.instant
+        let partition = self.ringChange.handovers[index].partition
         let tokens = self.trees.forest.shape.tokens(of: partition)
         var range = ObjectRange(first: tokens.lowerBound, last: tokens.upperBound)
-        range.after = self.ringKeeper.handovers[index].removedUpTo
+        range.after = self.ringChange.handovers[index].removedUpTo
         range.countMax = self.options.ringChange.removeMax
         // In its place among the writes, so that whatever it shows was told of before it.
         range.isOrdered = true
@@ -189,13 +189,13 @@ extension Node {
 
     /// Where the removal of a partition goes on; nil when it must not, because something came in between.
     private mutating func removal(of partition: Int) -> Int? {
-        guard let index = self.ringKeeper.handovers.firstIndex(where: { $0.partition == partition && $0.isRemoving })
+        guard let index = self.ringChange.handovers.firstIndex(where: { $0.partition == partition && $0.isRemoving })
         else { return nil }
-        let isStable = self.ringKeeper.state.next == nil && self.ringKeeper.staged == self.ringKeeper.state
-        if self.ringKeeper.handovers[index].isSpoilt || !isStable
-            || self.ringKeeper.handovers[index].generation != self.ringKeeper.generation
+        let isStable = self.ringChange.state.next == nil && self.ringChange.staged == self.ringChange.state
+        if self.ringChange.handovers[index].isSpoilt || !isStable
+            || self.ringChange.handovers[index].generation != self.ringChange.generation
         {
-            self.ringKeeper.handovers.remove(at: index)
+            self.ringChange.handovers.remove(at: index)
             return nil
         }
         return index
@@ -206,14 +206,14 @@ extension Node {
         guard let index = self.removal(of: partition), case .listed(let page) = outcome else { return }
         self.visit(.removalListed)
         if page.entries.isEmpty {
-            guard self.ringKeeper.handovers[index].removedUpTo == nil else {
+            guard self.ringChange.handovers[index].removedUpTo == nil else {
                 // Once more from the start, for what could not be removed or has come since.
-                self.ringKeeper.handovers[index].removedUpTo = nil
+                self.ringChange.handovers[index].removedUpTo = nil
                 return self.listForRemoval(index)
             }
             self.visit(.partitionHandedOver)
             self.trees.buckets.markEmpty(partition)
-            self.ringKeeper.handovers.remove(at: index)
+            self.ringChange.handovers.remove(at: index)
             return
         }
         let objects = page.entries.map { (name: $0.name, digest: $0.digest) }
@@ -237,32 +237,40 @@ extension Node {
             }
         }
         guard let index = self.removal(of: partition) else { return }
-        self.ringKeeper.handovers[index].removedUpTo = objects.last?.name
+        self.ringChange.handovers[index].removedUpTo = objects.last?.name
         guard self.draining || self.ring.members.contains(where: { $0.node == self.me }) else {
             return self.listForRemoval(index)
         }
-        let began = self.ringKeeper.handovers[index].pageAt
-        self.ringKeeper.handovers[index].isRemoving = false
-        self.ringKeeper.handovers[index].retryAt = self.now.rest(self.options.ringChange.removeRest, since: began)
+        let began = self.ringChange.handovers[index].pageAt
+        self.ringChange.handovers[index].isRemoving = false
+        self.ringChange.handovers[index].retryAt = self.now.rest(self.options.ringChange.removeRest, since: began)
     }
 
     // MARK: - Leaving
 
+    /// Whether this node is about to be no member any more, or is none already.
+    package var isDeparting: Bool { self.ringChange.isEmptied || self.isBanned }
+
+    /// While this is on, a node that leaves puts off its last step, from which on it refuses requests.
+    package mutating func waitForClients(_ waits: Bool) { self.ringChange.waitsForClients = waits }
+
     /// A node that wants to leave, owns nothing and holds nothing any more is removed by its own word.
     mutating func finishLeaving() {
-        let state = self.ringKeeper.state
+        let state = self.ringChange.state
         guard self.membership.me.state == .leaving, state.version > 0, state.next == nil,
-            self.ringKeeper.staged == state, !self.baseOwners.contains(where: { $0.node == self.me }),
+            self.ringChange.staged == state, !self.baseOwners.contains(where: { $0.node == self.me }),
             self.hasHandedOver, self.handoff.targets.isEmpty
         else { return }
+        self.ringChange.isEmptied = true
+        guard !self.ringChange.waitsForClients else { return }
         // Whom the others have banned gets no more answers from them, so what clients asked must be over before that.
-        self.ringKeeper.isClosed = true
+        self.ringChange.isClosed = true
         guard self.inFlight == 0 else { return }
-        guard self.now.instant >= self.ringKeeper.farewellAt, !self.peers.connected.isEmpty else { return }
-        self.ringKeeper.farewellAt = self.now.instant.advanced(by: .milliseconds(200))
+        guard self.now.instant >= self.ringChange.farewellAt, !self.peers.connected.isEmpty else { return }
+        self.ringChange.farewellAt = self.now.instant.advanced(by: .milliseconds(200))
         // Whoever's disk is slow still asks this node for its part of a write, and would take the ban for a loss.
         let late = self.peers.connected.filter {
-            !self.ringKeeper.isBanned($0) && self.ringKeeper.versions[$0, default: 0] < state.version
+            !self.ringChange.isBanned($0) && self.ringChange.versions[$0, default: 0] < state.version
         }
         guard late.isEmpty else {
             for node in late { self.tellRing(to: node, wantsRest: true) }
@@ -270,7 +278,7 @@ extension Node {
         }
         // The others ban it first: only what they have heard can no longer be forgotten.
         self.visit(.leaverHandedOver)
-        let owners = self.baseOwners.map(\.node).filter { !self.ringKeeper.isBanned($0) }
+        let owners = self.baseOwners.map(\.node).filter { !self.ringChange.isBanned($0) }
         guard self.buckets.isKept(by: owners) else {
             for node in self.peers.connected { self.send(node, .buckets(self.buckets.everything(wantsRest: true))) }
             return
@@ -297,26 +305,26 @@ extension Node {
     /// Another node says what it knows: if that is the ban, and still is a while later in the same life, nobody can forget it any more
     /// by a crash of that one. Who is banned as well ends too, and is no witness.
     mutating func noteWitness(_ node: NodeID, _ message: MembershipMessage) {
-        guard !self.ringKeeper.isBanned(node), case .state(let records) = message,
+        guard !self.ringChange.isBanned(node), case .state(let records) = message,
             records.contains(where: { $0.node == self.me && $0.state == .removed })
         else { return }
-        let since = self.ringKeeper.witnesses[node, default: self.now.instant]
-        self.ringKeeper.witnesses[node] = since
-        if self.now.instant.since(since) >= Self.keepingTime { self.ringKeeper.isWitnessed = true }
+        let since = self.ringChange.witnesses[node, default: self.now.instant]
+        self.ringChange.witnesses[node] = since
+        if self.now.instant.since(since) >= Self.keepingTime { self.ringChange.isWitnessed = true }
     }
 
     /// A node that is banned ends, after one of the others had time to keep that.
     mutating func endBanned() {
-        guard let end = self.ringKeeper.endAt else {
+        guard let end = self.ringChange.endAt else {
             self.visit(.leaverRemoved)
-            self.ringKeeper.endAt = self.now.instant.advanced(by: .seconds(2))
+            self.ringChange.endAt = self.now.instant.advanced(by: .seconds(2))
             return
         }
-        let isWitnessed = self.ringKeeper.isWitnessed || self.now.instant >= end.advanced(by: Self.witnessPatience)
+        let isWitnessed = self.ringChange.isWitnessed || self.now.instant >= end.advanced(by: Self.witnessPatience)
         guard self.now.instant >= end, isWitnessed else {
             // One peer that has heard may stop before it tells the others, or keeps it, and nobody else would ever know.
-            guard self.now.instant >= self.ringKeeper.farewellAt else { return }
-            self.ringKeeper.farewellAt = self.now.instant.advanced(by: .milliseconds(200))
+            guard self.now.instant >= self.ringChange.farewellAt else { return }
+            self.ringChange.farewellAt = self.now.instant.advanced(by: .milliseconds(200))
             for node in self.peers.connected {
                 self.send(node, .membership(.stateRequest([self.membership.me])))
             }
@@ -326,7 +334,7 @@ extension Node {
             for member in missing.prefix(Self.farewellDialsMax) { self.effects.append(.dial(member.address)) }
             return
         }
-        self.ringKeeper.endAt = .distantFuture
+        self.ringChange.endAt = .distantFuture
         self.event(.left)
     }
 }

@@ -6,7 +6,7 @@ package import NIOCore
 ///
 /// Merging is commutative, associative and idempotent, so nodes that have heard the same are equal and have equal hashes.
 /// Pure value with one owner, the node.
-package struct RecordTable<Record: SpreadRecord>: Equatable, Sendable {
+package struct RecordTable<Record: GossipedRecord>: Equatable, Sendable {
     /// The records, sorted by name, at most `Record.countMax`.
     package private(set) var records: [Record] = []
     /// The stable hash of all records; equal on nodes that agree.

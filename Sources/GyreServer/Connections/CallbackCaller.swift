@@ -15,8 +15,6 @@ extension ClientRequest {
 final class CallbackCaller {
     /// The number that answers carry.
     let id: UInt64
-    /// Flushes under way, which live in their closures.
-    var flushes = 0
     private unowned let shell: NodeShell
     private var waiting = RequestSlots<(ClientResponse) -> Void>()
 
@@ -27,7 +25,7 @@ final class CallbackCaller {
 
     /// Hands a request to the node; `then` is called once.
     func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void) {
-        let request = self.shell.redis.endsCounters ? request : request.withoutEnds
+        let request = self.shell.endsCounters ? request : request.withoutEnds
         let address = ReplyAddress(connection: self.id, request: self.waiting.insert(then))
         self.shell.deliver(.client(address, request, timeout: timeout))
     }

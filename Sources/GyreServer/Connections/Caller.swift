@@ -7,7 +7,7 @@ enum Caller {
     /// A client or peer that speaks Gyre's own protocol.
     case native(InboundConnection)
     /// A client that speaks the Redis protocol.
-    case resp(RespConnection)
+    case resp(RedisConnection)
     /// Code of this process, like the HTTP server.
     case local(LocalCaller)
     /// Commands that come to their end whatever becomes of their client.
@@ -17,7 +17,8 @@ enum Caller {
     func reply(_ response: ClientResponse, to request: UInt64) {
         switch self {
         case .native(let connection): connection.reply(response, to: request)
-        case .resp(let connection): connection.reply(response, to: request)
+        // Its commands ask through `calls`.
+        case .resp: break
         case .local(let local): local.reply(response, to: request)
         case .calls(let calls): calls.reply(response, to: request)
         }

@@ -1,4 +1,5 @@
 import GyreMessages
+import GyreRedis
 import GyreSockets
 import GyreWire
 import Logging
@@ -49,13 +50,9 @@ struct ConnectionOutput {
     }
 
     /// Appends the answer to a Redis client.
-    mutating func append(_ state: RespSlot.State, _ shape: RespShape, _ version: RespVersion) -> Added {
+    mutating func append(_ reply: Reply, _ version: ProtocolVersion) -> Added {
         let before = self.bytes.readableBytes
-        switch state {
-        case .waiting: break
-        case .answered(let response): shape.write(response, version, into: &self.bytes)
-        case .done(let answer): RespEncoder.write(answer, version, into: &self.bytes)
-        }
+        ReplyEncoder.write(reply, version, into: &self.bytes)
         return self.added(since: before)
     }
 

@@ -99,11 +99,11 @@ extension NodeShell {
     }
 
     /// The handler of a Redis client's connection that was just accepted.
-    func makeRespConnection() -> RespConnection {
+    func makeRedisConnection() -> RedisConnection {
         self.readClock()
         self.respConnections += 1
         let number = self.respConnections
-        return self.changeCallers { $0.insert(Caller.resp) { RespConnection(id: $0, number: number, shell: self) } }
+        return self.changeCallers { $0.insert(Caller.resp) { RedisConnection(id: $0, number: number, shell: self) } }
     }
 
     /// A local client for code of this process.

@@ -1,7 +1,9 @@
 import GyreBase
+import GyreData
 import GyreMembership
 import GyreMessages
 import GyreNode
+import GyreRedis
 import GyreTLS
 import GyreWire
 import Logging
@@ -29,8 +31,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         let tag: UInt64
         let bytes: Int
         let started: Instant
-        let operation: OperationLabel
-        let news: [RespNews]
+        let operation: OperationKind
 
         /// Whether the answer is likely to carry values.
         var isRead: Bool { self.operation == .get || self.operation == .other }
@@ -100,7 +101,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         self.readsInFlight = 0
         self.forgetMemory()
         self.chargeUnfinished(0)
-        self.shell.requestBytes -= self.requestBytes
+        self.shell.requests.count(-self.requestBytes)
         self.requestBytes = 0
         self.shell.changeCallers { $0.remove(self.id) }
         self.shell.peerClaims[self.id] = nil
@@ -169,11 +170,12 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     private func chargeUnfinished(_ pending: Int) {
         let bytes = max(0, pending - ConnectionOutput.lookBytes)
         guard bytes != self.unfinishedBytes else { return }
-        let total = self.shell.requestBytes + bytes - self.unfinishedBytes
+        let total = self.shell.requests.bytes + bytes - self.unfinishedBytes
         guard bytes == 0 || total <= self.shell.limits.requestBytesMax + WireLimits.requestFrameBytesMax else {
             return self.refuse("the node has no memory left for requests (--memory); try again later")
         }
-        (self.shell.requestBytes, self.unfinishedBytes) = (total, bytes)
+        self.shell.requests.count(bytes - self.unfinishedBytes)
+        self.unfinishedBytes = bytes
     }
 
     /// Lets other frames in once the first one was accepted.
@@ -211,13 +213,12 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     private func onRequest(_ tag: UInt64, timeout: TimeSpan, _ request: ClientRequest) {
         let bytes = request.valueBytes
         let entry = InFlight(
-            tag: tag, bytes: bytes, started: self.shell.now.instant, operation: OperationLabel.of(request),
-            news: request.news)
-        let hasRoom = self.shell.hasRoom(forRequest: bytes)
+            tag: tag, bytes: bytes, started: self.shell.now.instant, operation: OperationKind.of(request))
+        let hasRoom = self.shell.requests.admits(bytes)
         self.inFlightCount += 1
         if entry.isRead { self.readsInFlight += 1 }
         self.requestBytes += bytes
-        self.shell.requestBytes += bytes
+        self.shell.requests.count(bytes)
         let address = ReplyAddress(connection: self.id, request: self.inFlight.insert(entry))
         guard hasRoom else {
             return self.reply(.failed(.overloaded), to: address.request)
@@ -275,10 +276,9 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         let response = self.shell.bounded(response)
         self.inFlightCount -= 1
         self.requestBytes -= entry.bytes
-        self.shell.requestBytes -= entry.bytes
+        self.shell.requests.count(-entry.bytes)
         let span = self.shell.now.instant.since(entry.started)
         self.shell.counters.record(entry.operation, response, valueBytes: entry.bytes, took: span)
-        if !entry.news.isEmpty, case .stored = response { self.shell.tell(entry.news) }
         let bytes: Int
         if case .status(let report) = response {
             bytes = self.write(.status(self.shell.completed(report)), tag: entry.tag)

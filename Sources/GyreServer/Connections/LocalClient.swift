@@ -1,6 +1,8 @@
 package import GyreBase
+import GyreData
 package import GyreMessages
 import GyreNode
+import GyreRedis
 import GyreTracing
 package import NIOCore
 import Synchronization
@@ -24,7 +26,7 @@ package final class LocalClient: Sendable {
     /// The node's loop, on which the futures are fulfilled.
     package let loop: any EventLoop
     private let caller: NIOLoopBound<LocalCaller>
-    private let board: StatsBoard
+    private let board: StatsSnapshot
     private let client = UInt64.random(in: .min ... .max)
     private let sequence = Atomic<UInt64>(0)
 
@@ -71,7 +73,7 @@ final class LocalCaller {
         let promise: EventLoopPromise<ClientResponse>
         let bytes: Int
         let started: Instant
-        let operation: OperationLabel
+        let operation: OperationKind
         let span: FileSpan?
     }
 
@@ -93,7 +95,7 @@ final class LocalCaller {
     /// The shell's loop.
     var loop: any EventLoop { self.shell.loop }
     /// What the shell shows to others.
-    var board: StatsBoard { self.shell.board }
+    var board: StatsSnapshot { self.shell.board }
 
     /// Hands `request` to the node; the promise is kept once, on this loop.
     func submit(
@@ -103,11 +105,11 @@ final class LocalCaller {
         guard !self.isClosed else { return promise.succeed(.failed(.notMember)) }
         self.shell.readClock()
         let bytes = request.valueBytes
-        let operation = OperationLabel.of(request)
+        let operation = OperationKind.of(request)
         let isFull =
             self.inFlightCount >= self.limits.requestsInFlightMax
             || self.requestBytes + bytes > self.limits.requestBytesMax
-            || !self.shell.hasRoom(forRequest: bytes)
+            || !self.shell.requests.admits(bytes)
         guard !isFull else {
             self.shell.counters.record(operation, .overloaded, took: .zero)
             return promise.succeed(.failed(.overloaded))
@@ -117,7 +119,7 @@ final class LocalCaller {
             promise: promise, bytes: bytes, started: self.shell.now.instant, operation: operation, span: span)
         self.inFlightCount += 1
         self.requestBytes += bytes
-        self.shell.requestBytes += bytes
+        self.shell.requests.count(bytes)
         let address = ReplyAddress(connection: self.id, request: self.inFlight.insert(entry))
         if let trace = span?.trace ?? trace {
             self.shell.deliver(.tracedClient(address, request, timeout: timeout, trace))
@@ -138,7 +140,7 @@ final class LocalCaller {
         let response = self.shell.bounded(response)
         self.inFlightCount -= 1
         self.requestBytes -= entry.bytes
-        self.shell.requestBytes -= entry.bytes
+        self.shell.requests.count(-entry.bytes)
         let span = self.shell.now.instant.since(entry.started)
         self.shell.counters.record(entry.operation, response, valueBytes: entry.bytes, took: span)
         entry.span?.end(with: response)
@@ -155,7 +157,7 @@ final class LocalCaller {
         self.isClosed = true
         let waiting = self.inFlight.takeAll()
         self.inFlightCount = 0
-        self.shell.requestBytes -= self.requestBytes
+        self.shell.requests.count(-self.requestBytes)
         self.requestBytes = 0
         self.shell.changeCallers { $0.remove(self.id) }
         for entry in waiting {

@@ -18,7 +18,7 @@ struct DirectoryNotes {
 extension NodeShell {
     /// Notes on disk that the node takes part; if that is in doubt, asks those it has met since it started.
     func continuePresence() {
-        guard self.isServing, !self.isStopping else { return }
+        guard self.isServing, self.stop == nil else { return }
         if let document = self.presence.due(at: self.now, every: self.limits.presenceInterval) {
             // The node waits for no answer to this one either.
             self.store(.keep(StorageTag(rawValue: .max), document: .presence, document))

@@ -1,14 +1,12 @@
+import GyreData
 import Synchronization
 
 /// What clients make the node keep, in bytes and in one sum: requests, what is collected for them, and answers that they have not taken.
 ///
 /// Sendable: atomic. Everybody gives back what it took.
-package final class MemoryBudget: Sendable {
+package final class MemoryBudget: Memory, Sendable {
     /// An answer of so many bytes is always sent: whoever takes little is served, and a full node can be looked at.
-    package static let shortAnswerBytes = 64 << 10
-
-    /// About what it takes to keep a key or an argument, besides its bytes.
-    static let wordBytes = 128
+    package static let shortAnswerBytes = Reservation.freeBytes
 
     /// The setting `--memory`.
     package let most: Int

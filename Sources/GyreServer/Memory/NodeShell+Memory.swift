@@ -1,29 +1,18 @@
+import GyreData
 import GyreMessages
-import GyreWire
 import NIOCore
 
 /// What there is room for.
 extension NodeShell {
     /// Lets go of a value or a page of names for which there is no room, rather than keep it for its client.
     func bounded(_ response: ClientResponse) -> ClientResponse {
-        if case .listed(let page) = response, !self.hasRoom(for: page.names.reduce(0) { $0 + $1.readableBytes }) {
+        if case .listed(let page) = response, !self.memory.hasRoom(for: page.names.reduce(0) { $0 + $1.readableBytes })
+        {
             return .failed(.overloaded)
         }
         guard case .found(let record) = response else { return response }
         self.coming.note(record.readableBytes)
-        return self.hasRoom(for: record.readableBytes) ? response : .failed(.overloaded)
-    }
-
-    /// The same for an answer to a command that has changed nothing.
-    func bounded(_ answer: RespAnswer) -> RespAnswer { self.hasRoom(for: answer.bytesExpected) ? answer : .overloaded }
-
-    /// Whether an answer of so many bytes may be kept for its client.
-    func hasRoom(for bytes: Int) -> Bool { bytes <= MemoryBudget.shortAnswerBytes || bytes <= self.memory.left }
-
-    /// Whether so many bytes of a request may be taken in, `after` those that it has. Short ones have some more room, so that long ones cannot keep them out.
-    func hasRoom(forRequest bytes: Int, after: Int = 0) -> Bool {
-        let most = self.limits.requestBytesMax
-        return self.requestBytes + bytes <= most + (after + bytes <= MemoryBudget.shortAnswerBytes ? most / 16 : 0)
+        return self.memory.hasRoom(for: record.readableBytes) ? response : .failed(.overloaded)
     }
 
     /// The most bytes of messages that wait for one peer. They count in the budget, and a few slow peers must leave room for clients.

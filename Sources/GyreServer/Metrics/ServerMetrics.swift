@@ -4,6 +4,7 @@ import GyreLevelDB
 import GyreMessages
 import GyreMetrics
 import GyreNode
+import GyreRedis
 
 /// What a shell hands over once a second beside its own counters.
 struct ServerSample {
@@ -123,7 +124,7 @@ struct ServerMetrics {
     }
 
     /// The labels of each pair of operation and outcome, placed as the shell counts them.
-    private static let places: [[(String, String)]] = OperationLabel.allCases.flatMap { operation in
+    private static let places: [[(String, String)]] = OperationKind.allCases.flatMap { operation in
         OutcomeLabel.allCases.map { [("operation", operation.name), ("outcome", $0.name)] }
     }
 

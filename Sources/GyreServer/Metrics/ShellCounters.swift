@@ -1,14 +1,13 @@
 import GyreBase
 import GyreCausality
 import GyreMessages
+import GyreRedis
 import NIOCore
 
 /// What a request asks for, for counting.
-enum OperationLabel: Int, CaseIterable {
-    case put, get, delete, other
-
+extension OperationKind {
     /// What `request` asks for. No initializer, which would own what it is given and so keep a copy of it.
-    static func of(_ request: ClientRequest) -> OperationLabel {
+    static func of(_ request: ClientRequest) -> OperationKind {
         switch request {
         case .write(.put): .put
         case .write(.delete): .delete
@@ -72,7 +71,7 @@ enum PeerKind: Int, CaseIterable {
     static func of(_ message: PeerMessage) -> PeerKind {
         switch message {
         case .membership, .buckets, .access, .clocks: .gossip
-        case .replicate, .replicated, .fetch, .fetched, .forward, .forwarded, .hint, .fetchHint, .claim, .fetchTail,
+        case .replicate, .replicated, .fetch, .fetched, .forward, .forwarded, .hint, .fetchHint, .lock, .fetchTail,
             .behind:
             .data
         case .exchange, .exchanged: .exchange
@@ -96,10 +95,10 @@ enum PeerKind: Int, CaseIterable {
 struct AnswerTally {
     /// Requests by operation and outcome.
     private(set) var requests = [UInt64](
-        repeating: 0, count: OperationLabel.allCases.count * OutcomeLabel.allCases.count)
+        repeating: 0, count: OperationKind.allCases.count * OutcomeLabel.allCases.count)
     /// Latencies of the last second, placed as `requests`.
     var latencies = [LatencyHistogram](
-        repeating: LatencyHistogram(), count: OperationLabel.allCases.count * OutcomeLabel.allCases.count)
+        repeating: LatencyHistogram(), count: OperationKind.allCases.count * OutcomeLabel.allCases.count)
     /// Sizes of values put, in bytes.
     var putBytes = PowerHistogram()
     /// Sizes of records that gets returned, in bytes.
@@ -108,7 +107,7 @@ struct AnswerTally {
     var siblings = PowerHistogram()
 
     /// Counts an answered request.
-    mutating func record(_ operation: OperationLabel, _ outcome: OutcomeLabel, took span: TimeSpan) {
+    mutating func record(_ operation: OperationKind, _ outcome: OutcomeLabel, took span: TimeSpan) {
         let place = operation.rawValue * OutcomeLabel.allCases.count + outcome.rawValue
         self.requests[place] &+= 1
         self.latencies[place].record(span)
@@ -116,7 +115,7 @@ struct AnswerTally {
 
     /// Counts an answered request, and what its answer says of the object.
     mutating func record(
-        _ operation: OperationLabel, _ response: ClientResponse, valueBytes: Int, took span: TimeSpan
+        _ operation: OperationKind, _ response: ClientResponse, valueBytes: Int, took span: TimeSpan
     ) {
         self.record(operation, OutcomeLabel.of(response), took: span)
         switch operation {
@@ -177,12 +176,12 @@ final class ShellCounters {
     var requests: [UInt64] { self.answered.requests }
 
     /// Counts an answered request.
-    func record(_ operation: OperationLabel, _ outcome: OutcomeLabel, took span: TimeSpan) {
+    func record(_ operation: OperationKind, _ outcome: OutcomeLabel, took span: TimeSpan) {
         self.answered.record(operation, outcome, took: span)
     }
 
     /// Counts an answered request, and what its answer says of the object.
-    func record(_ operation: OperationLabel, _ response: ClientResponse, valueBytes: Int, took span: TimeSpan) {
+    func record(_ operation: OperationKind, _ response: ClientResponse, valueBytes: Int, took span: TimeSpan) {
         self.answered.record(operation, response, valueBytes: valueBytes, took: span)
     }
 

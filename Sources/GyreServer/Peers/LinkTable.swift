@@ -10,6 +10,9 @@ struct LinkTable {
     /// Whether there is none.
     var isEmpty: Bool { self.entries.isEmpty }
 
+    /// How many there are.
+    var count: Int { self.entries.count }
+
     /// All links.
     var all: [PeerLink] { self.entries.map(\.link) }
 

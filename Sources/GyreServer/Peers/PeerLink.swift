@@ -2,6 +2,7 @@ import GyreBase
 import GyreMembership
 import GyreMessages
 import GyreNode
+import GyreRedis
 import GyreSockets
 import GyreTLS
 import GyreWire
@@ -44,7 +45,7 @@ final class PeerLink: ChannelInboundHandler {
     /// Whether the other end is this very node.
     private(set) var isLoop = false
     /// The protocol version that the handshake agreed on.
-    private var version: UInt16 = 1
+    private(set) var version: UInt16 = 1
     /// What is kept for a peer that dialled and is being dialled back, and how many messages that is.
     private var early = (node: NodeID?.none, messages: ByteBuffer(), count: UInt64(0))
     /// The most bytes of it; they are answers to what the peer asked in the first moments.
@@ -311,7 +312,7 @@ final class PeerLink: ChannelInboundHandler {
 extension NodeShell {
     /// Opens a link to `address`, unless one is open or being opened, or the address is this node's own.
     func dial(_ address: PeerAddress) {
-        guard !self.isStopping, address != self.identity.address, self.linksByAddress[address] == nil else {
+        guard self.stop == nil, address != self.identity.address, self.linksByAddress[address] == nil else {
             self.linksByAddress[address]?.checkHandshake(at: self.now.instant)
             return
         }
@@ -326,6 +327,7 @@ extension NodeShell {
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .channelOption(.tcpUserTimeout, value: limits.peerSilenceMilliseconds)
             .channelOption(.socketOption(.so_keepalive), value: 1)
+            .channelOption(KeepAlive.idle, value: KeepAlive.idleSeconds)
             .channelOption(
                 .writeBufferWaterMark,
                 value: .init(low: outputMost / 2, high: outputMost)
@@ -355,6 +357,7 @@ extension NodeShell {
         self.links = self.links.with(link, to: node)
         self.log.debug("peer link open", metadata: ["peer": "\(node)", "address": "\(link.address)"])
         self.deliver(.peerUp(node, link.address))
+        self.redis.onPeerUp(node)
         older?.close()
     }
 
@@ -391,7 +394,7 @@ extension NodeShell {
             return self.markersHeld.append((node, message))
         }
         if case .published(let channel, let text) = message {
-            return self.receive(text, on: channel)
+            return self.redis.receive(text, on: channel)
         }
         guard let spans = self.spans else { return self.deliver(.peer(node, message)) }
         self.deliver(.peer(node, spans.onReceive(message, from: node, at: self.now.instant)))

@@ -10,7 +10,7 @@ extension PeerMessage {
             record.readableBytes < WaitingValues.bytesLeast
         case .forward(_, _, let request): request.valueBytes < WaitingValues.bytesLeast
         case .traced(_, let message): message.isShort
-        case .replicated, .fetch, .fetchTail, .fetchHint, .behind, .fetched, .forwarded, .claim, .membership: true
+        case .replicated, .fetch, .fetchTail, .fetchHint, .behind, .fetched, .forwarded, .lock, .membership: true
         default: false
         }
     }

@@ -1,5 +1,6 @@
 import GyreBase
 import GyreMessages
+import GyreRedis
 import GyreTracing
 import Tracing
 
@@ -31,7 +32,7 @@ final class PeerSpans {
     init(_ tracer: FileTracer) { self.tracer = tracer }
 
     /// A span of this node's work for one request; `trace` is of the request.
-    func begin(_ operation: OperationLabel, _ trace: TraceContext) -> FileSpan {
+    func begin(_ operation: OperationKind, _ trace: TraceContext) -> FileSpan {
         self.tracer.startSpan(operation.name, context: InstrumentationContext(trace), ofKind: .internal)
     }
 

@@ -110,7 +110,7 @@ extension NodeShell {
     /// Users or the mode have changed: everybody who is connected is looked at again, and whoever is let in no more is disconnected.
     func refreshAccess() {
         self.access = self.accessTable
-        self.accessBoard.update(self.access)
+        self.accessSnapshot.update(self.access)
         self.updateWatch()
         for caller in self.connections.all {
             switch caller {
@@ -127,7 +127,7 @@ extension NodeShell {
     ) {
         let bound = NIOLoopBound((shell: self, then: then), eventLoop: self.loop)
         let loop = self.loop
-        self.accessBoard.check(user, secret) { result in
+        self.accessSnapshot.check(user, secret) { result in
             let finish: @Sendable () -> Void = {
                 let (shell, then) = bound.value
                 shell.noteLogin(user, result, origin)

@@ -10,7 +10,7 @@ struct ShellSecurity {
     /// The audit log; nil where nobody wants one.
     var audit: AuditTrail?
     /// The users, for code outside the loop.
-    var board = AccessBoard()
+    var board = AccessSnapshot()
     /// Whether other machines reach the node.
     var isReachedByOthers = false
 

@@ -36,6 +36,9 @@ struct Told {
     var answers: [Int: ClientResponse] = [:]
     /// What nodes reported about their disks, each once, in order.
     var events: [(node: Int, event: NodeEvent)] = []
+    /// What nodes were asked for Redis clients, and have sent each other for them.
+    var requests: [(at: Instant, request: ClientRequest)] = []
+    var published: [(node: Int, channel: ByteBuffer, message: ByteBuffer)] = []
 
     /// A node reports something.
     mutating func onEvent(_ event: NodeEvent, of index: Int) {
@@ -44,7 +47,7 @@ struct Told {
             guard !self.events.contains(where: { $0.node == index && $0.event == event }) else { return }
             self.events.append((index, event))
         case .normal, .member, .ring, .dotClash, .duplicateIdentity, .diskIsBehind, .left, .drained, .slow, .clock,
-            .diskFull, .accessMode, .user, .expired:
+            .diskFull, .accessMode, .user, .expired, .changed:
             break
         }
     }

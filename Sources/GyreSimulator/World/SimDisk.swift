@@ -220,16 +220,17 @@ extension SimDisk {
         case (.dateByOwnClock, .update(let tag, let name, .put(let version, let seen, let ifAbsent, let now, _, _))):
             return (.update(tag, name, .put(version, seen: seen, ifAbsent: ifAbsent, now: now, isDated: true)), nil)
         case (.countByValue, .update(let tag, let name, .put(let version, let seen, let ifAbsent, let now, _, _)))
-        where version.isCounter:
-            let sum = self.siblings(name).showingLatest().versions.first.flatMap { Tally.number($0.value) } ?? 0
+        where version.isCounter && version.collectionKind == nil && version.metadata.increment != nil:
+            let sum = self.siblings(name).showingLatest().versions.first.flatMap { Counter.number($0.value) } ?? 0
             let plain = Version(
                 dot: version.dot, time: version.time, expiry: nil, metadata: .none,
-                value: ByteBuffer(string: String(sum + 1)))
+                value: ByteBuffer(string: String(sum + (version.metadata.increment ?? 0))))
             return (.update(tag, name, .put(plain, seen: seen, ifAbsent: ifAbsent, now: now)), nil)
         case (.countOnOwnRecord, .update(let tag, let name, .put(let version, let seen, let ifAbsent, let now, _, _)))
-        where version.isCounter:
+        where version.isCounter && version.collectionKind == nil && version.metadata.increment != nil:
             let bare = Version(
-                dot: version.dot, time: version.time, expiry: nil, metadata: Tally.adding(1), value: version.value)
+                dot: version.dot, time: version.time, expiry: nil,
+                metadata: Counter.adding(version.metadata.increment ?? 0), value: version.value)
             return (.update(tag, name, .put(bare, seen: seen, ifAbsent: ifAbsent, now: now)), nil)
         case (.gatherByValue, .update(let tag, let name, .put(let version, _, let ifAbsent, let now, _, _)))
         where version.collectionKind != nil:

@@ -59,6 +59,8 @@ final class SimNode {
         var node: Node
         /// The node's own generator.
         var random: SeededRandom
+        /// What serves Redis clients, in runs that have any.
+        var redis: SimRedisHost?
 
         init(node: consuming Node, random: SeededRandom) {
             self.node = node

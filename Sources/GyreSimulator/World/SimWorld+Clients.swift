@@ -83,8 +83,9 @@ extension SimWorld {
     /// A node answers a client: what it claims must be true at this moment.
     func reply(_ address: ReplyAddress, _ response: ClientResponse, from index: Int) throws(Violation) {
         if address.connection == Self.operatorConnection { return }
-        if address.connection == Self.counterConnection { return try self.onCountAnswer(response, to: address) }
-        if address.connection == Self.collectionConnection { return try self.onGatherAnswer(response, to: address) }
+        if address.connection == SimRedisHost.connection {
+            return self.nodes[index].life?.redis?.take(response, to: address.request) ?? ()
+        }
         if address.connection == Self.raceConnection { return try self.onRaceAnswer(response, to: address) }
         let number = Int(address.request)
         let operation = self.operations[number]

@@ -39,7 +39,7 @@ struct Race {
     /// The one that got it.
     var winner: Int?
     /// How often nodes had decided with too few owners before it began.
-    let heldByFew: UInt64
+    let lockedByFew: UInt64
 }
 
 extension SimWorld {
@@ -55,7 +55,7 @@ extension SimWorld {
             let name = try? ObjectName(
                 bucket: ByteBuffer(string: "races"), key: ByteBuffer(string: "r\(number)"))
         else { return }
-        var race = Race(prize: prize, name: name, isOpen: prize == .first, heldByFew: self.heldByFew)
+        var race = Race(prize: prize, name: name, isOpen: prize == .first, lockedByFew: self.lockedByFew)
         let start = TimeSpan.milliseconds(self.raceRandom.within(50...800))
         // The value that is run for must be there first; most come together, and one a while later.
         let count = prize == .removal ? 2 : 2 + Int(self.raceRandom.below(4))
@@ -111,7 +111,7 @@ extension SimWorld {
                 request = .delete(DeleteRequest(id: id, name: race.name, seen: .given(context)))
             }
         } else {
-            request = .get(GetRequest(name: race.name, headOnly: true, hold: id))
+            request = .get(GetRequest(name: race.name, headOnly: true, lock: id))
         }
         try self.askRace(number, UInt64(runner), at: node, request)
     }
@@ -154,7 +154,7 @@ extension SimWorld {
     private func onRaceWon(_ number: Int, _ runner: Int) throws(Violation) {
         let race = self.races[number]
         guard race.prize != .removal else { return }
-        if let winner = race.winner, self.isDecidedOnce(race) {
+        if let winner = race.winner, self.isDecidedOnce(since: race.lockedByFew) {
             throw Violation(
                 "one winner",
                 "runner \(runner) at node \(race.runners[runner].node) got \(race.name.key) (\(race.prize)), and so had"
@@ -165,7 +165,7 @@ extension SimWorld {
 
     /// Once both were told that they were done, the value is gone, in whichever order that was.
     private func checkRemoved(_ race: Race) throws(Violation) {
-        guard race.runners.allSatisfy(\.isTold), self.isDecidedOnce(race) else { return }
+        guard race.runners.allSatisfy(\.isTold), self.isDecidedOnce(since: race.lockedByFew) else { return }
         var merged = Siblings()
         for machine in self.nodes { merged.merge(machine.disk.siblings(race.name)) }
         guard merged.versions.isEmpty else {
@@ -176,13 +176,13 @@ extension SimWorld {
 
     /// Whether at most one side of a partition could write meanwhile. Where both can, each goes on alone, and what they did is merged; so it is
     /// where most owners are dead and come back after the others have gone on without them.
-    private func isDecidedOnce(_ race: Race) -> Bool {
-        guard self.heldByFew == race.heldByFew else { return false }
+    func isDecidedOnce(since lockedByFew: UInt64) -> Bool {
+        guard self.lockedByFew == lockedByFew else { return false }
         return !self.plan.faults.contains(.network)
             || self.plan.writes * 2 > min(self.plan.replicas, self.members.count)
     }
 
-    private var heldByFew: UInt64 {
-        self.nodes.reduce(self.heldByFewBefore) { $0 + ($1.life?.node.counters.heldByFew ?? 0) }
+    private var lockedByFew: UInt64 {
+        self.nodes.reduce(self.lockedByFewBefore) { $0 + ($1.life?.node.counters.lockedByFew ?? 0) }
     }
 }

@@ -3,6 +3,7 @@ import GyreCausality
 import GyreMembership
 import GyreMessages
 import GyreNode
+import GyreRedis
 import GyreRing
 import GyreStorage
 import GyreWire
@@ -48,9 +49,9 @@ final class SimWorld {
     var races: [Race] = []
     var raceRandom: SeededRandom
     /// How often nodes whose lives are over had held an object at too few owners.
-    var heldByFewBefore: UInt64 = 0
-    var counters: SimCounters
-    var collections: SimCollections
+    var lockedByFewBefore: UInt64 = 0
+    /// What Redis clients have done.
+    var redis: RedisHistory
     /// What operators do with users.
     var users: SimUsers
     /// Keys that some client has tried to delete.
@@ -95,7 +96,7 @@ final class SimWorld {
     /// What a scenario is told: the answers by operation, and what nodes reported. Nil where nobody reads along.
     var told: Told?
     private var effects: [NodeEffect] = []
-    private var arrivals: [Instant] = []
+    var arrivals: [Instant] = []
     /// By the nodes it goes from and to: when the last message on its way arrives.
     var lastArrivals: [Instant] = []
 
@@ -122,13 +123,9 @@ final class SimWorld {
         if plan.opensEarly, earlyRandom.chance(1, in: 2) { plan.startSpread = .seconds(4) }
         var raceRandom = root.split("races")
         plan.races = raceRandom.chance(1, in: 3) && options.plantedBug == nil
-        var countRandom = root.split("counters")
-        plan.counts =
-            countRandom.chance(1, in: 3) && options.plantedBug == nil || options.plantedBug == .countByValue
-            || options.plantedBug == .countOnOwnRecord
-        var gatherRandom = root.split("collections")
-        plan.gathers =
-            gatherRandom.chance(1, in: 3) && options.plantedBug == nil || options.plantedBug == .gatherByValue
+        var redisRandom = root.split("redis")
+        plan.speaksRedis =
+            redisRandom.chance(2, in: 5) && options.plantedBug == nil || options.plantedBug?.isOfRedis ?? false
         var addressRandom = root.split("addresses")
         plan.replacesConnections = addressRandom.chance(1, in: 4) && options.plantedBug == nil
         var orderRandom = root.split("order")
@@ -161,8 +158,7 @@ final class SimWorld {
         self.faultRandom = root.split("faults")
         self.random = root.split("world")
         self.raceRandom = root.split("races", index: 1)
-        self.counters = SimCounters(random: root.split("counters", index: 1))
-        self.collections = SimCollections(random: root.split("collections", index: 1))
+        self.redis = RedisHistory(random: root.split("redis", index: 1))
         self.lastArrivals = Array(repeating: .start, count: plan.machineCount * plan.machineCount)
         var identities = root.split("identities")
         for index in 0..<plan.machineCount {
@@ -194,6 +190,7 @@ final class SimWorld {
             guard self.nodes[node].lives == life, self.nodes[node].life != nil else { return }
             self.queue.schedule(event, after: .milliseconds(10))
             try self.feed(node, .tick)
+            self.nodes[node].life?.redis?.service.onTick()
         case .frame(let from, let to, let connection, let bytes):
             try self.onFrame(from: from, to: to, connection: connection, bytes)
         case .connect(let from, let to, let life): try self.onConnect(from, to, life: life)
@@ -224,8 +221,9 @@ final class SimWorld {
         case .start(let node): try self.start(node)
         case .operatorSpeaks(let wish): try self.onOperator(wish)
         case .race(let race, let runner): try self.onRace(race, runner)
-        case .count: try self.onCount()
-        case .gather: try self.onGather()
+        case .redisClient: self.onRedisClient()
+        case .redis(let node, let life, let body):
+            if self.nodes[node].lives == life, self.nodes[node].life != nil { try body() }
         case .heal: self.isServing = false
         }
     }
@@ -241,6 +239,7 @@ final class SimWorld {
         life.node.step(input, at: machine.clocks(at: self.queue.now), random: &life.random, into: &self.effects)
         if let wrong = life.node.checkInvariants() { throw Violation("INV 16", "on node \(index) \(wrong)") }
         try self.carryOut(self.effects, of: index)
+        if case .peerUp(let node, _) = input { machine.life?.redis?.service.onPeerUp(node) }
     }
 
     /// Begins a life of a node from what its disk holds.
@@ -268,8 +267,9 @@ final class SimWorld {
         }
         var record = MemberRecord(
             node: machine.id, name: "n\(index + 1)", address: machine.address, labels: labels)
-        // A run without users stays the run that it was before there were any.
-        record.note(format: self.plan.managesUsers ? .newest : .collection, disk: machine.diskFormat)
+        // Other runs go without the later formats, as clusters do that are not upgraded.
+        record.note(
+            format: self.plan.managesUsers || self.plan.speaksRedis ? .newest : .collection, disk: machine.diskFormat)
         do {
             let quorum = try Quorum(
                 replicas: self.plan.replicas, reads: self.plan.reads, writes: self.plan.writes)
@@ -293,6 +293,7 @@ final class SimWorld {
                 now: machine.clocks(at: self.queue.now))
             machine.life = SimNode.Life(
                 node: node, random: machine.randomRoot.split("life", index: machine.lives))
+            if self.plan.speaksRedis { machine.life?.redis = SimRedisHost(self, machine) }
         } catch {
             throw Violation("start", "node \(index) refuses its own settings: \(error)")
         }
@@ -306,7 +307,7 @@ final class SimWorld {
     func stop(_ index: Int, losingPower: Bool) throws(Violation) {
         let machine = self.nodes[index]
         guard let life = machine.life else { return }
-        self.heldByFewBefore += life.node.counters.heldByFew
+        self.lockedByFewBefore += life.node.counters.lockedByFew
         machine.life = nil
         let (written, kept) = machine.disk.stop(losingPower: losingPower)
         if losingPower {
@@ -418,83 +419,9 @@ final class SimWorld {
         case .healed: self.mark(.corruptHealed)
         case .refilled: self.mark(.diskRefilled)
         case .clock(_, _, let ahead): if ahead != nil { self.mark(.clockNamed) }
-        case .member, .normal, .left, .drained, .slow, .diskFull, .accessMode, .user, .expired: break
+        case .changed(let change): self.nodes[index].life?.redis?.service.onChange(change)
+        case .expired(let names): self.nodes[index].life?.redis?.service.onExpired(names)
+        case .member, .normal, .left, .drained, .slow, .diskFull, .accessMode, .user: break
         }
-    }
-
-    // MARK: - Links
-
-    /// Puts a message on its way, as the bytes that a socket would carry.
-    private func send(_ message: PeerMessage, from index: Int, to node: NodeID) throws(Violation) {
-        guard let intended = self.nodes.firstIndex(where: { $0.id == node }), intended != index else { return }
-        if case .replicate(let tag, _, _) = message, tag == 0 { self.marks[.readRepaired, default: 0] += 1 }
-        if case .exchange(_, _, _, let question) = message { self.noteExchange(question) }
-        if case .forward = message { self.marks[.forwarded, default: 0] += 1 }
-        let target = self.misdirected(message, from: index, to: intended)
-        let connection = self.connections.number(at: index, to: target)
-        guard connection != 0 else { return }
-        var bytes = ByteBuffer()
-        let message = self.misquoted(message)
-        do { try FrameEncoder.encode(message, into: &bytes) } catch {
-            throw Violation("wire", "node \(index) made a message that cannot be encoded: \(error)")
-        }
-        self.hash.record(UInt64(index) << 32 | UInt64(target))
-        self.hash.record(bytes)
-        self.arrivals.removeAll(keepingCapacity: true)
-        if self.options.plantedBug == .forwardAgain, case .forward(_, _, .write) = message {
-            self.handedOn[[index, target]] = bytes
-        }
-        if case .clocks = message { return self.sendClocks(bytes, from: index, to: target, connection) }
-        if case .tombstones = message { return self.sendInOrder(bytes, from: index, to: target, connection) }
-        self.links.send(from: index, to: target, at: self.queue.now, arrivals: &self.arrivals)
-        for time in self.arrivals {
-            self.lastArrivals[index * self.nodes.count + target] = max(
-                self.lastArrivals[index * self.nodes.count + target], time)
-            self.queue.schedule(.frame(from: index, to: target, connection: connection, bytes), at: time)
-        }
-    }
-
-    private func onFrame(from: Int, to: Int, connection: UInt64, _ bytes: ByteBuffer) throws(Violation) {
-        guard self.nodes[to].life != nil else { return }
-        guard self.connections.number(at: to, to: from) == connection else {
-            self.marks[.staleConnection, default: 0] += 1
-            return
-        }
-        var decoder = FrameDecoder(handshakeDone: true)
-        decoder.append(bytes)
-        let frame: Frame?
-        do { frame = try decoder.next() } catch {
-            throw Violation("wire", "node \(to) cannot decode what node \(from) sent: \(error)")
-        }
-        guard case .peer(let message) = frame else {
-            throw Violation("wire", "node \(from) sent something else than a peer's message")
-        }
-        self.hash.record(UInt64(to))
-        if case .replicate(let tag, let name, let record) = message, tag == 0 {
-            self.nodes[to].disk.noteRepair(record, of: name)
-        }
-        try self.feed(to, .peer(self.apparentSender(of: message, from: from, to: to), message))
-        try self.forgeAnswers(to: message, from: from, at: to)
-    }
-
-    private func onConnect(_ from: Int, _ to: Int, life: UInt64) throws(Violation) {
-        guard self.nodes[from].lives == life, self.nodes[from].life != nil, self.nodes[to].life != nil,
-            self.links.joins(from, to), !self.connections.isWhole(from, to)
-        else { return }
-        for (node, other) in [(from, to), (to, from)] where self.connections.number(at: node, to: other) != 0 {
-            if self.plan.replacesConnections {
-                self.mark(.connectionReplaced)
-                continue
-            }
-            self.connections.close(at: node, to: other)
-            try self.feed(node, .peerDown(self.nodes[other].id))
-        }
-        // Either of them may end at a point of a change that it passes as it hears of this.
-        guard self.nodes[from].life != nil, self.nodes[to].life != nil else { return }
-        self.connections.connect(from, to)
-        self.forwardAgain(from, to)
-        try self.feed(from, .peerUp(self.nodes[to].id, self.nodes[to].address))
-        guard self.connections.isWhole(from, to) else { return }
-        try self.feed(to, .peerUp(self.nodes[from].id, self.nodes[from].address))
     }
 }

@@ -37,10 +37,10 @@ enum WorldEvent {
     case start(node: Int)
     /// A runner of a race goes on.
     case race(Int, runner: Int)
-    /// Somebody adds to a counter.
-    case count
-    /// Somebody changes a set.
-    case gather
+    /// Redis clients do something.
+    case redisClient
+    /// The Redis layer of a node goes on.
+    case redis(node: Int, life: UInt64, () throws(Violation) -> Void)
     /// An operator asks for something, again if need be.
     case operatorSpeaks(OperatorWish)
     /// The clients' phase ends.

@@ -145,7 +145,7 @@ extension PutRequest {
         // On the wire; never renumber.
         static let ifAbsent: UInt8 = 0x01
         static let timeToLive: UInt8 = 0x02
-        /// Only from node to node, and to those of `WireLimits.claimVersion`.
+        /// Only from node to node, and to those of `WireLimits.lockVersion`.
         static let time: UInt8 = 0x04
         static let all = Self.ifAbsent | Self.timeToLive | Self.time
     }

@@ -29,7 +29,7 @@ extension PeerMessage {
         case .list: .list
         case .listed: .listed
         case .traced: .traced
-        case .claim: .claim
+        case .lock: .lock
         case .clocks: .clocks
         case .tombstones: .tombstones
         case .access: .access
@@ -92,7 +92,7 @@ extension PeerMessage {
         case .published(let channel, let message):
             buffer.writeCounted(channel)
             buffer.writeCounted(message)
-        case .claim(let message): message.encode(into: &buffer)
+        case .lock(let message): message.encode(into: &buffer)
         case .tombstones(let message): try message.encode(into: &buffer)
         case .clocks(let wall, let hybrid):
             buffer.writeInteger(wall.milliseconds)
@@ -109,7 +109,7 @@ extension PeerMessage {
             .exchanged(let tag, _, _), .inspect(let tag, _), .inspected(let tag, _), .list(let tag, _),
             .listed(let tag, _):
             tag
-        case .membership, .repair, .buckets, .access, .ring, .published, .claim, .tombstones, .clocks, .traced: nil
+        case .membership, .repair, .buckets, .access, .ring, .published, .lock, .tombstones, .clocks, .traced: nil
         }
     }
 
@@ -133,7 +133,7 @@ extension PeerMessage {
         case .published:
             let channel = try buffer.readCounted(bytesMax: WireLimits.frameBytesMax)
             self = .published(channel: channel, message: try buffer.readCounted(bytesMax: WireLimits.frameBytesMax))
-        case .claim: self = .claim(try ClaimMessage(decoding: &buffer))
+        case .lock: self = .lock(try LockMessage(decoding: &buffer))
         case .tombstones: self = .tombstones(try TombstoneMessage(decoding: &buffer))
         case .clocks:
             let wall = WallTime(milliseconds: try buffer.readFixed())
@@ -195,13 +195,13 @@ extension PeerMessage {
         case .list: return .list(tag: tag, try ListQuestion(decoding: &buffer))
         case .listed: return .listed(tag: tag, try ListAnswer(decoding: &buffer))
         case .hello, .helloReply, .clientRequest, .clientResponse, .membership, .repair, .buckets, .ring, .traced,
-            .claim, .clocks, .tombstones, .access, .published:
+            .lock, .clocks, .tombstones, .access, .published:
             throw .invalid(field: "peer message")
         }
     }
 }
 
-extension ClaimMessage {
+extension LockMessage {
     private enum Kind {
         // On the wire; never renumber.
         static let hold: UInt8 = 1
@@ -216,7 +216,7 @@ extension ClaimMessage {
     /// Appends the kind, then the parts in the order of the declaration.
     func encode(into buffer: inout ByteWriter) {
         switch self {
-        case .hold(let tag, let milliseconds, let name):
+        case .acquire(let tag, let milliseconds, let name):
             buffer.writeInteger(Kind.hold)
             buffer.writeInteger(tag)
             buffer.writeInteger(milliseconds)
@@ -250,7 +250,7 @@ extension ClaimMessage {
         switch kind {
         case Kind.hold:
             let milliseconds = try buffer.readFixed(as: UInt32.self)
-            self = .hold(tag: tag, milliseconds: milliseconds, name: try ObjectName(decoding: &buffer))
+            self = .acquire(tag: tag, milliseconds: milliseconds, name: try ObjectName(decoding: &buffer))
         case Kind.release: self = .release(tag: tag, name: try ObjectName(decoding: &buffer))
         case Kind.waits: self = .waits(tag: tag)
         case Kind.granted: self = .granted(tag: tag)

@@ -7,7 +7,7 @@ private enum Kind {
     static let records: UInt8 = 2
 }
 
-extension SpreadMessage {
+extension GossipMessage {
     /// Appends the kind, then what belongs to it.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {

@@ -49,7 +49,7 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     /// `PeerMessage.traced`; sent only where the handshake agreed on protocol version 2.
     case traced = 0x36
     /// `PeerMessage.claim`; from here on only where the handshake agreed on protocol version 3.
-    case claim = 0x37
+    case lock = 0x37
     /// `PeerMessage.clocks`.
     case clocks = 0x38
     /// `PeerMessage.tombstones`; from here on only where the handshake agreed on protocol version 4.
@@ -94,7 +94,7 @@ package enum WireLimits {
     /// The first protocol version with frames of kind `traced`.
     package static let tracedVersion: UInt16 = 2
     /// The first protocol version with claims, clocks, and puts that bring a date.
-    package static let claimVersion: UInt16 = 3
+    package static let lockVersion: UInt16 = 3
     /// The first protocol version with what is said about tombstones.
     package static let deletionVersion = FormatVersion.collection.rawValue
     /// The first protocol version in which the coordinator of a listing says which objects it needs.

@@ -11,11 +11,11 @@ extension PeerMessage {
         case .traced(let trace, let question):
             guard let known = question.spoken(in: version) else { return nil }
             return version < WireLimits.tracedVersion ? known : .traced(trace, known)
-        case .claim(.hold(let tag, _, let name)) where version < WireLimits.claimVersion:
+        case .lock(.acquire(let tag, _, let name)) where version < WireLimits.lockVersion:
             return .fetch(tag: tag, name: name, whole: false)
-        case .claim where version < WireLimits.claimVersion, .clocks where version < WireLimits.claimVersion:
+        case .lock where version < WireLimits.lockVersion, .clocks where version < WireLimits.lockVersion:
             return nil
-        case .claim(.renew) where version < FormatVersion.renewals.rawValue: return nil
+        case .lock(.renew) where version < FormatVersion.renewals.rawValue: return nil
         case .tombstones where version < WireLimits.deletionVersion,
             .published where version < WireLimits.messageVersion:
             return nil
@@ -23,7 +23,7 @@ extension PeerMessage {
             .forward(_, _, .admin(.access)) where version < WireLimits.accessVersion,
             .forward(_, _, .admin(.login)) where version < WireLimits.accessVersion:
             return nil
-        case .forward(let tag, let milliseconds, .write(.put(var put))) where version < WireLimits.claimVersion:
+        case .forward(let tag, let milliseconds, .write(.put(var put))) where version < WireLimits.lockVersion:
             put.time = nil
             return .forward(tag: tag, timeoutMilliseconds: milliseconds, .put(put))
         case .forward(_, _, .admin(.moment)) where version < FormatVersion.collection.rawValue,

@@ -56,8 +56,17 @@ struct CollectionCommand: AsyncParsableCommand {
                 throw ExitCode.notFound
             }
             if self.cluster.json { return self.printJSON(found) }
-            for member in found.all { StandardStreams.writeLine(Self.line(member, found.kind)) }
+            try Self.printMembers(found)
         }
+    }
+
+    /// One member a line. The entries of a stream are binary, and are not printed.
+    static func printMembers(_ found: StoredCollection) throws {
+        guard found.kind != .stream else {
+            throw CommandFailure(.usage, "the value is a stream; read it with XRANGE in redis-cli")
+        }
+        // The parts are escaped already, and `writeLine` would escape the tab between them on a terminal.
+        for member in found.all { StandardStreams.write((Self.line(member, found.kind) + "\n").utf8) }
     }
 
     private static func line(_ member: StoredCollection.Member, _ kind: StoredCollection.Kind) -> String {
@@ -70,7 +79,8 @@ struct CollectionCommand: AsyncParsableCommand {
         return parts.map { TerminalText.escaped(String(buffer: $0)) }.joined(separator: "\t")
     }
 
-    private func printJSON(_ found: StoredCollection) {
+    /// The fields `type` and `members` of a JSON document.
+    static func fields(_ found: StoredCollection) -> [(String, JSONText)] {
         let members: [JSONText] = found.all.map { member in
             switch found.kind {
             case .set: .text(String(buffer: member.name))
@@ -79,10 +89,11 @@ struct CollectionCommand: AsyncParsableCommand {
                 .object([("name", .text(String(buffer: member.name))), ("value", .text(String(buffer: member.value)))])
             }
         }
-        StandardStreams.writeLine(
-            JSONText.object([
-                ("bucket", .text(self.target.bucket)), self.target.key.field, ("type", .text(found.kind.rawValue)),
-                ("members", .list(members)),
-            ]).line)
+        return [("type", .text(found.kind.rawValue)), ("members", .list(members))]
+    }
+
+    private func printJSON(_ found: StoredCollection) {
+        let name: [(String, JSONText)] = [("bucket", .text(self.target.bucket)), self.target.key.field]
+        StandardStreams.writeLine(JSONText.object(name + Self.fields(found)).line)
     }
 }

@@ -12,7 +12,7 @@ struct GetCommand: AsyncParsableCommand {
         discussion: """
             One value is printed as it is; a terminal gets control characters as \\u001b, and is told what a value is that is \
             no text. --raw prints the bytes wherever they go. Several concurrent ones are printed with numbers, and with the context that a \
-            put needs to supersede them all.
+            put needs to supersede them all. A set, hash, sorted set or list is printed as by 'gyre collection'.
             """
     )
 
@@ -39,8 +39,11 @@ struct GetCommand: AsyncParsableCommand {
             options.reads = self.r?.count ?? .standard
             options.primaryReads = self.strict ? .matching : self.pr?.count ?? .standard
             options.headOnly = self.head
-            let result = try await client.get(try self.target.name(), options: options)
-            if !result.isFound {
+            let (result, members) = try await client.get(
+                try self.target.name(), options: options, membersAt: Self.nowMilliseconds)
+            let collection = self.raw ? nil : members
+            // A hash whose fields have all expired is still stored.
+            if !result.isFound || collection.map({ $0.all.isEmpty && $0.kind != .stream }) == true {
                 if self.cluster.json {
                     StandardStreams.writeLine(
                         JSONText.object([("error", .text("notFound")), ("context", .text(result.context.text))]).line)
@@ -49,9 +52,10 @@ struct GetCommand: AsyncParsableCommand {
                     "gyre: no value under '\(self.target.key.word)' in bucket '\(self.target.bucket)'")
                 throw ExitCode.notFound
             }
-            if self.cluster.json { return self.printJSON(result) }
+            if self.cluster.json { return self.printJSON(result, collection) }
             if self.head { return self.printHeads(result) }
-            try self.printValues(result)
+            guard let collection else { return try self.printValues(result) }
+            try CollectionCommand.printMembers(collection)
         }
     }
 
@@ -67,7 +71,11 @@ struct GetCommand: AsyncParsableCommand {
         }
         for (index, sibling) in result.siblings.enumerated() {
             StandardStreams.write("\(index + 1)) ".utf8)
-            self.printValue(sibling)
+            if sibling.contentType.hasPrefix("application/x-gyre-") {
+                StandardStreams.write("a collection (\(TerminalText.escaped(sibling.contentType)))".utf8)
+            } else {
+                self.printValue(sibling)
+            }
             StandardStreams.writeLine("")
         }
         StandardStreams.writeLine("context \(result.context)")
@@ -79,9 +87,6 @@ struct GetCommand: AsyncParsableCommand {
         guard StandardStreams.isTerminal, !self.raw else { return StandardStreams.write(bytes) }
         if !bytes.contains(0), let text = String(validating: bytes, as: UTF8.self) {
             return StandardStreams.write(TerminalText.escaped(text, keeping: ["\n", "\t"]).utf8)
-        }
-        if sibling.contentType.hasPrefix("application/x-gyre-") {
-            return StandardStreams.write("members of a collection; 'gyre collection' with the same KEY shows them".utf8)
         }
         let type = sibling.contentType.isEmpty ? "" : " of \(sibling.contentType)"
         let first = bytes.prefix(8).map { String(UInt16($0) + 0x100, radix: 16).dropFirst() }.joined(separator: " ")
@@ -100,7 +105,7 @@ struct GetCommand: AsyncParsableCommand {
         StandardStreams.writeLine("context \(result.context)")
     }
 
-    private func printJSON(_ result: GetResult) {
+    private func printJSON(_ result: GetResult, _ collection: StoredCollection?) {
         let siblings = result.siblings.map { sibling in
             JSONText.object([
                 ("value_base64", self.head ? .null : .text(base64(sibling.value.readableBytesView))),
@@ -110,18 +115,23 @@ struct GetCommand: AsyncParsableCommand {
                 ("ttl_s", Self.secondsLeft(sibling).map(JSONText.unsigned) ?? .null),
             ])
         }
-        StandardStreams.writeLine(
-            JSONText.object([
-                ("bucket", .text(self.target.bucket)), self.target.key.field,
-                ("context", .text(result.context.text)), ("siblings", .list(siblings)),
-            ]).line)
+        var fields: [(String, JSONText)] = [
+            ("bucket", .text(self.target.bucket)), self.target.key.field,
+            ("context", .text(result.context.text)), ("siblings", .list(siblings)),
+        ]
+        if let collection, collection.kind != .stream { fields += CollectionCommand.fields(collection) }
+        StandardStreams.writeLine(JSONText.object(fields).line)
+    }
+
+    private static var nowMilliseconds: UInt64 {
+        var time = timespec()
+        clock_gettime(CLOCK_REALTIME, &time)
+        return UInt64(clamping: time.tv_sec) * 1_000 + UInt64(clamping: time.tv_nsec / 1_000_000)
     }
 
     private static func secondsLeft(_ sibling: Sibling) -> UInt64? {
         guard let expiry = sibling.expiryMilliseconds else { return nil }
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        let now = UInt64(clamping: time.tv_sec) * 1_000 + UInt64(clamping: time.tv_nsec / 1_000_000)
+        let now = self.nowMilliseconds
         return expiry > now ? (expiry - now + 999) / 1_000 : 0
     }
 }

@@ -4,7 +4,7 @@ import FoundationEssentials
 enum EnvironmentNames {
     /// What the scripts of this project read (`cluster/lib.sh`, `Tests`), and is often exported beside the settings.
     private static let ofScripts: Set<String> = [
-        "BINARY", "ROOT", "CLUSTER_HOME", "CLUSTER_PORT", "FUZZ", "FUZZ_SECONDS", "IDENTITY_ROUNDS", "OLD_BINARY",
+        "BINARY", "CLUSTER_HOME", "CLUSTER_PORT", "FUZZ", "FUZZ_SECONDS", "IDENTITY_ROUNDS", "OLD_BINARY",
         "SESSIONS_DELAY", "SESSIONS_SECONDS", "SIMULATE_SEEDS", "SWIM_SECONDS", "TEST_SEED", "TORTURE_SECONDS",
     ]
 

@@ -39,7 +39,11 @@ enum Forgeries {
 
     private static var members: [Case] {
         let (add, maybe) = (self.did(.add, 0), self.did(.add, 0, [], .unknown))
+        var field = [add, self.did(.add, 1, [], .unknown), self.did(.clear, nil), self.last(.read, [0, 1])]
+        for place in field.indices { field[place].key = "field" }
         return [
+            Case(.deletedStaysDeleted, field) { $0.events[1].outcome = .done },
+            Case(.deletedStaysDeleted, field) { $0.events[3].seen = [0] },
             Case(.acknowledgedIsKept, [maybe, self.last(.read, [])]) { $0.events[0].outcome = .done },
             Case(.acknowledgedIsKept, [add, self.did(.clear, nil, [], .unknown), self.last(.read, [])]) {
                 $0.events[1].outcome = .refused

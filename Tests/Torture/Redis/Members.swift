@@ -95,13 +95,21 @@ enum Members {
         return lives
     }
 
+    /// Whether the view shows an increment of a field that the removal may not have seen, which brings the whole sum back (docs/guarantees.md).
+    private static func isOutlived(_ removal: Event, in view: Event, _ lives: [Int: Life]) -> Bool {
+        view.key.hasPrefix(Family.field.rawValue)
+            && view.seen.compactMap { lives[$0]?.add }.contains { $0.outcome == .unknown && $0.began < removal.ended }
+    }
+
     private static func judge(_ view: Event, _ lives: [Int: Life], isCurrent: Bool, _ verdict: inout Verdict) {
         for item in view.seen {
             guard let life = lives[item], life.add.began <= view.ended else {
                 verdict.add(.refusedIsNothing, "item \(item) was refused or never added", view)
                 continue
             }
-            if isCurrent, let removal = life.removal, removal.ended < view.began {
+            if isCurrent, let removal = life.removal, removal.ended < view.began,
+                !self.isOutlived(removal, in: view, lives)
+            {
                 verdict.add(.deletedStaysDeleted, "item \(item) is back", life.add, removal, view)
             }
         }

@@ -1,4 +1,4 @@
-/// What README.md and docs/redis.md promise a Redis client.
+/// What docs/guarantees.md promises a Redis client.
 enum Promise: String, CaseIterable {
     case acknowledgedIsKept = "what was acknowledged is kept"
     case refusedIsNothing = "what was refused has not happened"

@@ -1,0 +1,146 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import NIOCore
+
+/// Reads and writes keys for the executor. Large collections stay here as commands work with them, so the replicas are asked only for what was
+/// appended since; they are asked each time, and so nothing here is ever out of date.
+final class CollectionCache {
+    typealias Reader = (Result<KeyState, Failure>) -> Void
+
+    private struct Known {
+        let journal: CollectionJournal
+        let usedAt: Instant
+
+        /// About what it takes in memory: members are slices of the entries that were read.
+        var bytes: Int {
+            let all = self.journal.all
+            return 1_024 + self.journal.mark.length * 2 + all.count(at: 0) * (all.kind == .sorted ? 200 : 140)
+        }
+    }
+
+    /// A collection that nobody has asked for so long is let go.
+    private static let idleMost = TimeSpan.seconds(300)
+
+    private unowned let store: any Store
+    private let timeouts: Timeouts
+    private let bytesMax: Int
+    private var known: [ObjectName: Known] = [:]
+    private var bytes = 0
+    private var reservation: Reservation
+    private var sweptAt = Instant.start
+    /// By key, who waits for the next read; a key is there while one is under way.
+    private var readers: [ObjectName: [Reader]] = [:]
+
+    init(_ store: any Store, _ memory: any Memory, _ timeouts: Timeouts) {
+        (self.store, self.timeouts, self.bytesMax) = (store, timeouts, memory.most / 2)
+        self.reservation = Reservation(in: memory)
+    }
+
+    /// Reads a key. Those who take no lock and come while a read is under way share the next one: a large collection is loaded once.
+    func read(_ get: GetRequest, then: @escaping Reader) {
+        if get.headOnly { return self.readHead(get, then: then) }
+        guard get.lock == nil else { return self.fetch(get, then: then) }
+        guard let count = self.readers[get.name]?.count else { return self.share(get.name, among: [then]) }
+        guard count < Executor.waitingMax else { return then(.failure(.overloaded)) }
+        self.readers[get.name]?.append(then)
+    }
+
+    private func share(_ name: ObjectName, among readers: [Reader]) {
+        self.readers[name] = []
+        self.fetch(GetRequest(name: name)) { result in
+            for reader in readers { reader(result) }
+            if let next = self.readers.removeValue(forKey: name), !next.isEmpty { self.share(name, among: next) }
+        }
+    }
+
+    /// Only its fields say whether a hash still exists, so one is read whole after all.
+    private func readHead(_ get: GetRequest, then: @escaping Reader) {
+        self.store.ask(.get(get), timeout: self.timeout(get.lock)) { response in
+            let head = Result { () throws(Failure) in
+                var key = try KeyState(response, get.name, at: self.store.clusterTime, isHead: true)
+                key.lock = get.lock
+                return key
+            }
+            guard case .success(let key) = head, key.kind == .hash else { return then(head) }
+            self.read(GetRequest(name: get.name)) { result in
+                guard case .success(var whole) = result else { return then(result) }
+                whole.lock = get.lock
+                then(whole.isHollow && whole.context == key.context ? .success(whole) : head)
+            }
+        }
+    }
+
+    private func timeout(_ lock: RequestID?) -> TimeSpan { lock == nil ? self.timeouts.plain : self.timeouts.locked }
+
+    private func fetch(_ get: GetRequest, then: @escaping Reader) {
+        let (name, lock) = (get.name, get.lock)
+        // The reply goes on from this, whatever becomes of what is known meanwhile.
+        var before = self.known[name]?.journal
+        var get = get
+        get.journal = before?.mark ?? .start
+        self.store.ask(.get(get), timeout: self.timeout(lock)) { response in
+            do throws(Failure) {
+                var key = try KeyState(response, name, at: self.store.clusterTime) { version in
+                    version.journal.flatMap { self.follow(name, to: version, $0, from: before.take()) }
+                }
+                if before != nil { self.set(name, to: nil) }
+                key.lock = lock
+                then(.success(key))
+            } catch { then(.failure(error)) }
+        }
+    }
+
+    private func follow(
+        _ name: ObjectName, to version: Version, _ mark: JournalMark, from before: consuming CollectionJournal?
+    ) -> CollectionJournal? {
+        let latest = self.known[name]?.journal.mark
+        if latest == mark { before = self.known[name]?.journal }
+        let isOvertaken = latest.map { $0.name == mark.name && $0.length > mark.length && $0 != before?.mark } ?? false
+        // Without another copy it is changed in place.
+        if !isOvertaken { self.set(name, to: nil) }
+        let journal = before == nil ? CollectionJournal(version) : before.take()?.following(version)
+        if !isOvertaken { self.set(name, to: journal) }
+        return journal
+    }
+
+    /// Writes what commands have made of a key; `then` gets what went wrong, or nil.
+    func write(_ key: KeyState, _ id: RequestID, mayAppend: Bool = true, then: @escaping (ExecutionError?) -> Void) {
+        let request: ClientRequest?
+        do { request = try key.request(id, mayAppend: mayAppend) } catch { return then(.key(error)) }
+        guard let request else { return then(nil) }
+        let again = request.isAppending ? { self.write(key, id, mayAppend: false, then: then) } : nil
+        if again == nil, key.wasJournal { self.set(key.name, to: nil) }
+        self.store.ask(request, timeout: self.timeouts.locked) { response in
+            if case .stored = response { return then(nil) }
+            if let again, response.refusesAppending { return again() }
+            then(.failed(Failure(response)))
+        }
+    }
+
+    // MARK: - Memory
+
+    /// Lets go of what nobody uses.
+    func sweep(at now: Instant) {
+        guard now.since(self.sweptAt) > Self.idleMost / 5 else { return }
+        self.sweptAt = now
+        for (name, known) in self.known where now.since(known.usedAt) > Self.idleMost { self.set(name, to: nil) }
+    }
+
+    /// Collections take up to half of the memory, and those go first that were used longest ago. The latest stays in any case.
+    private func set(_ name: ObjectName, to journal: CollectionJournal?) {
+        self.bytes -= self.known.removeValue(forKey: name)?.bytes ?? 0
+        if let journal {
+            let new = Known(journal: journal, usedAt: self.store.instant)
+            self.bytes += new.bytes
+            if self.bytes > self.bytesMax {
+                let oldest = self.known.map { ($0.value.usedAt, $0.key) }.sorted { $0 < $1 }
+                for (_, other) in oldest where self.bytes > self.bytesMax - self.bytesMax / 8 {
+                    self.bytes -= self.known.removeValue(forKey: other)?.bytes ?? 0
+                }
+            }
+            self.known[name] = new
+        }
+        self.reservation.bytes = min(self.bytes, self.bytesMax)
+    }
+}

@@ -1,0 +1,330 @@
+package import GyreBase
+package import GyreCausality
+package import GyreMessages
+package import NIOCore
+
+/// Why a key cannot be used or changed as it was asked. Each protocol has its own words for it.
+package enum KeyError: Error, Hashable, Sendable {
+    /// The key holds another type.
+    case wrongType
+    /// Its value is no whole number of 64 bits.
+    case notInteger
+    /// The sum would leave 64 bits.
+    case overflow
+    /// The value would have more than `KeyState.valueBytesMax`.
+    case valueTooLarge
+    /// The collection would grow beyond `Collection.bytesMax`.
+    case collectionTooLarge
+    /// Its collection cannot be read.
+    case corrupt
+}
+
+/// One key as it was read, and what was changed since. It checks types, overflows and sizes, and builds the write, for every protocol.
+///
+/// Several commands may change it, one after the other, and lead to one write. Pure value.
+package struct KeyState: Sendable {
+    private enum Edit {
+        case none
+        /// The same value with another expiry.
+        case expiry
+        /// So much was added to a number.
+        case sum(Int64)
+        case value
+        /// Members of a collection.
+        case members
+    }
+
+    /// What was read. Boxed, as a key state is moved often.
+    private final class Stored: Sendable {
+        /// The latest of the siblings, as a database shows it.
+        let version: Version
+        let journal: CollectionJournal?
+
+        init(_ version: Version, _ journal: CollectionJournal?) { (self.version, self.journal) = (version, journal) }
+    }
+
+    /// The longest value that a node takes.
+    package static let valueBytesMax = 8 << 20
+    /// Fields of a hash are removed so many milliseconds after their expiry, so that a clock that is ahead for a moment removes none.
+    private static let expiredMargin: UInt64 = 120_000
+
+    /// The key.
+    package let name: ObjectName
+    /// The time at which it was read, in milliseconds since 1970.
+    package let now: UInt64
+    /// What its write has seen.
+    package let context: VersionVector
+    /// The type of collection; nil for a string, and where there is nothing.
+    package private(set) var kind: Collection.Kind?
+    /// When the key expires, in milliseconds since 1970; nil for never.
+    package private(set) var expiry: UInt64?
+    /// Whether a collection was read that shows no member: all fields have expired, or two sides have each removed what the other left. The key
+    /// does not exist then.
+    package private(set) var isHollow = false
+    /// The lock under which it was read.
+    var lock: RequestID?
+
+    private let stored: Stored?
+    /// Nil where there is nothing. Empty where only the head was read, and for a collection that was changed.
+    private var value: ByteBuffer?
+    /// The collection, as soon as somebody has looked at it.
+    private var members: Collection?
+    private var edit = Edit.none
+
+    /// Counts accesses within a transaction, which orders its writes by the four marks below; 0 stands for never.
+    var access = 1
+    private(set) var changedAt = 0
+    /// When it last gained a member, gave up what may go to another key, and was deleted.
+    private(set) var gainedAt = 0
+    private(set) var handedOverAt = 0
+    private(set) var removedAt = 0
+
+    /// What a node has replied to a get. `journal` reads a journal on from what the caller knows of it.
+    package init(
+        _ response: ClientResponse, _ name: ObjectName, at now: WallTime, isHead: Bool = false,
+        journal: (Version) -> CollectionJournal? = { _ in nil }
+    ) throws(Failure) {
+        (self.name, self.now) = (name, now.milliseconds)
+        switch response {
+        case .notFound(let context): (self.context, self.stored) = (context, nil)
+        case .found(let record):
+            guard let siblings = try? Siblings(encoded: record), let latest = siblings.showingLatest().versions.first
+            else { throw .corrupt }
+            self.kind = latest.collectionKind
+            let stored = Stored(latest, self.kind == nil || isHead ? nil : journal(latest))
+            (self.context, self.stored, self.members) = (siblings.context, stored, stored.journal?.all)
+            // A delete of a counter or a collection is stored as a value that has expired, which a clock that is far behind shows.
+            guard !latest.metadata.isEnding else { return }
+            (self.value, self.expiry) = (latest.value, latest.expiry?.milliseconds)
+            guard self.kind != nil, !isHead, (try? self.load(byName: true)) != nil,
+                self.members?.isEmpty(at: self.now) ?? false
+            else { return }
+            (self.isHollow, self.value, self.kind, self.expiry) = (true, nil, nil, nil)
+        case .failed(let failure): throw failure
+        default: throw .unexpectedReply
+        }
+    }
+
+    // MARK: - Reading
+
+    /// Whether the key has a value.
+    package var exists: Bool { self.value != nil }
+    /// Its TTL in milliseconds; nil for none.
+    package var ttl: UInt64? { self.expiry.map { $0 - min($0, self.now) } }
+    /// About how many bytes the value is stored in.
+    package var bytes: Int { self.exists ? self.members?.bytes ?? self.value?.readableBytes ?? 0 : 0 }
+    /// Names the value that was read: any write gives the key another stamp.
+    package var stamp: Dot? {
+        self.isHollow || self.stored?.version.metadata.isEnding ?? true ? nil : self.stored?.version.dot
+    }
+
+    /// The value of a key that holds no collection.
+    package func string() throws(KeyError) -> ByteBuffer? {
+        guard self.kind == nil else { throw .wrongType }
+        return self.value
+    }
+
+    /// The value of a counter.
+    package func integer() throws(KeyError) -> Int64? {
+        guard let text = try self.string() else { return nil }
+        guard let number = Counter.number(text) else { throw .notInteger }
+        return number
+    }
+
+    /// The collection of that type, without members where there is nothing. `byName` where no place or rank is looked at.
+    package mutating func collection(_ kind: Collection.Kind, byName: Bool = false) throws(KeyError) -> Collection {
+        guard self.exists else { return Collection(kind) }
+        guard self.kind == kind else { throw .wrongType }
+        try self.load(byName: byName)
+        return self.members ?? Collection(kind)
+    }
+
+    private mutating func load(byName: Bool) throws(KeyError) {
+        if !byName { self.members?.settle() }
+        guard case .none = self.members else { return }
+        guard let members = self.stored.flatMap({ Collection($0.version) }) else { throw .corrupt }
+        self.members = members
+    }
+
+    // MARK: - Changing
+
+    /// Stores a string, which lives until `expiry` or for as long as its bucket says.
+    package mutating func put(_ value: ByteBuffer, expiry: UInt64? = nil) throws(KeyError) {
+        guard value.readableBytes <= Self.valueBytesMax else { throw .valueTooLarge }
+        (self.value, self.expiry, self.kind, self.members) = (value, expiry, nil, nil)
+        (self.edit, self.changedAt) = (.value, self.access)
+    }
+
+    /// Writes `bytes` into a string at an offset, with zeros before them where it is shorter; returns its length.
+    @discardableResult
+    package mutating func write(_ bytes: ByteBuffer, at offset: Int64) throws(KeyError) -> Int {
+        var value = try self.string() ?? ByteBuffer()
+        guard offset <= Self.valueBytesMax - bytes.readableBytes else { throw .valueTooLarge }
+        value.writeRepeatingByte(0, count: max(0, Int(offset) + bytes.readableBytes - value.readableBytes))
+        value.setBuffer(bytes, at: value.readerIndex + Int(offset))
+        try self.put(value, expiry: self.expiry)
+        return value.readableBytes
+    }
+
+    /// Takes over the value and the expiry of another key, which exists.
+    package mutating func put(copyOf other: KeyState) throws(KeyError) {
+        var other = other
+        guard let kind = other.kind else { return try self.put(other.value ?? ByteBuffer(), expiry: other.expiry) }
+        self.members = try other.collection(kind, byName: true).anew
+        (self.value, self.expiry, self.kind) = (ByteBuffer(), other.expiry, kind)
+        (self.edit, self.changedAt, self.gainedAt) = (.members, self.access, self.access)
+    }
+
+    /// Adds to a counter, which begins at 0 and keeps its TTL; returns the sum.
+    @discardableResult
+    package mutating func increment(by change: Int64) throws(KeyError) -> Int64 {
+        let (sum, overflow) = (try self.integer() ?? 0).addingReportingOverflow(change)
+        guard !overflow else { throw .overflow }
+        (self.value, self.changedAt) = (ByteBuffer(string: String(sum)), self.access)
+        switch self.edit {
+        case .none where !self.isHollow, .expiry: self.edit = .sum(change)
+        case .sum(let before) where !before.addingReportingOverflow(change).overflow: self.edit = .sum(before + change)
+        case .none, .sum, .value, .members: self.edit = .value
+        }
+        return sum
+    }
+
+    /// Changes the collection of that type. One without members does not exist any more.
+    package mutating func change<Result>(
+        _ kind: Collection.Kind, byName: Bool = false, _ body: (inout Collection) -> Result
+    ) throws(KeyError) -> Result {
+        guard !self.exists || self.kind == kind else { throw .wrongType }
+        if self.exists { try self.load(byName: byName) }
+        // No other copy, or each change would make one.
+        var members = (self.exists ? self.members.take() : nil) ?? Collection(kind)
+        let before = members.changeCount
+        let putCount = members.putCount
+        let result = body(&members)
+        if members.changeCount == before {
+            if self.exists { self.members = members }
+        } else if members.isEmpty(at: self.now) {
+            self.remove()
+        } else {
+            if members.putCount != putCount { self.gainedAt = self.access }
+            (self.value, self.kind, self.members) = (ByteBuffer(), kind, members)
+            (self.edit, self.changedAt) = (.members, self.access)
+        }
+        return result
+    }
+
+    /// Gives a key that exists another expiry; nil for none. One in the past deletes it.
+    package mutating func expire(at expiry: UInt64?) {
+        if let expiry, expiry <= self.now { return self.remove() }
+        (self.expiry, self.changedAt) = (expiry, self.access)
+        if case .none = self.edit { self.edit = .expiry }
+    }
+
+    /// Deletes the key, if it exists.
+    package mutating func remove() {
+        guard self.exists else { return }
+        (self.value, self.expiry, self.kind, self.members) = (nil, nil, nil, nil)
+        (self.edit, self.changedAt, self.removedAt) = (.value, self.access, self.access)
+    }
+
+    /// Notes that what is taken out now may go to another key, which is then written first.
+    package mutating func noteHandOver() { if self.exists { self.handedOverAt = self.access } }
+
+    /// Lets a hollow collection expire, so that listings lose it. A delete could not be undone by a clock that is set right.
+    mutating func retire() {
+        guard self.isHollow, case .none = self.edit else { return }
+        (self.value, self.kind, self.expiry, self.edit) = (
+            ByteBuffer(), self.stored?.version.collectionKind, self.now + 1, .expiry
+        )
+    }
+
+    /// Whether it is a collection above the limit that has grown since it had so many bytes, or since it was read.
+    package func isTooLarge(after bytes: Int? = nil) -> Bool {
+        guard self.kind != nil, self.bytes > Collection.bytesMax else { return false }
+        return self.bytes > bytes ?? self.stored.flatMap { $0.journal?.all ?? Collection($0.version) }?.bytes ?? 0
+    }
+
+    // MARK: - Writing
+
+    var isChanged: Bool { if case .none = self.edit { false } else { true } }
+    /// Whether it was changed, to something else than nothing where there was nothing.
+    var needsWrite: Bool { self.isChanged && (self.exists || self.stored != nil) }
+    var wasCollection: Bool { self.stored?.version.collectionKind != nil }
+    var wasJournal: Bool { self.stored?.journal != nil }
+    var hasOtherMembers: Bool { if case .members = self.edit { true } else { false } }
+    /// Whether it is a list or a sorted set that has come into being, which a blocked client may wait for.
+    package var isFilled: Bool {
+        self.gainedAt > 0 && (self.stamp == nil || self.removedAt > 0) && self.kind?.isQueue ?? false
+    }
+
+    /// The write that stores what was changed; nil where nothing was. Without `mayAppend` a collection is written whole.
+    package func request(
+        _ id: RequestID, writes: QuorumSize = .standard, primaryWrites: QuorumSize = .standard, mayAppend: Bool = false
+    ) throws(KeyError) -> ClientRequest? {
+        guard self.needsWrite else { return nil }
+        guard !self.isTooLarge() else { throw .collectionTooLarge }
+        var put = PutRequest(
+            id: id, name: self.name, seen: .given(self.context), value: self.value ?? ByteBuffer(),
+            timeToLiveMilliseconds: self.ttl.map { max(1, $0) }, writes: writes, primaryWrites: primaryWrites)
+        if !self.exists, let found = self.stored?.version {
+            // Removes exactly what was read: a write that came meanwhile stays, and so does what was added elsewhere.
+            if let kind = found.collectionKind {
+                var members = Collection(found) ?? Collection(kind)
+                members.removeAll()
+                members.see(self.context)
+                (put.value, put.metadata) = (members.encoded, Counter.ending(kind))
+            } else if found.isCounter {
+                put.metadata = Counter.ending
+            } else {
+                return .delete(
+                    DeleteRequest(id: id, name: self.name, seen: put.seen, writes: writes, primaryWrites: primaryWrites)
+                )
+            }
+            return .put(put)
+        }
+        switch self.edit {
+        case .expiry:
+            // The value keeps its date, so that a `SET` beside this is the later one in either order.
+            (put.metadata, put.time) = (self.stored?.version.metadata ?? .none, self.stored?.version.time.next)
+        case .sum(let change) where self.stored.map({ Counter($0.version).hasRoom(for: change) }) ?? true:
+            put.metadata = Counter.adding(change)
+            // Only a lock lets the write carry the counter that was read.
+            if self.lock == nil { put.seen = .overwrite }
+        case .none, .sum, .value, .members: break
+        }
+        if let kind = self.kind { try self.encode(kind, into: &put, mayAppend: mayAppend) }
+        return .put(put)
+    }
+
+    private func encode(_ kind: Collection.Kind, into put: inout PutRequest, mayAppend: Bool) throws(KeyError) {
+        guard var members = self.members ?? self.stored.flatMap({ Collection($0.version) }) else { throw .corrupt }
+        members.see(self.context)
+        if mayAppend, let entry = self.stored?.journal?.entry(for: members) {
+            (put.value, put.metadata) = entry
+            return
+        }
+        if !self.isHollow { members.removeEnded(by: self.now - min(self.now, Self.expiredMargin)) }
+        (put.value, put.metadata) = (members.encoded, kind.metadata)
+    }
+}
+
+extension Failure {
+    /// The node has replied something else than what was asked; a bug.
+    package static let unexpectedReply = Failure.badRequest("the node answered something else")
+
+    /// Why a request has failed that was replied `response` instead of what it asked for.
+    package init(_ response: ClientResponse) {
+        if case .failed(let failure) = response { self = failure } else { self = .unexpectedReply }
+    }
+}
+
+extension Collection {
+    /// Adds to a field, which begins at 0 and keeps its TTL; returns the sum.
+    @discardableResult
+    package mutating func increment(_ field: ByteBuffer, by change: Int64, at now: UInt64) throws(KeyError) -> Int64 {
+        guard let number = self.value(of: field, at: now).map(Counter.number) ?? 0 else { throw .notInteger }
+        let (sum, overflow) = number.addingReportingOverflow(change)
+        guard !overflow else { throw .overflow }
+        self.add(change, to: field, at: now)
+        return sum
+    }
+}

@@ -1,0 +1,109 @@
+import GyreBase
+import GyreStorage
+import NIOCore
+import Synchronization
+
+/// Gives the disk back what records took that were overwritten or removed.
+///
+/// LevelDB merges tables when new writes come. Without them, what was deleted would stay on the disk for ever. So when the tables hold
+/// much more than what lives, and few writes come, they are merged slice by slice, in a round over the whole store. Confined to the
+/// thread `gyre-space`.
+struct SpaceState {
+    /// The rule, apart from everything that it is applied to.
+    enum Rule {
+        /// Less garbage than a memory table is worth no round.
+        static let garbageMin: Int64 = 8 << 20
+
+        /// Whether it is time for a round, when of so many bytes of tables so many are alive.
+        static func isDue(tables: Int64, live: Int64) -> Bool {
+            let garbage = tables - live
+            return garbage >= self.garbageMin && garbage >= tables / 4
+        }
+
+        /// What lives, after a round that left `tables` and in which `made` bytes became garbage. All else that is left cannot be won, so
+        /// it counts as alive: otherwise one round would follow the other. And no more can live than there is, but for what has not
+        /// come to the tables yet.
+        static func live(_ counted: Int64, tables: Int64, made: Int64, memory: Int64) -> Int64 {
+            min(max(counted, tables - made), tables + memory)
+        }
+    }
+
+    /// How long to wait between two looks, and between two slices of a round.
+    static let lookInterval: Int64 = 1_000_000_000
+    static let sliceInterval: Int64 = 50_000_000
+    /// After a round, the next one waits this many times as long as it took.
+    private static let restFactor: Int64 = 4
+    /// A slice takes a piece of about so many bytes of the tables, and for a while as much room on the disk.
+    private static let sliceBytes: Int64 = 32 << 20
+    /// No round begins while more is written between two looks: LevelDB merges then by itself.
+    private static let calmBytes: Int64 = 1 << 20
+    /// So much room on the disk lasts for some seconds, whatever is written.
+    private static let plentyBytes: UInt64 = 8 << 30
+
+    private let engine: LevelDBEngine
+    /// What is left of the round under way, the next slice last.
+    private var slices: [(first: ByteBuffer, last: ByteBuffer)] = []
+    private var madeBefore: Int64 = 0
+    private var began: Int64 = 0
+    private var restsUntil: Int64 = 0
+    private var writtenBefore: Int64
+
+    /// For a store that is open as long as this is used.
+    init(_ engine: LevelDBEngine) {
+        self.engine = engine
+        self.writtenBefore = engine.counters.liveBytes.load(ordering: .relaxed)
+    }
+
+    /// Looks, or does one slice, and says how long to wait until the next call, in nanoseconds.
+    mutating func step() -> Int64 {
+        // A disk that cannot be read is found out by those who need it.
+        try? self.engine.sweepValues(mayWait: self.engine.room.map { $0.free >= Self.plentyBytes } ?? false)
+        let database = self.engine.database
+        if self.slices.isEmpty { self.beginRoundIfDue() }
+        // LevelDB's own merges come first, and a disk that is nearly full has no room for both versions of a table.
+        guard database.levelZeroTables <= TablePace.levelZeroCalm, self.hasRoom, let slice = self.slices.popLast()
+        else { return Self.lookInterval }
+        database.compact(from: slice.first, to: slice.last)
+        if self.slices.isEmpty { self.endRound() }
+        return Self.sliceInterval
+    }
+
+    private mutating func beginRoundIfDue() {
+        let counters = self.engine.counters
+        let live = counters.liveBytes.load(ordering: .relaxed)
+        let made = counters.garbageMade.load(ordering: .relaxed)
+        // What was ever written either lives or has become garbage.
+        let isCalm = live + made - self.writtenBefore <= Self.calmBytes
+        self.writtenBefore = live + made
+        guard isCalm, Mailbox.clock >= self.restsUntil else { return }
+        let tables = self.engine.database.tableBytes
+        guard Rule.isDue(tables: tables, live: live) else { return }
+        self.madeBefore = made
+        self.began = Mailbox.clock
+        self.slices = Self.slices(count: Int(tables / Self.sliceBytes) + 1)
+    }
+
+    private mutating func endRound() {
+        let counters = self.engine.counters
+        let live = counters.liveBytes.load(ordering: .relaxed)
+        let corrected = Rule.live(
+            live, tables: self.engine.database.tableBytes,
+            made: counters.garbageMade.load(ordering: .relaxed) - self.madeBefore,
+            memory: Int64(self.engine.options.writeBufferBytes) * 2)
+        // The writer goes on counting meanwhile.
+        counters.liveBytes.wrappingAdd(corrected - live, ordering: .relaxed)
+        let now = Mailbox.clock
+        self.restsUntil = now + (now - self.began) * Self.restFactor
+    }
+
+    private var hasRoom: Bool { self.engine.room.map { Int64(clamping: $0.free) >= Self.sliceBytes * 4 } ?? true }
+
+    /// The whole store, the objects in `count` runs of tokens; the first slice last.
+    private static func slices(count: Int) -> [(first: ByteBuffer, last: ByteBuffer)] {
+        let step = UInt64.max / UInt64(count)
+        var bounds = (0..<UInt64(count)).map { StorageKey.lowerBound(of: Token(rawValue: $0 * step)) }
+        bounds.append(ByteBuffer(bytes: [StorageTable.hints.rawValue]))
+        bounds.append(ByteBuffer(bytes: [.max]))
+        return zip(bounds, bounds.dropFirst()).map { (first: $0, last: $1) }.reversed()
+    }
+}

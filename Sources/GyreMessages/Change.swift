@@ -1,0 +1,44 @@
+package import GyreBase
+package import GyreCausality
+
+/// An acknowledged write, as blocked clients and keyspace notifications hear of it. Pure value.
+package struct Change: Hashable, Sendable {
+    /// What the write did.
+    package enum Kind: Hashable, Sendable {
+        /// Stored a value.
+        case set(hasTTL: Bool)
+        /// Added to a counter.
+        case incremented
+        /// Changed members of a collection.
+        case members(Collection.Kind)
+        /// Deleted the key.
+        case deleted
+    }
+
+    /// The write.
+    package let id: RequestID
+    /// Its key.
+    package let name: ObjectName
+    /// What it did.
+    package let kind: Kind
+
+    /// What `write` does.
+    package init(_ write: WriteRequest) {
+        (self.id, self.name) = (write.id, write.name)
+        guard case .put(let put) = write, !put.metadata.isEnding else {
+            self.kind = .deleted
+            return
+        }
+        self.kind =
+            Collection.Kind(put.metadata).map(Kind.members)
+            ?? (put.metadata.increment != nil ? .incremented : .set(hasTTL: put.timeToLiveMilliseconds != nil))
+    }
+
+    /// Whether a put with this metadata may bring what a blocked client waits for.
+    package static func mayUnblock(_ metadata: VersionMetadata) -> Bool { Collection.Kind(metadata)?.isQueue ?? false }
+}
+
+extension Collection.Kind {
+    /// Whether clients can block until it has a member.
+    package var isQueue: Bool { self == .list || self == .sorted }
+}

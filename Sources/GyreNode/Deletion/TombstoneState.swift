@@ -1,0 +1,104 @@
+package import GyreBase
+import GyreMessages
+import GyreStorage
+
+/// How what is left of deleted and expired objects is collected.
+package struct DeletionOptions: Sendable {
+    /// How long the leader waits after a round that found nothing to collect, so that members are not asked for nothing.
+    package var restInterval = TimeSpan.seconds(10)
+    /// How long it waits after one that failed, or found what not all owners have yet.
+    package var retryInterval = TimeSpan.seconds(1)
+    /// When a round is given up. What is under way ends by the longest deadline of a client.
+    package var patience = TimeSpan.seconds(120)
+    /// The tombstones that one owner names in a round: so many while there are no more, and up to the latter when they grow.
+    package var countLeast = 4_096
+    package var countMax = 32_768
+    /// How long after its time a value is taken out: longer than clocks differ, so that all replicas agree that it is over.
+    package var expiryDelay = TimeSpan.seconds(120)
+    /// Objects whose expired values are taken out at a time.
+    package var expiredMax = 1_024
+    /// How often a node looks for expired values.
+    package var expiryInterval = TimeSpan.seconds(1)
+
+    /// The defaults.
+    package init() {}
+}
+
+/// A tombstone as its node listed it.
+typealias ListedTombstone = (name: ObjectName, digest: RecordDigest?)
+
+/// One round as its leader sees it.
+struct TombstoneRound {
+    let number: UInt64
+    /// All members, this node included, sorted.
+    let members: [NodeID]
+    let from: Token
+    let began: Instant
+    /// Who has not answered the last question, and whether that was for lists.
+    var waiting: [NodeID]
+    var isListing = true
+    /// By member: what it listed.
+    var lists: [NodeID: [TombstoneMark]] = [:]
+    /// The token up to which all lists are whole.
+    var last = Token(rawValue: .max)
+    /// What is dropped when all have said yes: by owner.
+    var drops: [NodeID: [TombstoneMark]] = [:]
+}
+
+/// The part that this node takes in a round, whoever leads it.
+struct TombstonePart {
+    /// How far it is.
+    enum Phase {
+        /// The disk lists, or the leader has the list.
+        case listing
+        /// Waits for the end of what was under way when the leader had all lists; then once more for what that has left to the disk.
+        case ending([UInt64], isSecond: Bool)
+        /// Has sent its marker; waits for those of the others.
+        case marked
+        /// Waits until the disk has done all that came before the markers.
+        case settling([UInt64])
+        /// Has told the leader that all is quiet, and takes its order.
+        case quiet
+    }
+
+    let number: UInt64
+    let leader: NodeID
+    let view: UInt64
+    var phase = Phase.listing
+    /// The own tombstones of the round, in storage order.
+    var listed: [ListedTombstone] = []
+    /// Whose markers are here.
+    var markers: [NodeID] = []
+    /// `TombstoneState.hintsMet` when the own marker was sent.
+    var hintsMet: UInt64 = 0
+}
+
+/// What a node knows of the collection of tombstones. A value inside the node.
+struct TombstoneState {
+    /// The round that this node leads, and its number; a later life begins elsewhere.
+    var round: TombstoneRound?
+    var number: UInt64
+    /// No round begins before this, and where it begins.
+    var nextAt = Instant.start
+    var from = Token(rawValue: 0)
+    /// How many tombstones an owner is asked for: a little more after each round in which one had more, and else a little less.
+    var count = 0
+    var part: TombstonePart?
+    /// Counts the hints that were kept here or read from others: each may hold what was deleted since.
+    var hintsMet: UInt64 = 0
+    /// Gets that have read a hint of another node, and may still send what it said.
+    var hintReaders: [UInt64] = []
+    /// When expired values are looked for next, and how many objects the disk is taking them out of.
+    var expiryAt = Instant.start
+    var expiryBegan = Instant.start
+    /// Where the next look begins, and how much later that ends than what the last one began with, in milliseconds.
+    var expiryPlace: EndingPlace?
+    var expiryPassed: UInt64?
+    /// The moment that the last look was about.
+    var expiryMoment = WallTime(milliseconds: 0)
+    /// Since when the clock has gone evenly, while what is older is not taken out; nil once it is.
+    var expirySince: WallTime?
+    var expiring = 0
+
+    init(life: UInt64) { self.number = life }
+}

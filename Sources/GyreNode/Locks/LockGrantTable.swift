@@ -1,0 +1,89 @@
+import GyreBase
+
+/// Objects that this node, as one of their owners, locks for one node at a time; who comes later waits in line. A value inside the
+/// node.
+///
+/// A grant ends by itself, so that a holder that died keeps nobody waiting for long.
+struct LockGrantTable {
+    /// One node's wish to be the only one that changes an object.
+    struct LockGrant {
+        let holder: NodeID
+        /// The holder's own number.
+        let tag: UInt64
+        var until: Instant
+    }
+
+    /// What becomes of a grant at first.
+    enum Answer {
+        case granted, waits, refused
+    }
+
+    /// The most grants that wait for one object.
+    static let lineMax = 4_096
+
+    /// The first of each line locks the object.
+    private var lines: [ObjectName: [LockGrant]] = [:]
+
+    /// Whether nobody locks anything.
+    var isEmpty: Bool { self.lines.isEmpty }
+
+    /// Puts a grant in line; one that comes twice is answered twice, and if it still waits, told for whom.
+    mutating func ask(_ grant: LockGrant, for name: ObjectName) -> (Answer, stillBehind: NodeID?) {
+        Self.enter(grant, in: &self.lines[name, default: []])
+    }
+
+    private static func enter(_ grant: LockGrant, in line: inout [LockGrant]) -> (Answer, stillBehind: NodeID?) {
+        if let place = line.firstIndex(where: { $0.tag == grant.tag && $0.holder == grant.holder }) {
+            return place == 0 ? (.granted, nil) : (.waits, line[0].holder)
+        }
+        guard line.count < Self.lineMax else { return (.refused, nil) }
+        line.append(grant)
+        return (line.count == 1 ? .granted : .waits, nil)
+    }
+
+    /// Lets a grant that locks its object do so until `moment` at least; false for any other.
+    mutating func renew(_ tag: UInt64, of holder: NodeID, for name: ObjectName, until moment: Instant) -> Bool {
+        guard let first = self.lines[name]?.first, first.tag == tag, first.holder == holder else { return false }
+        self.lines[name]?[0].until = max(first.until, moment)
+        return true
+    }
+
+    /// Ends a grant, or one that waits; returns who locks the object from now on, if that is somebody new.
+    mutating func end(_ tag: UInt64, of holder: NodeID, for name: ObjectName) -> LockGrant? {
+        guard var line = self.lines.removeValue(forKey: name) else { return nil }
+        let place = line.firstIndex { $0.tag == tag && $0.holder == holder }
+        if let place { line.remove(at: place) }
+        if !line.isEmpty { self.lines[name] = line }
+        return place == 0 ? line.first : nil
+    }
+
+    private mutating func next(_ name: ObjectName, after place: Int) -> LockGrant? {
+        guard let first = self.lines[name]?.first else {
+            self.lines[name] = nil
+            return nil
+        }
+        return place == 0 ? first : nil
+    }
+
+    /// Ends what is past its time; returns who locks something from now on.
+    mutating func expire(at now: Instant) -> [LockGrant] {
+        // The order of a dictionary must reach nobody.
+        let late = self.lines.filter { $0.value.contains { now >= $0.until } }.keys.sorted()
+        return late.compactMap { name in
+            let wasHeld = self.lines[name]?.first.map { now < $0.until } ?? false
+            self.lines[name]?.removeAll { now >= $0.until }
+            return self.next(name, after: wasHeld ? 1 : 0)
+        }
+    }
+
+    /// The connection to `holder` is lost: it is given until `moment` to end what it has begun.
+    mutating func shorten(_ holder: NodeID, to moment: Instant) {
+        for name in self.lines.filter({ $0.value.contains { $0.holder == holder } }).keys {
+            self.lines[name] = self.lines[name]?.map { grant in
+                var grant = grant
+                if grant.holder == holder { grant.until = min(grant.until, moment) }
+                return grant
+            }
+        }
+    }
+}

@@ -1,0 +1,69 @@
+import GyreBase
+import GyreMessages
+import NIOCore
+
+/// The owner's side of locking an object for one node at a time (docs/internals/conditional-writes.md).
+extension Node {
+    /// A peer wants to be the only one that changes an object, is done with it, or answers the same wish of this node.
+    mutating func onLockMessage(from node: NodeID, _ message: LockMessage) {
+        switch message {
+        case .acquire(let tag, let milliseconds, let name):
+            guard !self.draining, self.now.instant >= self.locks.from else {
+                return self.send(node, .lock(.refused(tag: tag)))
+            }
+            let span = min(.milliseconds(Int64(milliseconds)), self.options.timeoutMost)
+            let grant = LockGrantTable.LockGrant(holder: node, tag: tag, until: self.now.instant.advanced(by: span))
+            let answer: LockMessage =
+                switch self.admit(grant, for: name) {
+                case .granted: .granted(tag: tag)
+                case .waits: .waits(tag: tag)
+                case .refused: .refused(tag: tag)
+                }
+            self.send(node, .lock(answer))
+        case .release(let tag, let name): self.endGrant(tag, of: node, for: name)
+        case .waits(let tag): self.onLockAnswer(from: node, tag, .waits)
+        case .granted(let tag): self.onLockAnswer(from: node, tag, .granted)
+        case .refused(let tag): self.onLockAnswer(from: node, tag, .refused)
+        case .renew(let tag, let round, let name):
+            guard self.renewGrant(tag, of: node, for: name) else { return }
+            self.send(node, .lock(.renewed(tag: tag, round: round)))
+        case .renewed(let tag, let round): self.onRenewed(from: node, tag, round)
+        }
+    }
+
+    /// Puts a grant in line. One that asks again is refused behind a holder that has said nothing for a second: that one may still write, and keeps the object
+    /// for seconds. A holder whose connection is lost gives way soon.
+    mutating func admit(_ grant: LockGrantTable.LockGrant, for name: ObjectName) -> LockGrantTable.Answer {
+        let (answer, holder) = self.locks.grants.ask(grant, for: name)
+        guard let holder, holder != self.me, self.peers.connected.contains(holder),
+            self.peers.quiet.look(at: holder, self.now.instant) >= LockOperation.lineInterval * 2
+        else { return answer }
+        return .refused
+    }
+
+    /// Locks an object for another lease; false where the grant has ended.
+    mutating func renewGrant(_ tag: UInt64, of holder: NodeID, for name: ObjectName) -> Bool {
+        let until = self.now.instant.advanced(by: self.options.lockFarewell)
+        return self.locks.grants.renew(tag, of: holder, for: name, until: until)
+    }
+
+    /// Lets go of an object; whoever is next in line has it now.
+    mutating func endGrant(_ tag: UInt64, of holder: NodeID, for name: ObjectName) {
+        guard let next = self.locks.grants.end(tag, of: holder, for: name) else { return }
+        self.grant(next)
+    }
+
+    /// Ends grants of holders that never said that they are done.
+    mutating func expireGrants() {
+        guard !self.locks.grants.isEmpty else { return }
+        for grant in self.locks.grants.expire(at: self.now.instant) { self.grant(grant) }
+    }
+
+    private mutating func grant(_ grant: LockGrantTable.LockGrant) {
+        if grant.holder == self.me {
+            self.onLockAnswer(from: self.me, grant.tag, .granted)
+        } else {
+            self.send(grant.holder, .lock(.granted(tag: grant.tag)))
+        }
+    }
+}

@@ -1,0 +1,220 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import NIOCore
+
+/// Objects locked here for others, and locked elsewhere for requests of this node's clients. A value inside the node.
+struct LockTable: ~Copyable {
+    private var operations: SlotTable<LockOperation>
+    /// The tags of the operations by request.
+    var tags: [RequestID: UInt64] = [:]
+    /// Answers to writes that locks have done, taken up at the end of a step.
+    var writes: [(tag: UInt64, response: ClientResponse)] = []
+    /// What this node holds, as an owner.
+    var grants = LockGrantTable()
+    var releasesOwed: [ReleaseOwed] = []
+    /// From then on this node locks objects: what it held in an earlier life is not known any more.
+    let from: Instant
+
+    init(life: UInt64, from: Instant) {
+        self.operations = SlotTable(kind: .lock, life: life)
+        self.from = from
+    }
+
+    var count: Int { self.operations.count }
+
+    /// Keeps `operation` under its request, and returns where it lies.
+    mutating func place(_ operation: LockOperation) -> Int {
+        let index = self.operations.place(operation)
+        self.tags[operation.id] = self.operations.tag(index)
+        return index
+    }
+
+    mutating func remove(_ index: Int) -> LockOperation {
+        let operation = self.operations.remove(index)
+        self.tags[operation.id] = nil
+        return operation
+    }
+
+    func index(of tag: UInt64) -> Int? { self.operations.index(of: tag) }
+    func tag(_ index: Int) -> UInt64 { self.operations.tag(index) }
+
+    func indices(into found: inout [Int], where matches: (inout LockOperation) -> Bool) {
+        self.operations.indices(into: &found, where: matches)
+    }
+
+    subscript(_ index: Int) -> LockOperation {
+        _read { yield self.operations[index] }
+        _modify { yield &self.operations[index] }
+    }
+}
+
+/// A grant that its owner could not be told is over.
+struct ReleaseOwed {
+    let node: NodeID
+    let tag: UInt64
+    let name: ObjectName
+    /// Then it has ended by itself.
+    let until: Instant
+}
+
+/// An object that is being locked at its owners, or is locked, for one request of this node's clients.
+struct LockOperation {
+    /// What goes on.
+    enum Phase {
+        /// No owners can be asked now that would suffice; they are looked for again at that time.
+        case looking(again: Instant)
+        /// The next owner was asked to lock the object at that time; in line when somebody else locks it there.
+        case asking(since: Instant, isInLine: Bool)
+        /// All lock it, and are read since that time.
+        case reading(since: Instant)
+        /// The client knows what is there, and writes or releases.
+        case locked
+        /// The write is under way.
+        case writing
+    }
+
+    /// The request that wants it: its name for whoever writes or releases.
+    let id: RequestID
+    let name: ObjectName
+    /// Who is told what is there, and then what became of the write.
+    var target: ReplyTarget
+    /// The put that is done where nothing is there; nil for a read whose client goes on by itself.
+    let put: WriteRequest?
+    var wish: ReadOptions
+    /// Whether it stands in line where somebody else was first.
+    let waits: Bool
+    /// R and PR: so many replicas must have been read, as for a get.
+    let needs: (all: Int, primaries: Int)
+    let began: Instant
+    /// Until then the client waits.
+    var deadline: Instant
+    var phase = Phase.looking(again: .start)
+    /// Who locks the object, in the order in which everybody asks the owners of this object: so no two wait for each other.
+    var owners: [NodeID] = []
+    /// Whether they are fewer than would suffice, since all others are taken for dead.
+    var isLockedByFew = false
+    /// How many of them lock it so far.
+    var granted = 0
+    /// Who is read: these, and all other owners that can be reached.
+    var readers: [NodeID] = []
+    /// The fallbacks among the readers, each with the owner whose hint it is asked for.
+    var standIns: [(node: NodeID, owner: NodeID)] = []
+    /// What they have, by their place in `readers`; nil while one has not said it.
+    var answers: [FetchOutcome?] = []
+    /// When the value that was read was written; nil where nothing was there.
+    var latest: HybridTime?
+    /// What was read, and when.
+    var read = (record: ByteBuffer(), at: WallTime(milliseconds: 0))
+    /// The latest request for another lease.
+    var renewal: LockRenewal?
+    /// Until then the write must be done: so long no owner forgets whom it locks the object for.
+    var writeBy = Instant.start
+    /// Whether the write appends to a journal. Where it cannot, the object stays locked for a write of the whole.
+    var isAppending = false
+    /// Owners that did not answer in time, or cannot vouch for what they hold.
+    var unfit: [NodeID] = []
+    /// How often all owners were tried in vain: slow ones get more time each round.
+    var rounds = 0
+    /// When it first found somebody before it.
+    var inLineSince: Instant?
+    /// The trace that the request belongs to.
+    let trace: TraceContext?
+    /// Further callers that sent the same request meanwhile.
+    var followers: [ReplyTarget] = []
+}
+
+extension LockOperation {
+    /// How long an owner may say nothing at first.
+    private static let patience = TimeSpan.milliseconds(150)
+    /// How often an owner is asked again where somebody else was first: the word that it is free may have been lost.
+    static let lineInterval = TimeSpan.milliseconds(500)
+
+    /// How long a read is known that did not write in time, so that its write is not taken for one that needs no lock.
+    private static let memory = TimeSpan.seconds(10)
+
+    /// Whether time alone changes something.
+    func isDue(at now: Instant) -> Bool {
+        switch self.phase {
+        case .locked: now >= (self.owners.isEmpty ? self.writeBy.advanced(by: Self.memory) : self.writeBy)
+        case .writing: false
+        case .looking(let again): now >= again || now >= self.deadline
+        case .asking(let since, let isInLine):
+            now >= self.deadline || now.since(since) >= (isInLine ? Self.lineInterval : self.patience)
+        case .reading(let since): now >= self.deadline || now.since(since) >= self.patience
+        }
+    }
+
+    /// One that is sent out of a line has little hope at other owners: the same holder is likely to be there.
+    mutating func noteRefusal() {
+        guard let since = self.inLineSince else { return }
+        self.deadline = min(self.deadline, since.advanced(by: Self.lineInterval * 2))
+    }
+
+    /// Whether it has waited for so long, and the client does not know yet what is there.
+    func hasWaited(_ span: TimeSpan, at now: Instant) -> Bool {
+        switch self.phase {
+        case .looking, .asking, .reading: now.since(self.began) >= span
+        case .locked, .writing: false
+        }
+    }
+
+    /// Whether it has tried all owners in vain, and still waits for some.
+    var isLookingAgain: Bool {
+        switch self.phase {
+        case .looking, .asking: self.rounds > 0 && !self.isLockedByFew
+        case .reading, .locked, .writing: false
+        }
+    }
+
+    private var patience: TimeSpan {
+        TimeSpan(nanoseconds: Self.patience.nanoseconds << Int64(min(self.rounds, 4)))
+    }
+
+    /// All that the owners have said as one record, empty for nothing; nil where what they differ in cannot be read.
+    var merged: (record: ByteBuffer, doDiffer: Bool)? {
+        var (all, doDiffer) = (ByteBuffer?.none, false)
+        for case .record(let record) in self.answers where record != all {
+            guard let known = all else {
+                all = record
+                continue
+            }
+            guard var one = try? Siblings(encoded: known), let other = try? Siblings(encoded: record) else {
+                return nil
+            }
+            one.merge(other)
+            (all, doDiffer) = (one.encoded, true)
+        }
+        return (all ?? ByteBuffer(), doDiffer)
+    }
+
+    /// The owner that `node` stands in for; nil for an owner.
+    func owner(replacedBy node: NodeID) -> NodeID? { self.standIns.first { $0.node == node }?.owner }
+
+    /// What is missing of R or PR, by the answers so far; nil for nothing.
+    var shortage: Failure? {
+        var (all, primaries) = (0, 0)
+        for (node, answer) in zip(self.readers, self.answers) where answer?.isReading ?? false {
+            all += 1
+            if self.owner(replacedBy: node) == nil { primaries += 1 }
+        }
+        if all < self.needs.all { return .unavailable(needed: UInt8(self.needs.all), got: UInt8(all)) }
+        return primaries < self.needs.primaries
+            ? .unavailable(needed: UInt8(self.needs.primaries), got: UInt8(primaries)) : nil
+    }
+
+    /// The first of those that lock the object whose answer is still missing.
+    var silentOwner: NodeID? {
+        zip(self.readers, self.answers).first { $1 == nil && self.owners.contains($0) }?.0
+    }
+}
+
+extension FetchOutcome {
+    /// Whether it says what the replica has.
+    var isReading: Bool {
+        switch self {
+        case .record, .digest, .absent: true
+        case .corrupt, .overloaded: false
+        }
+    }
+}

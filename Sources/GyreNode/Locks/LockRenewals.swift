@@ -1,0 +1,66 @@
+package import GyreBase
+package import GyreMessages
+
+/// One request to the owners of a locked object for another lease.
+struct LockRenewal {
+    let round: UInt32
+    /// The lease counts from here: no owner has heard of the request earlier.
+    let sentAt: Instant
+    /// The owners that have not answered.
+    var missing: [NodeID]
+}
+
+/// Locking an object for longer than one lease (docs/internals/conditional-writes.md).
+extension Node {
+    /// For how long the object that was read under `id` may still be written; zero when it is not locked.
+    package mutating func leaseLeft(of id: RequestID, at now: Instant) -> TimeSpan {
+        guard let index = self.lockedIndex(of: id) else { return .zero }
+        return max(.zero, self.locks[index].writeBy.since(now))
+    }
+
+    /// Asks all who lock the object for another lease.
+    mutating func renew(_ id: RequestID) {
+        guard let index = self.lockedIndex(of: id) else { return }
+        let (tag, name, owners) = (self.locks.tag(index), self.locks[index].name, self.locks[index].owners)
+        // The ring may have changed since they were chosen.
+        let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: false)
+        let places = replicas.reachablePlaces(owners.contains)
+        guard self.locks[index].isLockedByFew || replicas.suffices(places, overlap: self.overlap(in: name.bucket))
+        else {
+            return
+        }
+        let round = (self.locks[index].renewal?.round ?? 0) &+ 1
+        self.locks[index].renewal = LockRenewal(round: round, sentAt: self.now.instant, missing: owners)
+        for node in owners {
+            if node != self.me {
+                self.send(node, .lock(.renew(tag: tag, round: round, name: name)))
+            } else if self.renewGrant(tag, of: node, for: name) {
+                self.onRenewed(from: node, tag, round)
+            }
+        }
+    }
+
+    /// An owner locks the object for another lease.
+    mutating func onRenewed(from node: NodeID, _ tag: UInt64, _ round: UInt32) {
+        guard let index = self.locks.index(of: tag), var renewal = self.locks[index].renewal, renewal.round == round,
+            !self.locks[index].owners.isEmpty
+        else { return }
+        renewal.missing.removeAll { $0 == node }
+        self.locks[index].renewal = renewal
+        guard renewal.missing.isEmpty else { return }
+        self.locks[index].writeBy = max(self.locks[index].writeBy, renewal.sentAt.advanced(by: self.options.lockLease))
+    }
+
+    /// Whether `request` is the write of an object that is locked. It was admitted with its read, and may be one of several that belong together.
+    mutating func isLocked(_ request: ClientRequest) -> Bool {
+        if case .write(let write) = request { self.locks.tags[write.id] != nil } else { false }
+    }
+
+    private mutating func lockedIndex(of id: RequestID) -> Int? {
+        guard let tag = self.locks.tags[id], let index = self.locks.index(of: tag),
+            case .locked = self.locks[index].phase,
+            !self.locks[index].owners.isEmpty
+        else { return nil }
+        return index
+    }
+}

@@ -1,0 +1,155 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// Reading an object that its owners hold (docs/internals/conditional-writes.md).
+extension Node {
+    /// Lets fallbacks make up for owners that cannot be read, as they do for a get. False where there are too few readers even so.
+    mutating func chooseReaders(_ index: Int, among owners: [NodeID]) -> Bool {
+        (self.locks[index].readers, self.locks[index].standIns) = (owners, [])
+        let needs = self.locks[index].needs
+        guard owners.count < needs.all else { return true }
+        let name = self.locks[index].name
+        let replicas = self.replicaSet(of: name.token, isSloppy: self.allowsFallbacks(in: name.bucket), isRead: true)
+        for place in replicas.replaced {
+            let node = replicas.node(at: place)
+            guard let owner = replicas.target(at: place), !owners.contains(node) else { continue }
+            self.locks[index].readers.append(node)
+            self.locks[index].standIns.append((node, owner))
+        }
+        return self.locks[index].readers.count >= needs.all && owners.count >= needs.primaries
+    }
+
+    /// All lock the object: it is read from every owner that can be reached, since a write that fallbacks took is known to one of
+    /// them only.
+    mutating func readLocked(_ index: Int) {
+        let readers = self.locks[index].readers
+        self.locks[index].phase = .reading(since: self.now.instant)
+        self.locks[index].answers = Array(repeating: nil, count: readers.count)
+        // This node is the first, if it is an owner.
+        for (place, node) in readers.enumerated() { self.fetchLocked(index, from: node, whole: place == 0) }
+    }
+
+    private mutating func fetchLocked(_ index: Int, from node: NodeID, whole: Bool) {
+        let (tag, name, wish) = (self.locks.tag(index), self.locks[index].name, self.locks[index].wish)
+        switch (self.locks[index].owner(replacedBy: node), node == self.me) {
+        case (nil, true): self.store(.read(StorageTag(rawValue: tag), name, wish.depth))
+        case (nil, false): self.send(node, wish.fetch(tag, name, whole: whole))
+        case (let owner?, true): self.store(.hint(StorageTag(rawValue: tag), .read(target: owner, name, .record)))
+        case (let owner?, false): self.send(node, .fetchHint(tag: tag, target: owner, name: name, whole: whole))
+        }
+    }
+
+    /// The own disk has answered.
+    mutating func onLockedRead(_ tag: UInt64, _ outcome: StorageOutcome) {
+        let answer: FetchOutcome =
+            switch outcome {
+            case .record(let record, _): .record(record)
+            case .absent: .absent
+            default: .corrupt
+            }
+        if case .corrupt = answer, let index = self.locks.index(of: tag),
+            self.locks[index].owner(replacedBy: self.me) == nil
+        {
+            self.beginHeal(self.locks[index].name)
+        }
+        self.onHeld(from: self.me, tag, answer)
+    }
+
+    /// An owner has said what it has.
+    mutating func onHeld(from node: NodeID, _ tag: UInt64, _ outcome: FetchOutcome) {
+        guard let index = self.locks.index(of: tag) else { return }
+        if case .asking = self.locks[index].phase {
+            // It speaks an older version of the protocol, without grants.
+            return self.onLockAnswer(from: node, tag, .granted)
+        }
+        guard case .reading = self.locks[index].phase, let place = self.locks[index].readers.firstIndex(of: node),
+            case .none = self.locks[index].answers[place]
+        else { return }
+        // A late answer to the question before.
+        if self.locks[index].wish.after == nil, case .record(let record) = outcome, Siblings.isTail(record) { return }
+        if outcome != .absent, self.locks[index].owner(replacedBy: node) != nil { self.noteHintRead(by: tag) }
+        if !outcome.isReading, self.locks[index].owners.contains(node) {
+            return self.chooseOthers(index, than: node)
+        }
+        self.locks[index].answers[place] = outcome
+        self.compareLocked(index)
+    }
+
+    /// Fetches whole records from owners whose digest says that they know something else than the one record that is here, and goes on
+    /// once nothing is missing.
+    mutating func compareLocked(_ index: Int) {
+        guard let base = self.locks[index].answers[0] else { return }
+        guard self.locks[index].readers.count > 1 else { return self.concludeLock(index) }
+        let name = self.locks[index].name
+        var known: UInt64 = 0
+        if case .record(let record) = base { known = RecordDigest(of: record, name: name).rawValue }
+        for (place, node) in self.locks[index].readers.enumerated() {
+            guard case .digest(let digest) = self.locks[index].answers[place], digest != known else { continue }
+            self.locks[index].answers[place] = nil
+            self.fetchLocked(index, from: node, whole: true)
+        }
+        if !self.locks[index].answers.contains(where: { $0 == nil }) {
+            self.concludeLock(index)
+        }
+    }
+
+    /// All is known: the client is told, or the put is done.
+    private mutating func concludeLock(_ index: Int) {
+        if let failure = self.locks[index].shortage {
+            self.counters.unavailable += 1
+            return self.endLock(index, .failed(failure))
+        }
+        guard let (record, doDiffer) = self.locks[index].merged else {
+            self.counters.malformedMessages += 1
+            return self.endLock(index, .failed(.corrupt))
+        }
+        let (name, wish, target) = (self.locks[index].name, self.locks[index].wish, self.locks[index].target)
+        guard wish.isMet(by: record) else {
+            self.locks[index].wish.after = nil
+            // All have just answered, and a long journal takes its time.
+            self.locks[index].rounds += 3
+            return self.readLocked(index)
+        }
+        if doDiffer, Siblings.isTail(record) {
+            // The last entry may still be on its way to an owner from another node, and the next one would overtake it.
+            for (node, answer) in zip(self.locks[index].readers, self.locks[index].answers)
+            where answer != .record(record) && self.locks[index].owner(replacedBy: node) == nil {
+                self.repair(name, at: node, with: record)
+            }
+        }
+        let response = self.found(record, name, wish, self.now.wall)
+        self.locks[index].phase = .locked
+        self.locks[index].answers = []
+        self.locks[index].read = (record, self.now.wall)
+        if case .found(let shown) = response { self.locks[index].latest = Siblings.latestTime(of: shown) }
+        guard case .put(var put) = self.locks[index].put else { return self.answer(target, response) }
+        guard case .notFound(let context) = response else {
+            return self.endLock(index, response == .failed(.corrupt) ? response : .failed(.exists))
+        }
+        put.ifAbsent = false
+        put.seen = .given(context)
+        self.writeLocked(index, .put(put), target)
+    }
+
+    /// Whoever locks the object must be heard, and so must R replicas; other owners are asked in case they know more.
+    mutating func passBySilentReaders(_ index: Int) {
+        for (node, answer) in zip(self.locks[index].readers, self.locks[index].answers)
+        where answer == nil && node != self.me {
+            self.peers.quiet.look(at: node, self.now.instant)
+        }
+        if let silent = self.locks[index].silentOwner {
+            return self.chooseOthers(index, than: silent)
+        }
+        let isNeeded = self.locks[index].shortage != nil
+        for (place, node) in self.locks[index].readers.enumerated() where self.locks[index].answers[place] == nil {
+            if !isNeeded || self.peers.quiet.silence(of: node, at: self.now.instant) >= QuietPeers.most {
+                self.locks[index].answers[place] = .overloaded
+            }
+        }
+        self.locks[index].phase = .reading(since: self.now.instant)
+        self.compareLocked(index)
+    }
+}

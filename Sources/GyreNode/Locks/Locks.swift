@@ -1,0 +1,349 @@
+import GyreBase
+import GyreCausality
+import GyreMembership
+import GyreMessages
+import GyreRing
+import GyreStorage
+import NIOCore
+
+/// Reading an object and then writing it as one step (docs/internals/conditional-writes.md).
+///
+/// The object is locked at so many owners that any two holders share one, and it is read once all of them lock it. So it makes no
+/// difference who coordinates, who can reach whom, and which owner was away.
+extension Node {
+    /// How long an object is waited for at most.
+    private static let waitMost = TimeSpan.seconds(3)
+    /// How soon owners are looked for again when too few can be reached.
+    private static let lookInterval = TimeSpan.milliseconds(50)
+
+    /// Begins a request that reads and then writes as one step, or the write that belongs to such a read; false for any other.
+    mutating func locksFirst(_ request: ClientRequest, _ target: ReplyTarget, timeout: TimeSpan) -> Bool {
+        if case .lock = target { return false }
+        switch request {
+        case .get(let get):
+            guard let id = get.lock else { return false }
+            self.beginLock(id, get, put: nil, target, timeout: timeout)
+        case .write(let write):
+            if !self.locks.tags.isEmpty, let tag = self.locks.tags[write.id], let index = self.locks.index(of: tag),
+                self.locks[index].put == nil
+            {
+                self.writeLocked(index, write, target)
+                return true
+            }
+            guard case .put(let put) = write, put.ifAbsent else { return false }
+            self.beginLock(put.id, GetRequest(name: put.name, headOnly: true), put: write, target, timeout: timeout)
+        case .list, .admin: return false
+        }
+        return true
+    }
+
+    /// Locks the object of `get` for a request, and then answers with what is there, or does the `put` if nothing is.
+    private mutating func beginLock(
+        _ id: RequestID, _ get: GetRequest, put: WriteRequest?, _ target: ReplyTarget, timeout: TimeSpan
+    ) {
+        if let tag = self.locks.tags[id], let index = self.locks.index(of: tag) {
+            guard put != nil, self.locks[index].followers.count < 16 else {
+                return self.answer(target, .failed(.overloaded))
+            }
+            return self.locks[index].followers.append(target)
+        }
+        let deadline = self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), Self.waitMost))
+        let needs = self.needed(by: .get(get), get.name) ?? (self.options.quorum.reads, 0)
+        let index = self.locks.place(
+            LockOperation(
+                id: id, name: get.name, target: target, put: put,
+                wish: ReadOptions(headOnly: get.headOnly, journal: get.journal), waits: get.waitsForLock, needs: needs,
+                began: self.now.instant,
+                deadline: deadline,
+                trace: self.traces.incoming))
+        self.chooseOwners(index)
+    }
+
+    // MARK: - Locking
+
+    /// Picks owners that suffice, this node first since it costs nothing to ask, and asks the first of them.
+    private mutating func chooseOwners(_ index: Int) {
+        let token = self.locks[index].name.token
+        let replicas = self.replicaSet(of: token, isSloppy: false, isRead: false)
+        let overlap = self.overlap(in: self.locks[index].name.bucket)
+        var readers: [NodeID] = []
+        readers.reserveCapacity(replicas.owners.count)
+        var isLonely = true
+        for node in replicas.owners {
+            let mayLock = node != self.me || !self.isRebuilding(token) && self.now.instant >= self.locks.from
+            if self.isReachable(node), mayLock, !self.locks[index].unfit.contains(node) {
+                readers.append(node)
+            } else if self.membership.isAlive(node) {
+                isLonely = false
+            }
+        }
+        if readers.count > 1 { readers.sort { (Self.rank($0, token), $0) < (Self.rank($1, token), $1) } }
+        var owners = readers
+        if let own = readers.firstIndex(of: self.me), own > 0 { readers.insert(readers.remove(at: own), at: 0) }
+        var (chosen, suffices) = (SlotSet(), false)
+        for node in readers {
+            guard !suffices, let place = replicas.owners.slot(of: node) else {
+                owners.removeAll { $0 == node }
+                continue
+            }
+            chosen.insert(place)
+            suffices = replicas.suffices(chosen, overlap: overlap)
+        }
+        // Owners that everybody takes for dead decide nothing. What they still do, if they are not, is merged later.
+        guard suffices || isLonely && !chosen.isEmpty, self.chooseReaders(index, among: readers) else {
+            if isLonely { return self.failLock(index, got: readers.count) }
+            // A cut that breaks connections is no better than a silent one.
+            for node in replicas.owners where !self.isReachable(node) && self.membership.isAlive(node) {
+                self.peers.quiet.look(at: node, self.now.instant)
+            }
+            self.locks[index].unfit = []
+            self.locks[index].rounds += 1
+            self.locks[index].phase = .looking(again: self.now.instant.advanced(by: Self.lookInterval))
+            return
+        }
+        self.locks[index].isLockedByFew = !suffices
+        if self.locks[index].isLockedByFew { self.counters.lockedByFew += 1 }
+        self.locks[index].owners = owners
+        self.askNext(index)
+    }
+
+    /// So many owners have one among them that has every acknowledged write.
+    mutating func overlap(in bucket: ByteBuffer) -> Int {
+        self.options.quorum.replicas - self.standardWrites(of: bucket) + 1
+    }
+
+    /// The place of an owner in the order that all nodes agree on, whatever they know of the ring.
+    private static func rank(_ node: NodeID, _ token: Token) -> UInt64 {
+        StableHash.xxh3(node.rawValue, seed: token.rawValue)
+    }
+
+    /// Asks the next owner to lock the object, or reads it when all do.
+    private mutating func askNext(_ index: Int) {
+        guard self.locks[index].granted < self.locks[index].owners.count else {
+            // The owners count from the deadline, however late their word is read.
+            let from = min(self.now.instant, self.locks[index].deadline)
+            self.locks[index].writeBy = from.advanced(by: self.options.lockLease)
+            return self.readLocked(index)
+        }
+        let tag = self.locks.tag(index)
+        let name = self.locks[index].name
+        let node = self.locks[index].owners[self.locks[index].granted]
+        let until = self.locks[index].deadline.advanced(by: self.options.lockFarewell)
+        self.locks[index].phase = .asking(since: self.now.instant, isInLine: false)
+        guard node == self.me else {
+            let milliseconds = UInt32(clamping: until.since(self.now.instant).wholeMilliseconds)
+            return self.send(node, .lock(.acquire(tag: tag, milliseconds: milliseconds, name: name)))
+        }
+        let answer = self.admit(LockGrantTable.LockGrant(holder: self.me, tag: tag, until: until), for: name)
+        self.onLockAnswer(from: self.me, tag, answer)
+    }
+
+    /// An owner locks the object, has somebody before us in line, or cannot lock it.
+    mutating func onLockAnswer(from node: NodeID, _ tag: UInt64, _ answer: LockGrantTable.Answer) {
+        guard let index = self.locks.index(of: tag), case .asking(let since, _) = self.locks[index].phase,
+            self.locks[index].owners[self.locks[index].granted] == node
+        else { return }
+        switch answer {
+        case .waits:
+            guard self.locks[index].waits else { return self.endLock(index, .failed(.exists)) }
+            self.locks[index].phase = .asking(since: since, isInLine: true)
+            self.locks[index].inLineSince = self.locks[index].inLineSince ?? self.now.instant
+        case .refused:
+            self.locks[index].noteRefusal()
+            guard self.now.instant < self.locks[index].deadline else { return self.failLock(index) }
+            self.chooseOthers(index, than: node)
+        case .granted:
+            self.locks[index].granted += 1
+            self.askNext(index)
+        }
+    }
+
+    // MARK: - Writing
+
+    /// Does the write that an object is locked for, dated after what was read and before any that was under way meanwhile. Whoever holds
+    /// it next must meet it, so it goes to as many owners as they count on.
+    mutating func writeLocked(_ index: Int, _ request: WriteRequest, _ target: ReplyTarget) {
+        let left = self.locks[index].writeBy.since(self.now.instant)
+        guard case .locked = self.locks[index].phase, left > .zero else {
+            return self.answer(target, .failed(.overloaded))
+        }
+        self.locks[index].phase = .writing
+        self.locks[index].isAppending = ClientRequest.write(request).isAppending
+        self.locks[index].target = target
+        let incoming = self.traces.incoming
+        self.traces.incoming = incoming ?? self.locks[index].trace
+        defer { self.traces.incoming = incoming }
+        let needs = self.needed(by: .write(request), self.locks[index].name) ?? (0, 0)
+        let standard = self.standardWrites(of: self.locks[index].name.bucket)
+        let mayCountFallbacks = self.locks[index].isLockedByFew || needs.primaries >= max(needs.all, standard)
+        var sizes = request.sizes
+        if needs.all < standard { sizes.all = .standard }
+        if !mayCountFallbacks { sizes.primaries = .matching }
+        let write: WriteRequest
+        switch request {
+        case .put(var put):
+            put.time = put.time ?? HybridTime(afterReading: self.locks[index].latest, at: self.now.wall)
+            let read = self.locks[index].read
+            put.metadata = Counter.carrying(read.record, in: put.metadata, seen: put.seen, at: read.at)
+            (put.writes, put.primaryWrites) = sizes
+            write = .put(put)
+        case .delete(var delete):
+            (delete.writes, delete.primaryWrites) = sizes
+            write = .delete(delete)
+        }
+        self.onRequest(.write(write), .lock(self.locks.tag(index)), timeout: left)
+    }
+
+    /// Ends the writes that were done under locks and have their answer.
+    mutating func endLockedWrites() {
+        while !self.locks.writes.isEmpty {
+            let (tag, answer) = self.locks.writes.removeFirst()
+            guard let index = self.locks.index(of: tag) else { continue }
+            if self.locks[index].isAppending, answer.refusesAppending {
+                self.locks[index].phase = .locked
+                self.answer(self.locks[index].target, answer)
+                continue
+            }
+            let id = self.locks[index].id
+            var response = answer
+            if case .stored(_, let acks, let needed) = answer {
+                if self.now.instant >= self.locks[index].writeBy {
+                    // An owner may have let somebody else in, who did not see this write.
+                    response = .failed(.unknown(needed: needed, got: acks))
+                } else if self.requestLog[id] == nil {
+                    // Where another node coordinated, a client that asks again is answered from here.
+                    self.requestLog.finish(id, response, at: self.now.instant)
+                }
+            }
+            self.endLock(index, response)
+        }
+    }
+
+    // MARK: - The end
+
+    /// A client is done with what was locked for its request. A write that is under way ends it by itself.
+    mutating func release(_ id: RequestID) {
+        guard let tag = self.locks.tags[id], let index = self.locks.index(of: tag) else { return }
+        if case .writing = self.locks[index].phase { return }
+        self.endLock(index, nil)
+    }
+
+    /// Answers whoever waits, and lets the owners go.
+    mutating func endLock(_ index: Int, _ response: ClientResponse?) {
+        self.letGo(index)
+        let operation = self.locks.remove(index)
+        guard let response else { return }
+        self.answer(operation.target, response)
+        for target in operation.followers { self.answer(target, response) }
+    }
+
+    /// Ends the grants at all owners that were asked.
+    private mutating func letGo(_ index: Int) {
+        let tag = self.locks.tag(index)
+        let name = self.locks[index].name
+        var asked = self.locks[index].owners.prefix(self.locks[index].granted)
+        if case .asking = self.locks[index].phase {
+            asked = self.locks[index].owners.prefix(self.locks[index].granted + 1)
+            self.locks[index].phase = .looking(again: self.now.instant)
+        }
+        self.locks[index].owners = []
+        self.locks[index].granted = 0
+        for node in asked {
+            if node == self.me {
+                self.endGrant(tag, of: self.me, for: name)
+            } else if self.peers.connected.contains(node) {
+                self.send(node, .lock(.release(tag: tag, name: name)))
+            } else {
+                // It may hear us no longer, and yet think that we hear it.
+                self.locks.releasesOwed.append(
+                    ReleaseOwed(
+                        node: node, tag: tag, name: name,
+                        until: self.now.instant.advanced(by: self.options.lockFarewell)))
+            }
+        }
+    }
+
+    /// Tells a node that can be reached again what it holds in vain.
+    mutating func sendReleasesOwed(to node: NodeID) {
+        for owed in self.locks.releasesOwed where owed.node == node {
+            self.send(node, .lock(.release(tag: owed.tag, name: owed.name)))
+        }
+        self.locks.releasesOwed.removeAll { $0.node == node }
+    }
+
+    mutating func chooseOthers(_ index: Int, than node: NodeID) {
+        self.letGo(index)
+        // A new tag: an answer to the grants of before must not be taken for one to those that come.
+        var operation = self.locks.remove(index)
+        operation.unfit.append(node)
+        let index = self.locks.place(operation)
+        self.chooseOwners(index)
+    }
+
+    /// Passes silent owners by, and ends what is past its time.
+    mutating func expireLocks() {
+        let now = self.now
+        self.expireGrants()
+        if !self.locks.releasesOwed.isEmpty { self.locks.releasesOwed.removeAll { now.instant >= $0.until } }
+        self.found.removeAll(keepingCapacity: true)
+        self.locks.indices(into: &self.found) { $0.isDue(at: now.instant) }
+        let due = self.found
+        for index in due {
+            switch self.locks[index].phase {
+            case .writing: continue
+            case .locked where !self.locks[index].owners.isEmpty: self.letGo(index)
+            case .locked: self.endLock(index, nil)
+            case _ where now.instant >= self.locks[index].deadline: self.failLock(index)
+            case .looking: self.chooseOwners(index)
+            case .asking(_, isInLine: true):
+                self.lookAtOwners(index)
+                self.askNext(index)
+            case .asking:
+                let silent = self.locks[index].owners[self.locks[index].granted]
+                self.peers.quiet.look(at: silent, now.instant)
+                self.chooseOthers(index, than: silent)
+            case .reading: self.passBySilentReaders(index)
+            }
+        }
+        if !self.peers.quiet.isEmpty { self.failLocksCutOff() }
+    }
+
+    /// Too few owners lock the object, and the client waits no longer.
+    mutating func failLock(_ index: Int, got: Int? = nil) {
+        self.counters.unavailable += 1
+        let needed = UInt8(
+            clamping: max(self.locks[index].owners.count, self.options.quorum.majority, self.locks[index].needs.all))
+        let got = UInt8(clamping: min(got ?? self.locks[index].granted, Int(needed) - 1))
+        self.endLock(index, .failed(.unavailable(needed: needed, got: got)))
+    }
+
+    /// `node` can no longer be reached: whoever still waits for it asks others, and what is locked for it ends soon.
+    mutating func failLocks(at node: NodeID) {
+        self.locks.grants.shorten(node, to: self.now.instant.advanced(by: self.options.lockFarewell))
+        self.found.removeAll(keepingCapacity: true)
+        self.locks.indices(into: &self.found) { operation in
+            switch operation.phase {
+            case .asking, .reading: operation.readers.contains(node)
+            case .looking, .locked, .writing: false
+            }
+        }
+        let concerned = self.found
+        for index in concerned {
+            if self.locks[index].owners.contains(node) {
+                self.chooseOthers(index, than: node)
+            } else if let place = self.locks[index].readers.firstIndex(of: node) {
+                self.loseReader(index, place)
+            }
+        }
+    }
+
+    private mutating func loseReader(_ index: Int, _ place: Int) {
+        guard case .reading = self.locks[index].phase else {
+            self.locks[index].readers.remove(at: place)
+            return
+        }
+        guard self.locks[index].answers[place] == nil else { return }
+        self.locks[index].answers[place] = .overloaded
+        self.compareLocked(index)
+    }
+}

@@ -1,0 +1,36 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// How much of an object a reader wants, and so how much its replicas are asked for. Pure value.
+struct ReadOptions {
+    let headOnly: Bool
+    /// Whether the reader takes a journal as it is.
+    let knowsJournals: Bool
+    /// Replicas leave out what a journal has before this mark; nil for nothing.
+    var after: JournalMark?
+
+    init(headOnly: Bool, journal: JournalMark? = nil) {
+        self.headOnly = headOnly
+        self.knowsJournals = journal != nil
+        self.after = headOnly ? .start : journal
+    }
+
+    var depth: ReadDepth { self.after.map { .tail(after: $0) } ?? .record }
+
+    /// The question to a replica for its record, or for no more than the digest.
+    func fetch(_ tag: UInt64, _ name: ObjectName, whole: Bool) -> PeerMessage {
+        guard whole, let mark = self.after else { return .fetch(tag: tag, name: name, whole: whole) }
+        return .fetchTail(tag: tag, name: name, after: mark)
+    }
+
+    /// Whether what the replicas have said, merged, is enough. Otherwise they have to be asked for all.
+    func isMet(by record: ByteBuffer) -> Bool {
+        guard let mark = self.after, (try? Siblings.peek(record))?.hasJournal ?? false,
+            let siblings = try? Siblings(encoded: record), siblings.hasTail
+        else { return true }
+        return siblings.versions.count == 1 && (self.headOnly || siblings.versions[0].entries(after: mark) != nil)
+    }
+}

@@ -1,0 +1,160 @@
+import GyreBase
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// Commands that are isolated together: an `EXEC`, or a script.
+final class Batch: Work {
+    enum Part {
+        case command(Command, Arguments, [ObjectName])
+        case script(Script)
+        /// `PUBLISH`, whose message goes out after the commit.
+        case publish(Arguments)
+        /// A command about the connection or the server, which runs after the commit.
+        case later(Command, Arguments)
+        /// One whose arguments are wrong.
+        case refused(Reply)
+    }
+
+    /// The most scripts that run or wait for a thread.
+    private static let scriptsMax = 4_096
+    private static let noScript = Reply.error("NOSCRIPT No matching script. Please use EVAL.")
+
+    let parts: [Part]
+    /// The keys that are read first, and locked unless it is read-only.
+    let names: [ObjectName]
+    private let watch: Watch?
+    private let isReadOnly: Bool
+    private let service: RedisService
+    private let scripts: [Script]
+    /// The texts of the scripts; nil for one that nobody has sent.
+    private var bodies: [ByteBuffer?] = []
+    private var scriptsRun = 0
+    private var replies: [Reply] = []
+    /// The reply in place of all, where nothing is written.
+    private var refusal: Reply?
+    private var reservation: Reservation
+    private var done: ((Result<[Reply], Refusal>) -> Void)?
+
+    /// The one reply of a batch that has not taken effect, or not for certain.
+    struct Refusal: Error { let reply: Reply }
+
+    init(_ parts: [Part], watch: Watch? = nil, isReadOnly: Bool = false, _ service: RedisService) {
+        var names = watch?.names ?? []
+        var scripts: [Script] = []
+        for part in parts {
+            switch part {
+            case .command(_, _, let own): names.formUnion(own)
+            case .script(let script):
+                names.formUnion(script.names)
+                scripts.append(script)
+            case .publish, .later, .refused: break
+            }
+        }
+        (self.parts, self.names, self.scripts) = (parts, names.sorted(), scripts)
+        (self.watch, self.isReadOnly, self.service) = (watch, isReadOnly, service)
+        self.reservation = Reservation(in: service.memory)
+    }
+
+    var hasScript: Bool { !self.scripts.isEmpty }
+    var hasLater: Bool { self.parts.contains { if case .later = $0 { true } else { false } } }
+
+    /// What it touches in its pipeline. A script may use any key, and a message follows the writes of all.
+    var access: KeyAccess {
+        let isAboutNames = self.parts.allSatisfy { if case .command = $0 { true } else { false } }
+        return KeyAccess(self.isReadOnly ? .read : .update, isAboutNames ? self.names : [])
+    }
+
+    /// Makes its scripts known to the node, as an `EVALSHA` behind them takes for granted.
+    func rememberScripts() {
+        for script in self.scripts { self.service.scripts.remember(script.text) }
+        for case .later(let command, let arguments) in self.parts where command.name == "script" {
+            if arguments.keyword(1) == "LOAD", arguments.count == 3 {
+                self.service.scripts.remember(.body(arguments[2]))
+            }
+        }
+    }
+
+    /// `done` is called once, with a reply for each part.
+    func run(done: @escaping (Result<[Reply], Refusal>) -> Void) {
+        let (service, mode) = (self.service, self.isReadOnly ? Executor.Mode([.readOnly, .exclusive]) : .exclusive)
+        guard self.hasScript else {
+            self.done = done
+            return service.executor.run(self, on: self.names, mode)
+        }
+        guard service.scriptsRunning < Self.scriptsMax else { return done(.failure(Refusal(reply: .overloaded))) }
+        service.scriptsRunning += 1
+        self.done = { result in
+            service.scriptsRunning -= 1
+            done(result)
+        }
+        service.scripts.findAll(self.scripts.map(\.text), find: service.scripts.body) { result in
+            switch result {
+            case .failure(let failure): self.finish(.failed(failure))
+            case .success(let bodies):
+                self.bodies = bodies
+                // No key is locked for a script that nobody has sent.
+                guard self.parts.count == 1, self.watch == nil, bodies[0] == nil else {
+                    return service.executor.run(self, on: self.names, mode)
+                }
+                self.replies = [Self.noScript]
+                self.finish(nil)
+            }
+        }
+    }
+
+    // MARK: - Work
+
+    func apply(to transaction: inout Transaction) -> Progress {
+        if self.replies.isEmpty, let watch = self.watch, watch.isChanged(transaction.keys) {
+            return self.abandon(.nullArray)
+        }
+        while self.replies.count < self.parts.count {
+            switch self.parts[self.replies.count] {
+            case .command(let command, let arguments, let names):
+                let reply = command.apply(arguments, on: names, in: &transaction)
+                // A limit is nothing that a client of Redis expects of one command, so none takes effect.
+                if reply.isFailure { return self.abandon(reply) }
+                self.replies.append(reply)
+            case .script(let script):
+                self.scriptsRun += 1
+                if let body = self.bodies[self.scriptsRun - 1] { return .paused { self.run(script, body, in: $0) } }
+                self.replies.append(Self.noScript)
+            case .publish(let arguments):
+                transaction.messages.append((arguments[2], arguments[1]))
+                self.replies.append(.count(self.service.subscribers(of: arguments[1])))
+            case .later: self.replies.append(.null)
+            case .refused(let reply): self.replies.append(reply)
+            }
+        }
+        return .done
+    }
+
+    private func abandon(_ reply: Reply) -> Progress {
+        self.refusal = reply
+        return .abandoned
+    }
+
+    private func run(_ script: Script, _ body: ByteBuffer, in execution: Execution) {
+        let published = execution.transaction.messages.count
+        self.service.host.run(script, body, in: execution) { result in
+            switch result {
+            case .failure(let error): self.refusal = .error(error.text)
+            case .success(let reply):
+                let bytes = execution.transaction.messages[published...].reduce(reply.bytesExpected) {
+                    $0 + $1.message.readableBytes
+                }
+                if self.reservation.grow(by: bytes) { self.replies.append(reply) } else { self.refusal = .overloaded }
+            }
+            if self.refusal == nil { execution.resume() } else { execution.abandon() }
+        }
+    }
+
+    func restart() { (self.replies, self.scriptsRun, self.reservation.bytes) = ([], 0, 0) }
+
+    func finish(_ error: ExecutionError?) {
+        self.reservation.bytes = 0
+        let replies = self.replies.takeAll()
+        self.done.take()?(error.map { .failure(Refusal(reply: self.refusal ?? Reply($0))) } ?? .success(replies))
+    }
+}

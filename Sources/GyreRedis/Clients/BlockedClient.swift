@@ -1,0 +1,208 @@
+import GyreBase
+import GyreCausality
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// A client in a command such as `BLPOP`. It runs the command on one key at a time, on the first that has something, until that takes something.
+final class BlockedClient: Work {
+    /// How often it looks though nobody has reported anything.
+    static let interval = TimeSpan.seconds(10)
+    /// How long it leaves what has come to a client of another node that has waited longer.
+    private static let courtesy = TimeSpan.milliseconds(200)
+
+    /// The keys that it takes from, in the order of its arguments.
+    let sources: [ObjectName]
+    /// When it began, in the cluster's milliseconds.
+    let since: UInt64
+    /// Whether it has looked and found nothing.
+    private(set) var hasWaited = false
+
+    private let service: RedisService
+    private let command: Command
+    private let arguments: Arguments
+    /// Where it puts what it takes, if anywhere.
+    private let destination: ObjectName?
+    /// Nil while its client waits for ever.
+    private var deadline: Instant?
+    private let isForever: Bool
+    private var done: ((Reply?) -> Void)?
+    private var cancelTimer: (() -> Void)?
+    private var isLooking = false
+    /// Whether something was reported since its last look began.
+    private var isWoken = false
+    private var hasLeft = false
+    /// Until then it leaves something for the clients of other nodes.
+    private var courtesyEnd: Instant?
+    /// The source that is being tried, and what came of it.
+    private var source = 0
+    private var reply: Reply?
+
+    /// `done` is called once; without a reply when the client has left, or waits for ever and the node stops.
+    init(
+        _ command: Command, _ arguments: Arguments, _ names: [ObjectName], seconds: Double, _ service: RedisService,
+        done: @escaping (Reply?) -> Void
+    ) {
+        // Only those with two fixed keys move something.
+        let moves = command.keys.last == 2
+        (self.sources, self.destination) = moves ? ([names[0]], names[1]) : (names, nil)
+        (self.command, self.arguments, self.service, self.done) = (command, arguments, service, done)
+        (self.since, self.isForever) = (service.host.clusterTime.milliseconds, seconds == 0)
+        // A hundred years are for ever.
+        let span = TimeSpan(nanoseconds: Int64(min(seconds, 3_000_000_000) * 1_000_000_000))
+        self.deadline = seconds == 0 ? nil : service.host.instant.advanced(by: span)
+    }
+
+    func begin() {
+        self.service.blocked.add(self)
+        self.look()
+    }
+
+    /// Waits no longer; its client is gone.
+    func cancel() { self.end(nil) }
+
+    /// Its connection ends, and it gets only what is there at once.
+    func leave() {
+        self.hasLeft = true
+        if !self.isLooking { self.end(nil) }
+    }
+
+    /// Looks a last time; the node stops.
+    func hurry() {
+        self.deadline = self.service.host.instant
+        self.wake()
+    }
+
+    /// There may be something to take.
+    func wake() { if self.isLooking { self.isWoken = true } else { self.look() } }
+
+    // MARK: - Looking
+
+    private func look() {
+        self.cancelTimer.take()?()
+        (self.isLooking, self.isWoken) = (true, false)
+        self.look(from: 0)
+    }
+
+    private func look(from first: Int) {
+        guard first < self.sources.count, self.done != nil else { return self.rest() }
+        guard self.sources.count > 1 else { return self.take(from: 0) }
+        self.service.blocked.findFilled(self.sources[first...]) { result in
+            switch result {
+            case .success(let source): if let source { self.take(from: source) } else { self.rest() }
+            case .failure(let failure): self.end(Reply(failure))
+            }
+        }
+    }
+
+    private var names: [ObjectName] { [self.sources[self.source]] + (self.destination.map { [$0] } ?? []) }
+
+    private func take(from source: Int) {
+        self.source = source
+        self.service.executor.run(self, on: self.names, self.names.isOneKey ? [] : .exclusive)
+    }
+
+    func apply(to transaction: inout Transaction) -> Progress {
+        let names = self.names
+        self.reply = nil
+        // What is taken for a client that is gone is lost.
+        guard self.done != nil, !(self.hasLeft && self.hasWaited) else { return .done }
+        transaction.bind(names)
+        let length = Self.length(of: &transaction.key)
+        if length == 0 || self.mayTake(from: names[0], length: length) {
+            let reply = self.command.apply(self.arguments, on: names, in: &transaction)
+            if reply != .null, reply != .nullArray { self.reply = reply }
+        }
+        self.service.blocked.note(names[0], length: Self.length(of: &transaction.key))
+        return self.reply?.isError == true && !names.isOneKey ? .abandoned : .done
+    }
+
+    /// How many members a list or a sorted set has; 0 for anything else.
+    private static func length(of key: inout KeyState) -> Int {
+        key.kind.flatMap { $0.isQueue ? try? key.collection($0, byName: true).count(at: 0) : nil } ?? 0
+    }
+
+    /// Those who have waited longer get a member each: on this node in any case, on others if they come for it in time.
+    private func mayTake(from name: ObjectName, length: Int) -> Bool {
+        let (here, elsewhere) = self.service.blocked.ahead(of: self, on: name, most: length)
+        guard length > here else { return false }
+        guard length <= here + elsewhere else { return true }
+        let now = self.service.host.instant
+        let end = min(self.courtesyEnd ?? now.advanced(by: Self.courtesy), self.deadline ?? .distantFuture)
+        self.courtesyEnd = end
+        guard now >= end else { return false }
+        self.service.blocked.forgetOtherNodes(on: name)
+        return true
+    }
+
+    func finish(_ error: ExecutionError?) {
+        let name = self.sources[self.source]
+        if let error, error != .abandoned {
+            self.service.blocked.note(name, length: 1)
+            self.end(Reply(error))
+        } else if let reply = self.reply {
+            self.end(reply)
+        } else {
+            self.service.blocked.wake(name, before: self)
+            self.look(from: self.source + 1)
+        }
+    }
+
+    /// It has found nothing.
+    private func rest() {
+        self.isLooking = false
+        guard self.done != nil, !self.hasLeft else { return self.end(nil) }
+        if self.isWoken { return self.look() }
+        let now = self.service.host.instant
+        if let deadline = self.deadline, now >= deadline { return self.end(self.isForever ? nil : .nullArray) }
+        if self.courtesyEnd.map({ now >= $0 }) ?? false { self.courtesyEnd = nil }
+        // Its first look may have trusted what another client had seen.
+        let span = self.hasWaited || self.sources.count == 1 ? Self.interval : BlockedClients.trustSpan
+        let next = min(self.courtesyEnd ?? now.advanced(by: span), self.deadline ?? .distantFuture)
+        self.hasWaited = true
+        self.service.blocked.announce(self)
+        self.cancelTimer = self.service.host.schedule(after: next.since(now)) { [weak self] in self?.look() }
+    }
+
+    private func end(_ reply: Reply?) {
+        guard let done = self.done.take() else { return }
+        self.cancelTimer.take()?()
+        self.service.blocked.remove(self)
+        done(reply)
+    }
+}
+
+extension Client {
+    /// Lets the client wait until there is something to take; meanwhile nothing else of it is run.
+    func block(_ command: Command, _ arguments: Arguments, _ names: [ObjectName]) throws {
+        guard let seconds = Double(text: arguments[command.keys.countAt == nil ? arguments.count - 1 : 1]),
+            seconds.isFinite
+        else {
+            throw ReplyError("ERR timeout is not a float or out of range")
+        }
+        guard seconds >= 0 else { throw ReplyError("ERR timeout is negative") }
+        if command.keys.last != 2 {
+            // Without keys the handler only checks its arguments.
+            var transaction = Transaction(at: self.service.host.clusterTime)
+            if case .error(let text) = command.apply(arguments, on: [], in: &transaction) { throw ReplyError(text) }
+        }
+        let access = KeyAccess(names.isOneKey ? .queued : .update, names)
+        guard let pending = self.admit(access, .other, bytes: arguments.keptBytes, values: 0) else { return }
+        self.isHeldUp = true
+        self.schedule(
+            pending,
+            .job { done in
+                let blocked = BlockedClient(command, arguments, names, seconds: seconds, self.service) { reply in
+                    (self.blocked, self.isHeldUp) = (nil, false)
+                    if reply == nil {
+                        pending.isSilent = true
+                        self.connection?.endAfterReplies()
+                    }
+                    done(reply ?? .null)
+                }
+                self.blocked = blocked
+                blocked.begin()
+                if self.hasLeft { blocked.leave() } else if self.service.host.isStopping { self.hurry() }
+            })
+    }
+}

@@ -1,0 +1,195 @@
+import GyreBase
+import GyreCausality
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// The clients of a node that wait for something to take, each key's in their order, and what is known of those keys.
+///
+/// Whoever fills an empty list or sorted set reports that to all nodes, each of which wakes its first client; who leaves something wakes the next
+/// ones. Nodes also tell each other since when their first client waits. A message may be lost, so each client looks from time to time.
+final class BlockedClients {
+    /// For so long a key counts as empty, or as filled, without another read. A client with many keys would otherwise read all for each job.
+    static let trustSpan = TimeSpan.seconds(1)
+    /// The most keys of which anything is remembered.
+    private static let keysMax = 65_536
+    /// A client with more keys is not announced to other nodes, which would take a message for each key and job.
+    private static let announcedKeysMax = 8
+
+    /// The first client of another node: since when it waits, in the cluster's milliseconds.
+    private struct Rival {
+        let node: UInt64
+        let since: UInt64
+        let heardAt: Instant
+    }
+
+    private unowned let service: RedisService
+    private var waiting: [ObjectName: [BlockedClient]] = [:]
+    /// How many members a key had at least when it was last looked at.
+    private var lengths: [ObjectName: (length: Int, until: Instant)] = [:]
+    /// Who waits for the read of a key that is under way.
+    private var reads: [ObjectName: [(Result<Bool, Failure>) -> Void]] = [:]
+    private var rivals: [ObjectName: [Rival]] = [:]
+    /// How many wait.
+    private(set) var count = 0
+
+    init(_ service: RedisService) { self.service = service }
+
+    func add(_ client: BlockedClient) {
+        self.count += 1
+        for name in client.sources where self.waiting[name]?.last !== client {
+            self.waiting[name, default: []].append(client)
+        }
+    }
+
+    /// A client waits no more, and passes on what it has left.
+    func remove(_ client: BlockedClient) {
+        self.count -= 1
+        var filled: [ObjectName] = []
+        for name in client.sources {
+            let wasAnnounced = client.sources.count <= Self.announcedKeysMax && self.announced(on: name) === client
+            self.waiting[name]?.removeAll { $0 === client }
+            if self.waiting[name]?.isEmpty ?? false { self.waiting[name] = nil }
+            let isFilled = self.lengths[name]?.length ?? 0 > 0
+            if wasAnnounced { self.report(name, isFilled: isFilled) }
+            if isFilled { filled.append(name) }
+        }
+        for name in filled { self.wake(name) }
+    }
+
+    /// How many clients have waited longer for a key than this one, here and on other nodes.
+    func ahead(of client: BlockedClient, on name: ObjectName, most: Int) -> (here: Int, elsewhere: Int) {
+        let here = (self.waiting[name] ?? []).lazy.prefix { $0 !== client }.filter(\.hasWaited).prefix(most).count
+        return (
+            here,
+            (self.rivals[name] ?? []).count { $0.since < client.since || $0.since == client.since && !client.hasWaited }
+        )
+    }
+
+    /// Wakes as many clients as the key is known to have members.
+    func wake(_ name: ObjectName, before client: BlockedClient? = nil) {
+        let clients = (self.waiting[name] ?? []).lazy.prefix { $0 !== client }.prefix(self.lengths[name]?.length ?? 0)
+        for client in Array(clients) { client.wake() }
+    }
+
+    // MARK: - Which keys have something
+
+    /// A key was seen with so many members.
+    func note(_ name: ObjectName, length: Int) {
+        let entry = (length, self.service.host.instant.advanced(by: Self.trustSpan))
+        if let place = self.lengths.index(forKey: name) {
+            self.lengths.values[place] = entry
+        } else if self.lengths.count < Self.keysMax || length > 0 && self.waiting[name] != nil {
+            self.lengths[name.copied] = entry
+        }
+    }
+
+    /// Finds the first of these keys that may have something; reads those before it of which nothing is known, all at once.
+    func findFilled(_ names: ArraySlice<ObjectName>, then: @escaping (Result<Int?, Failure>) -> Void) {
+        let now = self.service.host.instant
+        var (unknown, first, failure) = ([Int](), Int?.none, Failure?.none)
+        for place in names.indices where first == nil {
+            guard let (length, until) = self.lengths[names[place]], now < until else {
+                unknown.append(place)
+                continue
+            }
+            if length > 0 { first = place }
+        }
+        Fanout.run(unknown.count) { part, fanout in
+            self.read(names[unknown[part]]) { result in
+                switch result {
+                case .success(let isFilled): if isFilled { first = min(first ?? .max, unknown[part]) }
+                case .failure(let error): failure = error
+                }
+                if result != .success(false) { fanout.stop() }
+                fanout.end()
+            }
+        } finish: {
+            then(failure.map { .failure($0) } ?? .success(first))
+        }
+    }
+
+    private func read(_ name: ObjectName, then: @escaping (Result<Bool, Failure>) -> Void) {
+        self.reads[name, default: []].append(then)
+        guard self.reads[name]?.count == 1 else { return }
+        self.lengths[name] = nil
+        self.service.executor.read(name, headOnly: true) { result in
+            // What was reported meanwhile is newer.
+            if self.lengths[name] == nil, case .success(let key) = result {
+                self.note(name, length: key.exists ? 1 : 0)
+            }
+            let isFilled = result.map { $0.exists || self.lengths[name]?.length ?? 0 > 0 }
+            for then in self.reads.removeValue(forKey: name) ?? [] { then(isFilled) }
+        }
+    }
+
+    /// A client of this node has filled a key.
+    func onFilled(_ name: ObjectName) {
+        self.report(name, isFilled: true)
+        self.noteFilled(name)
+    }
+
+    private func noteFilled(_ name: ObjectName) {
+        guard self.waiting[name] != nil || self.lengths[name] != nil || self.reads[name] != nil else { return }
+        self.note(name, length: max(1, self.lengths[name]?.length ?? 0))
+        self.wake(name)
+    }
+
+    // MARK: - Other nodes
+
+    private func announced(on name: ObjectName) -> BlockedClient? {
+        self.waiting[name]?.first { $0.hasWaited && $0.sources.count <= Self.announcedKeysMax }
+    }
+
+    /// A client has found nothing.
+    func announce(_ client: BlockedClient) {
+        guard client.sources.count <= Self.announcedKeysMax else { return }
+        for name in client.sources where self.announced(on: name) === client { self.report(name, isFilled: false) }
+    }
+
+    /// Says to all nodes who waits here for a key, and whether there may be something to take.
+    private func report(_ name: ObjectName, isFilled: Bool) {
+        guard self.service.host.peerCount > 0 else { return }
+        var writer = ByteWriter()
+        name.encode(into: &writer)
+        writer.writeInteger(self.service.host.nodeID.rawValue)
+        writer.writeInteger(self.announced(on: name)?.since ?? 0)
+        writer.writeInteger(isFilled ? 1 as UInt8 : 0)
+        self.service.send(writer.finish(), on: .filled)
+    }
+
+    /// What another node has reported. Older programs say no more than the name of what was filled.
+    func receive(_ message: ByteBuffer) {
+        var reader = ByteReader(message)
+        guard let name = try? ObjectName(decoding: &reader) else { return }
+        var hasRivalGone = false
+        if let node = try? reader.readFixed(as: UInt64.self), let since = try? reader.readFixed(as: UInt64.self) {
+            var rivals = self.rivals.removeValue(forKey: name) ?? []
+            hasRivalGone = rivals.contains { $0.node == node && $0.since != since }
+            rivals.removeAll { $0.node == node }
+            if since > 0, rivals.count <= self.service.host.peerCount {
+                rivals.append(Rival(node: node, since: since, heardAt: self.service.host.instant))
+            }
+            if !rivals.isEmpty, self.rivals.count < Self.keysMax { self.rivals[name.copied] = rivals }
+        }
+        if (try? reader.readFixed(as: UInt8.self)) != 0 {
+            self.noteFilled(name)
+        } else if hasRivalGone {
+            self.wake(name)
+        }
+    }
+
+    /// Their clients have not come for what was left to them.
+    func forgetOtherNodes(on name: ObjectName) { self.rivals[name] = nil }
+
+    /// Forgets what is out of date.
+    func sweep(at now: Instant) {
+        self.lengths = self.lengths.filter {
+            now < $0.value.until || $0.value.length > 0 && self.waiting[$0.key] != nil
+        }
+        self.rivals = self.rivals.compactMapValues { all in
+            let left = all.filter { now.since($0.heardAt) < BlockedClient.interval * 2 }
+            return left.isEmpty ? nil : left
+        }
+    }
+}

@@ -1,0 +1,187 @@
+import GyreBase
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// Running commands in their turn, and sending replies in their order.
+extension Client {
+    // MARK: - Entering
+
+    /// Replies to a command that asks the node nothing.
+    package func reply(_ reply: Reply) {
+        guard !self.pipeline.isEmpty else {
+            if !self.state.isSilent { self.connection?.write(reply, self.state.version) }
+            return
+        }
+        // A client can have anything sent back to it, so this is charged like a value. What tells of something that was done, such as
+        // `QUEUED` or the head of an `EXEC`, is no longer than a refusal and always goes out.
+        let bytes = reply.bytesExpected
+        self.append(
+            bytes > Reservation.itemBytes && !self.service.requests.admits(bytes) ? .overloaded : reply, charged: true)
+    }
+
+    /// Puts a reply behind those that are waited for.
+    @discardableResult
+    func append(_ reply: Reply, charged isCharged: Bool = false) -> PendingCommand {
+        let bytes = reply.bytesExpected
+        let command = PendingCommand(.none, .other, bytes: isCharged ? bytes : 0, of: self)
+        (command.reply, command.replyBytes) = (reply, bytes)
+        self.heldBytes += bytes
+        self.pipeline.append(command)
+        return command
+    }
+
+    /// Keeps the place of a reply that comes later; returns what takes it. With `holdsUp` no further command is run until then.
+    package func replyLater(version: ProtocolVersion? = nil, holdsUp: Bool = false) -> (Reply) -> Void {
+        let command = PendingCommand(.none, .other, bytes: 0, version: version, of: self)
+        self.pipeline.append(command)
+        if holdsUp { self.isHeldUp = true }
+        return { reply in
+            if holdsUp { self.isHeldUp = false }
+            self.complete(command, reply)
+        }
+    }
+
+    /// Gives a job its place in the pipeline.
+    func enter(
+        _ access: KeyAccess, _ operation: OperationKind, bytes: Int, values: Int = 0, _ job: @escaping Command.Job
+    ) {
+        guard let command = self.admit(access, operation, bytes: bytes, values: values) else { return }
+        self.schedule(command, .job(job))
+    }
+
+    /// The same for a plain `GET` or `SET`.
+    func enter(_ request: ClientRequest, _ row: Command, _ arguments: Arguments, _ name: ObjectName) {
+        let isWrite = row.flags.contains(.write)
+        let access = KeyAccess(isWrite ? .write : .read, name)
+        guard let command = self.admit(access, row.operation, bytes: request.valueBytes, values: isWrite ? 0 : 1) else {
+            return
+        }
+        if isWrite, arguments.count == 3 { command.written = arguments[2] }
+        guard let written = self.schedule(command, .plain(request, row, arguments))?.written, !isWrite else { return }
+        // It shows what that `SET` writes, and so nothing has to wait for it.
+        self.pipeline.touch(command, .none)
+        (command.readsEarlierWrite, command.replyBytes, command.values) = (true, written.readableBytes, 0)
+        self.heldBytes += written.readableBytes
+        self.expectedValues -= 1
+    }
+
+    /// Nil where there is no memory for it, which is then its reply.
+    func admit(_ access: KeyAccess, _ operation: OperationKind, bytes: Int, values: Int) -> PendingCommand? {
+        guard self.service.requests.admits(bytes) else {
+            if access.isWrite { self.filling?.hasFailed = true }
+            self.reply(.overloaded)
+            return nil
+        }
+        let command = PendingCommand(access, operation, bytes: bytes, of: self)
+        (command.values, command.stages) = (values, self.filling)
+        self.pipeline.append(command)
+        self.expectedValues += values
+        if command.outlivesClient { self.outliving += 1 }
+        return command
+    }
+
+    /// Begins a command, or lets it wait; returns the command that it waits for.
+    @discardableResult
+    func schedule(_ command: PendingCommand, _ start: PendingCommand.Start) -> PendingCommand? {
+        if let stages = command.stages, !stages.add(command) {
+            command.start = start
+            return nil
+        }
+        guard let blocker = self.pipeline.blocker(of: command) else {
+            self.start(command, start)
+            return nil
+        }
+        command.start = start
+        blocker.followers.append(command)
+        return blocker
+    }
+
+    private func start(_ command: PendingCommand, _ start: PendingCommand.Start) {
+        switch start {
+        case .job(let job):
+            job { reply in
+                if command.values > 0 { self.pace.note(reply.bytesExpected) }
+                self.complete(command, reply)
+            }
+        case .plain(let request, let row, let arguments):
+            self.service.ask(request) { response in
+                self.pace.note(response)
+                let response = self.service.host.bounded(response)
+                if let reply = Reply(plain: response) { return self.complete(command, reply, response) }
+                CommandWork.run(row, arguments, request.name.map { [$0] } ?? [], self.service) {
+                    self.complete(command, $0.reply)
+                }
+            }
+        }
+    }
+
+    /// Begins a command that has waited, unless it has to wait for another one.
+    func resume(_ command: PendingCommand) {
+        guard command.start != nil else { return }
+        if let next = self.pipeline.blocker(of: command) { return next.followers.append(command) }
+        command.startedAt = self.service.host.instant
+        if let start = command.start.take() { self.start(command, start) }
+    }
+
+    // MARK: - Ending
+
+    func complete(_ command: PendingCommand, _ reply: Reply, _ response: ClientResponse? = nil) {
+        guard self.pipeline.contains(command), case .none = command.reply else { return }
+        let host = self.service.host
+        self.pipeline.touch(command, .none)
+        self.expectedValues -= command.values
+        self.heldBytes -= command.replyBytes
+        host.record(
+            command.operation, response, isError: reply.isError, bytes: command.request.bytes,
+            took: host.instant.since(command.startedAt))
+        (command.request.bytes, command.start) = (0, nil)
+        let written = command.written.take()
+        if command === self.pipeline.first {
+            self.send(reply, of: command)
+            while let next = self.pipeline.first, let reply = next.reply {
+                self.heldBytes -= next.replyBytes
+                self.send(reply, of: next)
+            }
+        } else {
+            (command.reply, command.replyBytes) = (reply, reply.bytesExpected)
+            self.heldBytes += command.replyBytes
+        }
+        for follower in command.followers.takeAll() {
+            if follower.readsEarlierWrite {
+                self.read(follower, written: reply.isError ? nil : written)
+            } else {
+                self.resume(follower)
+            }
+        }
+        guard command.outlivesClient, self.outliving > 0 else { return }
+        self.outliving -= 1
+        if let stages = command.stages.take() { self.noteEnd(of: command, reply, in: stages) }
+        if self.outliving == 0, !self.isConnected { self.dropPending() }
+    }
+
+    /// The `SET` before a `GET` of its key is over.
+    private func read(_ command: PendingCommand, written: ByteBuffer?) {
+        if let written { return self.complete(command, .bulk(written)) }
+        guard self.pipeline.contains(command) else { return }
+        // The write did not happen, or not for certain: the read has to be done. It must not show what came behind it.
+        self.heldBytes -= command.replyBytes
+        (command.readsEarlierWrite, command.replyBytes) = (false, 0)
+        guard !self.pipeline.isOvertaken(command) else {
+            return self.complete(
+                command, .error("ERR the write before this read has failed, and a later write followed it; read again"))
+        }
+        self.pipeline.touch(command, command.access)
+        self.resume(command)
+    }
+
+    /// Sends the reply of the first command, and of those that were refused behind it.
+    private func send(_ reply: Reply, of command: PendingCommand) {
+        self.pipeline.removeFirst()
+        if command.isSilent { self.connection?.wake() } else { self.connection?.write(reply, command.version) }
+        if command.releasesMessages { self.releaseMessages() }
+        guard command.refusedBehind > 0 else { return }
+        self.heldBytes -= command.refusedBehind * Reply.overloaded.bytesExpected
+        self.connection?.writeOverloaded(times: command.refusedBehind)
+    }
+}

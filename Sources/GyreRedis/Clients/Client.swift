@@ -1,0 +1,260 @@
+package import GyreBase
+import GyreCausality
+package import GyreData
+import GyreMessages
+import NIOCore
+
+/// One Redis client of a node, without its socket: takes commands, and hands replies to its connection in their order.
+///
+/// Commands that arrive together run together, and a client reads its own writes (`Pipeline`).
+package final class Client {
+    let service: RedisService
+    /// Nil once the client is gone.
+    private(set) var connection: (any Connection)?
+    /// What the client has chosen.
+    package var state: ClientState
+    var pipeline = Pipeline()
+    /// What its requests take of the node's memory.
+    package let requests: Account
+    /// For commands that wait for `EXEC`, and watched keys.
+    private var queued: Reservation
+    /// Bytes of replies that are known and wait for an earlier one.
+    package internal(set) var heldBytes = 0
+    /// Values that are likely to be in the replies that are waited for.
+    package internal(set) var expectedValues = 0 {
+        didSet {
+            if self.expectedValues != oldValue {
+                self.service.host.expect(values: self.expectedValues, inPlaceOf: oldValue)
+            }
+        }
+    }
+    /// How long those values are likely to be.
+    package var pace = AnswerPace()
+    /// Whether something is under way beside which no further command may be run.
+    package internal(set) var isHeldUp = false
+    /// Its last command, and when that came.
+    package private(set) var last: (command: Command?, at: Instant)
+    /// What followed its last command, if that takes subcommands.
+    private var subcommand: String?
+    /// The `EXEC` whose commands are being entered, where each runs by itself.
+    var filling: ExecStages?
+    /// Commands that are not over and are done though the client is gone.
+    package internal(set) var outliving = 0 { didSet { self.service.outliving += self.outliving - oldValue } }
+    /// What it waits for with a command such as `BLPOP`.
+    var blocked: BlockedClient?
+    /// Whether the client has said that it has no more to say.
+    private(set) var hasLeft = false
+    /// What it has subscribed to; nil if it never has.
+    var subscriber: Subscriber?
+
+    /// `number` counts the connections of the node.
+    package init(number: UInt64, of service: RedisService, over connection: any Connection) {
+        (self.service, self.connection, self.last) = (service, connection, (nil, service.host.instant))
+        self.state = ClientState(number: number, client: service.clientNumber)
+        self.requests = Account(most: .max, of: service.requests)
+        self.queued = Reservation(in: self.requests)
+    }
+
+    var isConnected: Bool { self.connection != nil }
+    /// How many replies are not sent yet.
+    package var pendingCount: Int { self.pipeline.count }
+    /// Whether it waits in a command such as `BLPOP`.
+    package var isBlocked: Bool { self.blocked != nil }
+    /// Its last command as `CLIENT LIST` shows it.
+    package var lastCommandName: String {
+        guard let command = self.last.command else { return "NULL" }
+        return command.name + (command.flags.contains(.container) ? self.subcommand.map { "|" + $0 } ?? "" : "")
+    }
+    /// Whether a `GET` may be replied to without the client: nothing is before it, and it means what it always means.
+    package var isIdle: Bool {
+        self.pipeline.isEmpty && self.state.queue == nil && self.state.watch == nil && !self.state.isSilent
+            && !self.isSubscribed
+    }
+
+    // MARK: - Commands
+
+    /// A command has come, nil for an unknown one; `run` or a refusal follows.
+    package func begin(_ command: Command?, at now: Instant) {
+        self.state.beginCommand()
+        self.last = (command, now)
+    }
+
+    /// Runs the command, or keeps it for `EXEC`.
+    package func run(_ command: Command?, _ arguments: Arguments) {
+        do {
+            if let reply = self.replyAsSubscriber(command, arguments) { return self.reply(reply) }
+            guard let command else { throw Self.unknown(arguments) }
+            guard command.accepts(arguments.count) else { throw ReplyError.arity(arguments) }
+            if command.flags.contains(.container) {
+                self.subcommand =
+                    arguments.count > 1 ? arguments.shown(1, 16).lowercased().filter { $0.isASCII && $0 > " " } : nil
+            }
+            if self.state.queue != nil, command.isQueued {
+                try self.enqueue(command, arguments)
+            } else {
+                try self.dispatch(command, arguments)
+            }
+        } catch { self.refuse(Reply(thrown: error)) }
+        self.chargeQueue()
+    }
+
+    /// Refuses the command. A transaction that it is part of is not run.
+    package func refuse(_ reply: Reply) {
+        self.state.queue?.isBroken = true
+        self.chargeQueue()
+        self.reply(reply)
+    }
+
+    /// Whether a command of so many arguments and bytes is refused for lack of memory before it is looked at.
+    package func lacksRoom(for command: Command?, count: Int, bytes: Int) -> Bool {
+        guard !self.service.requests.admits(bytes + (count + 1) * Reservation.itemBytes, after: self.queued.bytes)
+        else { return false }
+        return count >= 1_024 || command === Transactions.watch
+            || self.state.queue?.isBroken == false && command?.isQueued == true
+    }
+
+    /// Refuses the command as `-OVERLOADED`. When it comes to this there are many, so each costs as little as can be.
+    package func shed(_ command: Command?) {
+        if command === Transactions.watch, self.state.queue == nil { self.watch.isBroken = true }
+        self.state.queue?.isBroken = true
+        self.chargeQueue()
+        guard !self.state.isSilent else { return }
+        guard let last = self.pipeline.last else { return self.connection?.writeOverloaded(times: 1) ?? () }
+        last.refusedBehind += 1
+        self.heldBytes += Reply.overloaded.bytesExpected
+    }
+
+    /// Counts what waits for `EXEC`, and the watched keys.
+    func chargeQueue() { self.queued.bytes = (self.state.queue?.keptBytes ?? 0) + (self.state.watch?.keptBytes ?? 0) }
+
+    private static func unknown(_ arguments: Arguments) -> ReplyError {
+        let shown = (1..<max(1, min(arguments.count, 20))).map { "'\(arguments.shown($0, 128))' " }
+        return ReplyError(
+            "ERR unknown command '\(arguments.shown(0, 128))', with args beginning with: \(shown.joined())")
+    }
+
+    /// Begins a command whose arity is right, by the kind of its handler.
+    func dispatch(_ command: Command, _ arguments: Arguments) throws {
+        switch command.handler {
+        case .data: try self.dispatchData(command, arguments)
+        case .client(let run): if let reply = try run(arguments, self) { self.reply(self.bounded(reply)) }
+        case .server(let prepare):
+            let (job, names) = (try prepare(arguments, self), try command.names(arguments, in: self.state.bucket))
+            guard !command.flags.contains(.write) else {
+                return self.enter(
+                    KeyAccess(.update, names), command.isFlush ? .delete : .put, bytes: arguments.keptBytes, job)
+            }
+            // A walk counts as so many values that nothing else is begun meanwhile.
+            let values = names.isEmpty ? 128 : 1
+            self.enter(
+                KeyAccess(.read, names), names.isEmpty ? .other : .get, bytes: arguments.keptBytes, values: values
+            ) { done in
+                job { done(self.bounded($0)) }
+            }
+        case .script(let isHash):
+            let script = try Script(
+                arguments, isHash: isHash, isReadOnly: command.flags.contains(.readOnly), self.state)
+            self.enter(
+                Batch([.script(script)], isReadOnly: script.isReadOnly, self.service), isExec: false,
+                bytes: arguments.keptBytes)
+        case .publish:
+            let (service, arguments) = (self.service, arguments)
+            func publish() -> Reply {
+                defer { service.publish(arguments[2], on: arguments[1]) }
+                return .count(service.subscribers(of: arguments[1]))
+            }
+            guard self.pipeline.isEmpty, self.filling == nil else {
+                return self.enter(KeyAccess(.publish, []), .other, bytes: arguments.keptBytes) { $0(publish()) }
+            }
+            self.reply(publish())
+        }
+    }
+
+    private func dispatchData(_ command: Command, _ arguments: Arguments) throws {
+        let names = try command.names(arguments, in: self.state.bucket)
+        let isWrite = command.flags.contains(.write)
+        if command.flags.contains(.blocking), self.filling == nil { return try self.block(command, arguments, names) }
+        if command.flags.contains(.perKey), names.count > 1 || command.plain != nil {
+            return try self.enter(PerKeyCommand(command, arguments, names, self))
+        }
+        if let request = try self.plainRequest(command, arguments, names) {
+            return self.enter(request, command, arguments, names[0])
+        }
+        guard !names.isEmpty else {
+            var transaction = Transaction(at: self.service.host.clusterTime)
+            return self.reply(self.bounded(command.apply(arguments, on: [], in: &transaction)))
+        }
+        guard !isWrite || names.count <= Executor.locksMax else {
+            throw ReplyError("ERR a command locks at most \(Executor.locksMax) keys")
+        }
+        let (access, watch) = (
+            KeyAccess(!isWrite ? .read : names.isOneKey ? .queued : .update, names), self.state.watch
+        )
+        self.enter(access, command.operation, bytes: arguments.keptBytes, values: names.count) { done in
+            CommandWork.run(command, arguments, names, watch: watch, self.service) { done($0.reply) }
+        }
+    }
+
+    /// The request that does without the executor. A client that watches keys has none for reads, since its watch has to see them.
+    func plainRequest(_ command: Command, _ arguments: Arguments, _ names: [ObjectName]) throws -> ClientRequest? {
+        guard let plain = command.plain, self.state.watch == nil || command.flags.contains(.write) else { return nil }
+        return try plain(arguments, names[0], self)
+    }
+
+    /// A put over whatever is there.
+    func put(_ value: ByteBuffer, under name: ObjectName, ttl: UInt64?) -> ClientRequest {
+        .put(
+            PutRequest(id: self.state.nextID(), name: name, seen: .overwrite, value: value, timeToLiveMilliseconds: ttl)
+        )
+    }
+
+    /// Deletes what buckets hold, once that is in the audit log.
+    func flush(_ buckets: [ByteBuffer], isAsync: Bool) -> Command.Job {
+        { [connection = self.connection, service = self.service] done in
+            guard let connection else { return Flush.begin(buckets, isAsync: isAsync, service, done) }
+            connection.audit(flushOf: buckets) { failure in
+                if let failure {
+                    done(.error("ERR \(failure)"))
+                } else {
+                    Flush.begin(buckets, isAsync: isAsync, service, done)
+                }
+            }
+        }
+    }
+
+    /// The reply of a command that has changed nothing, if there is memory for it.
+    private func bounded(_ reply: Reply) -> Reply {
+        self.service.memory.hasRoom(for: reply.bytesExpected) ? reply : .overloaded
+    }
+
+    // MARK: - The end
+
+    /// The client has no more to say. One that has closed its side looks the same as one that was killed, so it waits for nothing any more.
+    package func leave() {
+        self.hasLeft = true
+        self.blocked?.leave()
+    }
+
+    /// Lets a blocked client look a last time; the node stops.
+    package func hurry() { self.blocked?.hurry() }
+
+    /// The client is gone. What has begun comes to its end, and so does an `EXEC`.
+    package func disconnect() {
+        self.unsubscribeFromAll()
+        (self.connection, self.hasLeft, self.state.queue, self.state.watch) = (nil, true, nil, nil)
+        self.chargeQueue()
+        self.blocked?.cancel()
+        if self.outliving == 0 { self.dropPending() }
+    }
+
+    /// Forgets the commands whose replies are not sent.
+    package func dropPending() {
+        self.pipeline.removeAll()
+        (self.expectedValues, self.heldBytes, self.outliving) = (0, 0, 0)
+    }
+}
+
+extension Command {
+    /// What a command with a data handler counts as.
+    var operation: OperationKind { self.flags.contains(.deletes) ? .delete : self.flags.contains(.write) ? .put : .get }
+}

@@ -1,0 +1,76 @@
+import GyreBase
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// One data command as a transaction.
+final class CommandWork: Work {
+    typealias Outcome = Result<Reply, ExecutionError>
+
+    private let command: Command
+    private let arguments: Arguments
+    private let names: [ObjectName]
+    private let mode: Executor.Mode
+    /// Is shown what a read finds.
+    private let watch: Watch?
+    private let memory: any Memory
+    private let done: (Outcome) -> Void
+    private var reply = Reply.null
+    /// For a long reply, until the write is done.
+    private var reservation: Reservation?
+
+    private init(
+        _ command: Command, _ arguments: Arguments, _ names: [ObjectName], _ watch: Watch?, _ memory: any Memory,
+        _ done: @escaping (Outcome) -> Void
+    ) {
+        let flags = command.flags(for: arguments)
+        var mode: Executor.Mode = !flags.contains(.write) ? .readOnly : names.isOneKey ? [] : .exclusive
+        if flags.contains(.headOnly) { mode.insert(.headOnly) }
+        (self.command, self.arguments, self.names, self.mode) = (command, arguments, names, mode)
+        (self.watch, self.memory, self.done) = (watch, memory, done)
+    }
+
+    /// `done` is called once.
+    static func run(
+        _ command: Command, _ arguments: Arguments, _ names: [ObjectName], watch: Watch? = nil, _ service: RedisService,
+        done: @escaping (Outcome) -> Void
+    ) {
+        let work = CommandWork(command, arguments, names, watch, service.memory, done)
+        service.executor.run(work, on: names, work.mode)
+    }
+
+    func apply(to transaction: inout Transaction) -> Progress {
+        let isRead = self.mode.contains(.readOnly)
+        if isRead { self.watch?.observe(transaction.keys) }
+        // A command that hands a long value back is not done where there is no memory for that.
+        let value = transaction.keys[0].kind == nil ? transaction.keys[0].bytes : 0
+        let before = isRead || self.memory.hasRoom(for: value) ? nil : transaction
+        self.reply = self.command.apply(self.arguments, on: self.names, in: &transaction)
+        if isRead || value > Reservation.freeBytes {
+            let bytes = self.reply.bytesExpected
+            if !self.memory.hasRoom(for: bytes), isRead || before != nil {
+                self.reply = .overloaded
+                if let before { transaction = before }
+            } else if !isRead {
+                self.reservation = Reservation(bytes, in: self.memory)
+            }
+        }
+        // It may have changed one key before it failed at another.
+        return self.reply.isError && self.mode.contains(.exclusive) ? .abandoned : .done
+    }
+
+    func finish(_ error: ExecutionError?) {
+        self.reservation = nil
+        if let error, error != .abandoned { self.done(.failure(error)) } else { self.done(.success(self.reply)) }
+    }
+}
+
+extension Result<Reply, ExecutionError> {
+    /// What the client is told.
+    var reply: Reply {
+        switch self {
+        case .success(let reply): reply
+        case .failure(let error): Reply(error)
+        }
+    }
+}

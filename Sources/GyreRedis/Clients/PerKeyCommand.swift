@@ -1,0 +1,129 @@
+import GyreBase
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// `MGET`, `MSET`, `DEL` or `EXISTS` outside a transaction: one command for each key, side by side and not isolated, whose replies are joined.
+final class PerKeyCommand {
+    fileprivate let command: Command
+    fileprivate let arguments: Arguments
+    fileprivate let names: [ObjectName]
+    /// The places among `names` that are run. Of several writes of one key only the last counts.
+    private let parts: [Int]
+    private let client: Client
+    private let watch: Watch?
+    private var replies: [Reply] = []
+    private var errors: [ExecutionError] = []
+    private var hasWritten = false
+    /// What ends the command, other than a failure of the store.
+    private var refusal: Reply?
+    /// For the values that were read so far.
+    private var reservation: Reservation
+    private var isExceeding = false
+
+    init(_ command: Command, _ arguments: Arguments, _ names: [ObjectName], _ client: Client) throws {
+        guard (arguments.count - 1) % command.keys.step == 0 else { throw ReplyError.arity(arguments) }
+        (self.command, self.arguments, self.names, self.client, self.watch) = (
+            command, arguments, names, client, client.state.watch
+        )
+        self.reservation = Reservation(in: client.service.memory)
+        var seen: Set<ObjectName> = []
+        self.parts =
+            command.flags.contains(.write)
+            ? names.indices.reversed().filter { seen.insert(names[$0]).inserted }.reversed() : Array(names.indices)
+    }
+
+    /// Whether its reply is the values of its keys.
+    fileprivate var listsValues: Bool { self.command.flags.isDisjoint(with: [.write, .headOnly]) }
+
+    fileprivate func run(done: @escaping (Reply) -> Void) {
+        self.replies = Array(repeating: .null, count: self.parts.count)
+        Fanout.run(self.parts.count, bringingValues: self.listsValues) { part, fanout in
+            self.run(self.parts[part]) { outcome in
+                let bytes = self.keep(outcome, of: part)
+                // What is there already is let go at once; what is on its way is waited for, and let go as well.
+                if self.refusal != nil || !self.errors.isEmpty {
+                    self.release()
+                    fanout.stop()
+                }
+                fanout.end(bytes: bytes)
+            }
+        } finish: {
+            let reply =
+                ExecutionError.ofWrites(self.errors, hasWritten: self.hasWritten).map(Reply.init) ?? self.refusal
+                ?? self.joined
+            self.release()
+            done(reply)
+        }
+    }
+
+    private func run(_ place: Int, done: @escaping (CommandWork.Outcome) -> Void) {
+        let (step, names, service) = (self.command.keys.step, [self.names[place]], self.client.service)
+        let arguments = Arguments(
+            [self.arguments[0]] + (1 + place * step..<1 + (place + 1) * step).map { self.arguments[$0] })
+        guard self.watch == nil || !self.listsValues,
+            let request = try? self.command.plain?(arguments, names[0], self.client)
+        else {
+            return CommandWork.run(self.command, arguments, names, watch: self.watch, service, done: done)
+        }
+        service.ask(request) { response in
+            if case .failed(let failure) = response { return done(.failure(.failed(failure))) }
+            done(.success(Reply(plain: response) ?? .null))
+        }
+    }
+
+    /// Returns the bytes that the part has brought.
+    private func keep(_ outcome: CommandWork.Outcome, of part: Int) -> Int {
+        guard case .success(var reply) = outcome else {
+            if case .failure(let error) = outcome { self.errors.append(error) }
+            return 0
+        }
+        if case .array(let one) = reply { reply = one[0] }
+        if self.command.flags.contains(.write), reply != .integer(0) { self.hasWritten = true }
+        guard self.refusal == nil, self.errors.isEmpty else { return 0 }
+        let bytes = self.listsValues ? reply.bytesExpected : 0
+        if reply.isError {
+            self.refusal = reply
+        } else if self.reservation.bytes + bytes > RedisService.replyBytesMax {
+            self.refusal = .error("TOOLARGE the values have more than \(RedisService.replyBytesMax) bytes; use GET")
+        } else if self.take(bytes) {
+            self.replies[part] = reply
+        } else {
+            self.refusal = .overloaded
+        }
+        return bytes
+    }
+
+    private func take(_ bytes: Int) -> Bool {
+        let service = self.client.service
+        if !self.isExceeding {
+            if self.reservation.grow(by: bytes) { return true }
+            guard service.memory.left > 0, !service.isExceedingMemory else { return false }
+            (self.isExceeding, service.isExceedingMemory) = (true, true)
+        }
+        self.reservation.bytes += bytes
+        return true
+    }
+
+    private func release() {
+        if self.isExceeding { self.client.service.isExceedingMemory = false }
+        (self.replies, self.reservation.bytes, self.isExceeding) = ([], 0, false)
+    }
+
+    private var joined: Reply {
+        if self.listsValues { return .array(self.replies) }
+        guard case .integer = self.replies[0] else { return self.replies[0] }
+        return .count(self.replies.count { $0 == .integer(1) })
+    }
+}
+
+extension Client {
+    /// Gives such a command its place in the pipeline.
+    func enter(_ split: PerKeyCommand) {
+        let command = split.command
+        let mode: KeyAccess.Mode = !command.flags.contains(.write) ? .read : command.plain == nil ? .update : .write
+        self.enter(
+            KeyAccess(mode, split.names), command.operation, bytes: split.arguments.keptBytes,
+            values: mode == .write ? 0 : split.names.count, split.run)
+    }
+}

@@ -1,0 +1,193 @@
+import GyreBase
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// What a command touches, to tell which commands of one connection may run at the same time.
+struct KeyAccess {
+    /// What it does to a key.
+    enum Mode {
+        case none, read
+        /// Writes without a lock.
+        case write
+        /// Writes one key, through that key's queue in the executor.
+        case queued
+        /// Any other write.
+        case update
+        /// Sends a message, once all earlier writes are over. No later command waits for it but another message.
+        case publish
+    }
+
+    let mode: Mode
+    /// The token of its key; nil for several keys or all.
+    let token: UInt64?
+
+    /// Touches no key.
+    static let none = KeyAccess(.none, [])
+
+    init(_ mode: Mode, _ name: ObjectName) { (self.mode, self.token) = (mode, name.token.rawValue) }
+    /// No names stand for all.
+    init(_ mode: Mode, _ names: [ObjectName]) {
+        (self.mode, self.token) = (mode, names.isOneKey ? names[0].token.rawValue : nil)
+    }
+
+    var isWrite: Bool { self.mode == .write || self.mode == .update || self.mode == .queued }
+
+    /// Whether it has to follow `other`, since their order can be told from the outside. Plain writes of one key stay in order by themselves, as they
+    /// go the same way to the same disk, and so do queued ones.
+    func concerns(_ other: KeyAccess) -> Bool {
+        switch (self.mode, other.mode) {
+        case (.publish, _): return other.isWrite || other.mode == .publish
+        case (.none, _), (_, .none), (_, .publish), (.read, .read), (.write, .write), (.queued, .queued): return false
+        case (.read, _), (.write, _), (.update, _), (.queued, _): break
+        }
+        if let token = self.token, let otherToken = other.token { return token == otherToken }
+        return true
+    }
+}
+
+extension [ObjectName] {
+    /// Whether it names one key, however often.
+    var isOneKey: Bool { self.count == 1 || !self.isEmpty && self.allSatisfy { $0 == self[0] } }
+}
+
+/// A command that is not over, or whose reply waits for an earlier one.
+final class PendingCommand {
+    /// What is done when its turn has come.
+    enum Start {
+        /// The request that a command's row has for these arguments.
+        case plain(ClientRequest, Command, Arguments)
+        case job(Command.Job)
+    }
+
+    let access: KeyAccess
+    let operation: OperationKind
+    /// What the client spoke when it asked; it may have changed that since.
+    let version: ProtocolVersion
+    /// Its place among all commands of the connection.
+    var number: UInt32 = 0
+    var request: Reservation
+    /// Values that are likely to be in the reply, or on their way because of it.
+    var values = 0
+    /// Bytes of the reply, as far as it is known.
+    var replyBytes = 0
+    var startedAt: Instant
+    /// Nil once it has begun.
+    var start: Start?
+    /// Commands that wait until this one is over.
+    var followers: [PendingCommand] = []
+    /// What a plain `SET` writes, for reads that come behind it.
+    var written: ByteBuffer?
+    /// Whether it reads what an earlier `SET` writes, and gets that one's value as its reply.
+    var readsEarlierWrite = false
+    /// Whether its client wants no reply.
+    var isSilent: Bool
+    /// Whether messages that were held back go out behind it.
+    var releasesMessages = false
+    /// Commands behind this one that were refused at once.
+    var refusedBehind = 0
+    /// The `EXEC` that it is a command of, where each runs by itself.
+    var stages: ExecStages?
+    /// Nil while it is not over.
+    var reply: Reply?
+
+    /// Whether it is done though its client is gone by its turn: the rest of an `EXEC`, and a message.
+    var outlivesClient: Bool { self.stages != nil || self.access.mode == .publish }
+
+    init(
+        _ access: KeyAccess, _ operation: OperationKind, bytes: Int, version: ProtocolVersion? = nil, of client: Client
+    ) {
+        (self.access, self.operation, self.version) = (access, operation, version ?? client.state.version)
+        (self.startedAt, self.isSilent) = (client.service.host.instant, client.state.isSilent)
+        self.request = Reservation(bytes, in: client.requests)
+    }
+}
+
+/// The commands of one connection whose replies are not sent yet, in the order in which they came. A value inside the client.
+///
+/// They run at the same time unless one could see, or be seen by, an earlier one: then it waits for that one, while those behind it go on.
+struct Pipeline {
+    private var commands = CircularBuffer<PendingCommand>(initialCapacity: 1)
+    /// By place, what a command touches; nothing once it is over. Apart from the commands, as every new one looks through it.
+    private var accesses = CircularBuffer<KeyAccess>(initialCapacity: 1)
+    /// The number of the first command.
+    private var head: UInt32 = 0
+    /// How many commands of each kind are not over.
+    private var (reads, writes, updates, queued) = (0, 0, 0, 0)
+
+    var count: Int { self.commands.count }
+    var isEmpty: Bool { self.commands.isEmpty }
+    var first: PendingCommand? { self.commands.first }
+    var last: PendingCommand? { self.commands.last }
+
+    mutating func append(_ command: PendingCommand) {
+        command.number = self.head &+ UInt32(self.commands.count)
+        self.commands.append(command)
+        self.accesses.append(command.access)
+        self.count(command.access.mode, 1)
+    }
+
+    private func place(of command: PendingCommand) -> Int { Int(command.number &- self.head) }
+    func contains(_ command: PendingCommand) -> Bool { self.place(of: command) < self.commands.count }
+
+    /// Says what a command touches from now on.
+    mutating func touch(_ command: PendingCommand, _ access: KeyAccess) {
+        let place = self.place(of: command)
+        self.count(self.accesses[offset: place].mode, -1)
+        self.count(access.mode, 1)
+        self.accesses[offset: place] = access
+    }
+
+    private mutating func count(_ mode: KeyAccess.Mode, _ change: Int) {
+        switch mode {
+        case .none, .publish: break
+        case .read: self.reads += change
+        case .write: self.writes += change
+        case .update: self.updates += change
+        case .queued: self.queued += change
+        }
+    }
+
+    /// The latest earlier command that must be over before this one may begin.
+    @inline(__always)
+    func blocker(of command: PendingCommand) -> PendingCommand? {
+        let access = command.access
+        // For pipelines of one kind, without a look at each.
+        switch access.mode {
+        case .none: return nil
+        case .read: if self.writes + self.updates + self.queued == 0 { return nil }
+        case .write: if self.reads + self.updates + self.queued == 0 { return nil }
+        case .queued: if self.reads + self.writes + self.updates == 0 { return nil }
+        case .update, .publish: break
+        }
+        var place = self.place(of: command)
+        while place > 0 {
+            place -= 1
+            if access.concerns(self.accesses[offset: place]) { return self.commands[offset: place] }
+        }
+        return nil
+    }
+
+    /// Whether a later command changes what this one touches, or has changed it.
+    func isOvertaken(_ command: PendingCommand) -> Bool {
+        self.commands.dropFirst(self.place(of: command) + 1).contains {
+            $0.access.mode != .read && command.access.concerns($0.access)
+        }
+    }
+
+    /// Forgets the first command, which is over.
+    mutating func removeFirst() {
+        self.count(self.accesses.removeFirst().mode, -1)
+        self.commands.removeFirst(1)
+        self.head &+= 1
+    }
+
+    /// Forgets all commands; those that have not begun never will.
+    mutating func removeAll() {
+        for command in self.commands { (command.start, command.followers, command.stages) = (nil, [], nil) }
+        self = Pipeline(head: self.head &+ UInt32(self.commands.count))
+    }
+
+    init() {}
+    private init(head: UInt32) { self.head = head }
+}

@@ -1,0 +1,118 @@
+import GyreMessages
+import NIOCore
+
+/// Every command there is. Each family is a file beside this one.
+package enum CommandTable {
+    /// The families, under the names of Redis's ACL categories.
+    private static let families: [(category: String, commands: [Command])] = [
+        ("string", Strings.commands), ("bitmap", Bits.commands),
+        ("keyspace", Keys.commands + Expiry.commands + Listings.commands),
+        ("hash", Hashes.commands), ("list", Lists.commands), ("set", Sets.commands),
+        ("sortedset", SortedSets.commands + SortedSetAlgebra.commands), ("stream", Streams.commands),
+        ("transaction", Transactions.commands), ("scripting", Scripting.commands), ("pubsub", PubSub.commands),
+        ("connection", Connections.commands), ("admin", Server.commands), ("gyre", SiblingCommands.commands),
+    ]
+
+    /// All rows.
+    package static let all = Self.families.flatMap(\.commands)
+    private static let byName = Dictionary(
+        uniqueKeysWithValues: Self.all.map { (Keyword(ByteBuffer(string: $0.name)), $0) })
+
+    /// The command of that name.
+    package static func find(_ name: Keyword) -> Command? { self.byName[name] }
+
+    // MARK: - `COMMAND`
+
+    static func describe(_ arguments: Arguments) throws -> Reply {
+        switch (arguments.keyword(1), arguments.count) {
+        case (nil, _), ("INFO", 2): return .array(Self.all.map(Self.description))
+        case ("COUNT", _): return .count(Self.all.count)
+        case ("DOCS", _): return .map([])
+        case ("LIST", _): return .array(try Self.listed(arguments).map { .text($0.name) })
+        case ("INFO", _): return .array(arguments.from(2).map { Self.find(Keyword($0)).map(Self.description) ?? .null })
+        case ("GETKEYS", 3...): return .bulks(try Self.keys(of: Arguments(arguments.from(2))))
+        default: throw ReplyError.subcommand(arguments)
+        }
+    }
+
+    private static func listed(_ arguments: Arguments) throws -> [Command] {
+        guard arguments.count > 2 else { return Self.all }
+        guard arguments.count == 5, arguments.keyword(2) == "FILTERBY" else { throw ReplyError.syntax }
+        let wanted = arguments.shown(4, GlobPattern.bytesMax).lowercased()
+        switch arguments.keyword(3) {
+        case "MODULE": return []
+        case "ACLCAT": return Self.all.filter { Self.categories(of: $0).contains(wanted) }
+        case "PATTERN":
+            let pattern = try GlobPattern(ByteBuffer(string: wanted))
+            return Self.all.filter { pattern.matches(ByteBuffer(string: $0.name)) }
+        default: throw ReplyError.syntax
+        }
+    }
+
+    private static func categories(of command: Command) -> [String] {
+        let flags = command.flags
+        return [
+            flags.contains(.write) ? "write" : flags.contains(.readOnly) ? "read" : nil,
+            Self.families.first { $0.commands.contains { $0 === command } }?.category,
+            flags.contains(.fast) ? "fast" : "slow", flags.contains(.blocking) ? "blocking" : nil,
+        ].compactMap(\.self)
+    }
+
+    private static func keys(of arguments: Arguments) throws -> [ByteBuffer] {
+        guard let command = Self.find(Keyword(arguments[0])) else { throw ReplyError("ERR Invalid command specified") }
+        guard !command.keys.isNone else { throw ReplyError("ERR The command has no key arguments") }
+        guard command.accepts(arguments.count) else {
+            throw ReplyError("ERR Invalid number of arguments specified for command")
+        }
+        if case .script = command.handler { return command.keys(in: arguments) }
+        guard command.keys.countAt == nil || command.keys.counted(in: arguments) ?? 0 > 0 else {
+            throw ReplyError("ERR Invalid arguments specified for command")
+        }
+        return command.keys(in: arguments)
+    }
+
+    private static let flagNames: [(Command.Flags, StaticString)] = [
+        (.write, "write"), (.readOnly, "readonly"), (.denyOOM, "denyoom"), (.pubSub, "pubsub"), (.noScript, "noscript"),
+        (.blocking, "blocking"), (.loading, "loading"), (.stale, "stale"), (.fast, "fast"), (.noAuth, "no_auth"),
+    ]
+
+    /// The ten fields of Redis 7. There are no tips, and subcommands have no rows.
+    private static func description(_ command: Command) -> Reply {
+        let (flags, keys) = (command.flags, command.keys)
+        let shown =
+            Self.flagNames.filter { flags.contains($0.0) }.map(\.1) + (keys.countAt == nil ? [] : ["movablekeys"])
+        var specifications: [Reply] = []
+        if keys.first > 0 {
+            let range = [
+                ("lastkey", keys.last < 0 ? keys.last : keys.last - keys.first), ("keystep", keys.step), ("limit", 0),
+            ]
+            specifications.append(Self.specification(of: command, from: keys.first, "range", range))
+        }
+        if let position = keys.countAt {
+            let counted = [("keynumidx", 0), ("firstkey", 1), ("keystep", 1)]
+            specifications.append(Self.specification(of: command, from: position, "keynum", counted))
+        }
+        return .array([
+            .text(command.name), .count(command.arity), .set(shown.map(Reply.simple)), .count(keys.first),
+            .count(keys.last),
+            .count(keys.step), .set(Self.categories(of: command).map { .raw(ByteBuffer(string: "+@\($0)\r\n")) }),
+            .set([]),
+            .set(specifications), .set([]),
+        ])
+    }
+
+    private static func specification(of command: Command, from index: Int, _ type: String, _ fields: [(String, Int)])
+        -> Reply
+    {
+        func search(_ type: String, _ fields: [(String, Int)]) -> Reply {
+            .map([(.text("type"), .text(type)), (.text("spec"), .map(fields.map { (.text($0), .count($1)) }))])
+        }
+        let flags: [StaticString] =
+            command.permissions?.contains(.write) ?? false ? ["RW", "update"] : ["RO", "access"]
+        return .map([
+            (.text("flags"), .set(flags.map(Reply.simple))),
+            (.text("begin_search"), search("index", [("index", index)])),
+            (.text("find_keys"), search(type, fields)),
+        ])
+    }
+}

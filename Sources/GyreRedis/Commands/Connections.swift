@@ -1,0 +1,123 @@
+import GyreBase
+import GyreData
+import NIOCore
+
+/// The conversation itself.
+enum Connections {
+    private static let first: Command.Flags = [.noScript, .anytime, .fast, .noAuth]
+
+    static let commands: [Command] = [
+        Command("ping", arity: -1, [.fast, .whileSubscribed], keys: .none) { arguments, _ in
+            guard arguments.count <= 2 else { throw ReplyError.arity(arguments) }
+            return arguments.count == 2 ? .bulk(arguments[1]) : .simple("PONG")
+        },
+        Command("echo", arity: 2, [.anytime, .fast], keys: .none) { arguments, _ in .bulk(arguments[1]) },
+        .client("select", arity: 2, [.anytime, .fast]) { arguments, client in
+            client.state.select(try arguments.database(1))
+            return .ok
+        },
+        .client("auth", arity: -2, [Self.first, .noMulti]) { arguments, client in
+            guard arguments.count <= 3 else { throw ReplyError.syntax }
+            let user = arguments.count == 3 ? arguments[1] : Login.standardUser
+            return try client.connection?.run(.login(Login(user: user, secret: arguments[arguments.count - 1])))
+        },
+        .client("hello", arity: -1, [Self.first, .noMulti], run: Self.hello),
+        .client("quit", arity: -1, [Self.first, .notQueued, .whileSubscribed]) { _, client in
+            client.reply(.ok)
+            client.connection?.endAfterReplies()
+            return nil
+        },
+        .client("reset", arity: 1, [Self.first, .notQueued, .whileSubscribed]) { _, client in
+            client.state.reset()
+            client.unsubscribeFromAll()
+            _ = try client.connection?.run(.logOut)
+            return .simple("RESET")
+        },
+        .client("client", arity: -2, .container, run: Self.client),
+        .client("command", arity: -1, [.anytime, .container]) { arguments, _ in try CommandTable.describe(arguments) },
+    ]
+
+    /// `HELLO [2|3 [AUTH user password] [SETNAME name]]`. Earlier commands get their replies in the version that they were sent in.
+    @Sendable private static func hello(_ arguments: Arguments, _ client: Client) throws -> Reply? {
+        var version = client.state.version
+        if arguments.count > 1 {
+            let number = try arguments.integer(
+                1, atLeast: .min, or: "ERR Protocol version is not an integer or out of range")
+            guard let known = ProtocolVersion(rawValue: Int(number)) else {
+                throw ReplyError("NOPROTO unsupported protocol version")
+            }
+            version = known
+        }
+        var (name, login, index) = (ByteBuffer?.none, Login?.none, 2)
+        while let option = arguments.keyword(index) {
+            switch option {
+            case "AUTH" where index + 2 < arguments.count:
+                login = Login(user: arguments[index + 1], secret: arguments[index + 2])
+                index += 3
+            case "SETNAME" where index + 1 < arguments.count:
+                name = try Self.clientName(arguments[index + 1])
+                index += 2
+            default: throw ReplyError("ERR Syntax error in HELLO option '\(arguments.shown(index, 64))'")
+            }
+        }
+        guard var login else { return client.state.welcome(version, name) }
+        (login.version, login.name) = (version, name)
+        return try client.connection?.run(.login(login))
+    }
+
+    @Sendable private static func client(_ arguments: Arguments, _ client: Client) throws -> Reply? {
+        switch (arguments.keyword(1), arguments.count) {
+        case ("ID", 2): return .count(client.state.number)
+        case ("GETNAME", 2): return client.state.name.readableBytes == 0 ? .null : .bulk(client.state.name)
+        case ("SETNAME", 3): client.state.name = try Self.clientName(arguments[2])
+        case ("SETINFO", 4), ("NO-EVICT", 3), ("NO-TOUCH", 3): break
+        case ("REPLY", 3): try client.state.chooseReplies(arguments.keyword(2))
+        case ("INFO", 2), ("LIST", _), ("KILL", 3...): return try client.connection?.run(.clients(arguments))
+        default: throw ReplyError.subcommand(arguments)
+        }
+        return .ok
+    }
+
+    /// A copy of the name, so that it does not keep alive what it came with.
+    private static func clientName(_ name: ByteBuffer) throws -> ByteBuffer {
+        guard name.readableBytes <= 255, name.readableBytesView.allSatisfy({ (33...126).contains($0) }) else {
+            throw ReplyError("ERR Client names cannot contain spaces, newlines or special characters.")
+        }
+        return ByteBuffer(bytes: name.readableBytesView)
+    }
+}
+
+/// What clients ask about the server. Most of it only the process around the node knows.
+enum Server {
+    static let commands: [Command] = [
+        Command("time", arity: 1, [.anytime, .fast], keys: .none) { _, transaction in
+            let now = transaction.time.milliseconds
+            return .array([.text("\(now / 1_000)"), .text("\(now % 1_000 * 1_000)")])
+        },
+        .client("info", arity: -1, .anytime) { try $1.connection?.run(.info($0.from(1))) },
+        .client("acl", arity: -2, [.noMulti, .container]) { try $1.connection?.run(.acl($0.from(1))) },
+        .client("slowlog", arity: -2, .container) { try $1.connection?.run(.slowLog($0)) },
+        .client("config", arity: -2, .container) { arguments, client in
+            switch (arguments.keyword(1), arguments.count) {
+            case ("GET", 3...66): return try client.connection?.run(.settings(arguments.from(2)))
+            case ("GET", 67...): throw ReplyError("ERR CONFIG GET takes at most 64 patterns")
+            case ("SET", 4) where arguments.shown(2, 32).lowercased() == "notify-keyspace-events":
+                try client.service.configureNotifications(arguments[3])
+                return .ok
+            default: throw ReplyError.subcommand(arguments)
+            }
+        },
+        // What Redis says whose monitor is off, as it is by default.
+        .client("latency", arity: -2, .container) { arguments, _ in
+            switch arguments.keyword(1) {
+            case "LATEST", "HISTORY": return .array([])
+            case "RESET": return .integer(0)
+            default: throw ReplyError.subcommand(arguments)
+            }
+        },
+        // Any node answers for any key, as a single server does.
+        .client("cluster", arity: -2, .container) { _, _ in
+            throw ReplyError("ERR This instance has cluster support disabled")
+        },
+    ]
+}

@@ -1,0 +1,98 @@
+import GyreData
+
+/// TTLs of keys.
+enum Expiry {
+    /// How a command gives or shows a time.
+    struct Form {
+        /// Milliseconds of one unit.
+        let unit: Int64
+        /// Whether it counts from 1970, and not from now.
+        let isMoment: Bool
+
+        /// The four forms, with what their commands have in front of and behind `expire`, and the names of those that show a time.
+        static let all: [(form: Form, setter: String, getter: String)] = [
+            (Form(unit: 1_000, isMoment: false), "expire", "ttl"), (Form(unit: 1, isMoment: false), "pexpire", "pttl"),
+            (Form(unit: 1_000, isMoment: true), "expireat", "expiretime"),
+            (Form(unit: 1, isMoment: true), "pexpireat", "pexpiretime"),
+        ]
+
+        /// An argument as an expiry in milliseconds since 1970, which as in Redis has 63 bits.
+        func expiry(_ arguments: Arguments, _ index: Int, at now: UInt64, atLeast least: Int64 = .min)
+            throws(ReplyError) -> UInt64
+        {
+            let count = try arguments.integer(index)
+            let (milliseconds, overflow) = count.multipliedReportingOverflow(by: self.unit)
+            let start = self.isMoment ? 0 : Int64(clamping: now)
+            guard count >= least, !overflow, milliseconds <= Int64.max - start else { throw .expiry(arguments) }
+            return UInt64(clamping: start + milliseconds)
+        }
+
+        /// What is shown of an expiry; -1 for none.
+        func reply(_ expiry: UInt64?, at now: UInt64) -> Reply {
+            guard let expiry else { return .integer(-1) }
+            let milliseconds = min(self.isMoment ? expiry : expiry - min(expiry, now), UInt64(Int64.max))
+            return .count((milliseconds + UInt64(self.unit / 2)) / UInt64(self.unit))
+        }
+    }
+
+    /// The conditions on the present expiry that may follow an `EXPIRE`.
+    struct Condition {
+        private var (onlyIfNone, onlyIfAny, onlyIfLater, onlyIfEarlier) = (false, false, false, false)
+
+        init(_ arguments: Arguments, _ positions: Range<Int>) throws(ReplyError) {
+            for index in positions {
+                switch arguments.keyword(index) {
+                case "NX": self.onlyIfNone = true
+                case "XX": self.onlyIfAny = true
+                case "GT": self.onlyIfLater = true
+                case "LT": self.onlyIfEarlier = true
+                default: throw ReplyError("ERR Unsupported option \(arguments.shown(index, 64))")
+                }
+            }
+            if self.onlyIfNone, self.onlyIfAny || self.onlyIfLater || self.onlyIfEarlier {
+                throw ReplyError("ERR NX and XX, GT or LT options at the same time are not compatible")
+            }
+            if self.onlyIfLater, self.onlyIfEarlier {
+                throw ReplyError("ERR GT and LT options at the same time are not compatible")
+            }
+        }
+
+        /// No expiry counts as later than any.
+        func allows(_ new: UInt64, insteadOf old: UInt64?) -> Bool {
+            guard let old else { return !self.onlyIfAny && !self.onlyIfLater }
+            return !self.onlyIfNone && (!self.onlyIfLater || new > old) && (!self.onlyIfEarlier || new < old)
+        }
+    }
+
+    static let commands: [Command] =
+        Form.all.flatMap { form, setter, getter in
+            [
+                Command(setter, arity: -3, [.write, .fast, .blind]) { arguments, transaction in
+                    let condition = try Condition(arguments, 3..<arguments.count)
+                    let expiry = try form.expiry(arguments, 2, at: transaction.key.now)
+                    guard transaction.key.exists, condition.allows(expiry, insteadOf: transaction.key.expiry) else {
+                        return .flag(false)
+                    }
+                    transaction.expire(at: expiry)
+                    return .flag(true)
+                },
+                Command(getter, arity: 2, [.readOnly, .fast, .headOnly]) { _, transaction in
+                    transaction.key.exists ? form.reply(transaction.key.expiry, at: transaction.key.now) : .integer(-2)
+                },
+            ]
+        } + [
+            Command("persist", arity: 2, [.write, .fast, .blind]) { _, transaction in
+                defer { transaction.expire(at: nil) }
+                return .flag(transaction.key.expiry != nil)
+            }
+        ]
+}
+
+extension Transaction {
+    /// Gives the key of the command another expiry, or none, if it exists.
+    mutating func expire(at expiry: UInt64?) {
+        guard self.key.exists, expiry != nil || self.key.expiry != nil else { return }
+        self.key.expire(at: expiry)
+        self.notify(.generic, expiry == nil ? "persist" : "expire")
+    }
+}

@@ -1,0 +1,110 @@
+import GyreBase
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// A `FLUSHDB` or `FLUSHALL` under way.
+///
+/// It takes as long as it needs, a page of keys at a time, and comes to its end though its client is gone.
+final class Flush {
+    /// So many at once on a node; one more is refused.
+    static let countMax = 16
+    /// How long nothing may go forward.
+    private static let timeout = TimeSpan.seconds(10)
+    /// How long a page that has failed waits.
+    private static let pause = TimeSpan.milliseconds(50)
+
+    private let service: RedisService
+    private let buckets: [ByteBuffer]
+    /// Whether the client gets its reply as soon as it is certain what will be deleted.
+    private let isAsync: Bool
+    private var done: ((Reply) -> Void)?
+    private var walk: ClearWalk?
+    private var lastForward: Instant
+    private var isOver = false
+
+    private init(_ buckets: [ByteBuffer], isAsync: Bool, _ service: RedisService, _ done: @escaping (Reply) -> Void) {
+        self.service = service
+        self.buckets = buckets
+        self.isAsync = isAsync
+        self.done = done
+        self.lastForward = service.host.instant
+    }
+
+    /// Deletes what `buckets` hold now; `done` is called once.
+    static func begin(
+        _ buckets: [ByteBuffer], isAsync: Bool, _ service: RedisService, _ done: @escaping (Reply) -> Void
+    ) {
+        guard service.flushes < Self.countMax else { return done(.overloaded) }
+        service.flushes += 1
+        if buckets.contains(ScriptStore.bucket) { service.scripts.forgetEverywhere() }
+        Flush(buckets, isAsync: isAsync, service, done).fixMoment()
+    }
+
+    /// What was written until now goes.
+    private func fixMoment() {
+        self.ask(.moment(after: nil)) { response in
+            switch response {
+            case .moment(let moment):
+                self.walk = ClearWalk(buckets: self.buckets, moment: moment)
+                if self.isAsync { self.send(.ok) }
+                self.goOn()
+            case .failed(let failure): self.pause(after: failure) { self.fixMoment() }
+            default: self.end(Reply(.unexpectedReply))
+            }
+        }
+    }
+
+    /// Asks for as many pages as may be under way.
+    private func goOn() {
+        guard !self.isOver else { return }
+        while let request = self.walk?.next() {
+            self.ask(.clear(request)) { response in
+                switch response {
+                case .cleared(let page):
+                    self.lastForward = self.service.host.instant
+                    self.walk?.take(page, of: request)
+                    self.goOn()
+                case .failed(let failure):
+                    self.pause(after: failure) {
+                        self.walk?.giveBack(request)
+                        self.goOn()
+                    }
+                default: self.end(Reply(.unexpectedReply))
+                }
+            }
+        }
+        if self.walk?.isOver ?? false { self.end(.ok) }
+    }
+
+    private func ask(_ request: AdminRequest, then: @escaping (ClientResponse) -> Void) {
+        self.service.ask(.admin(request), then: then)
+    }
+
+    /// Lets a failure pass, such as that of a node that has died, unless that takes too long or cannot be.
+    private func pause(after failure: Failure, then: @escaping () -> Void) {
+        let isLasting = if case .badRequest = failure { true } else { false }
+        let hasTime = self.service.host.instant.since(self.lastForward) < Self.timeout
+        guard !isLasting, hasTime, !self.service.host.isStopping else {
+            return self.end(self.walk == nil ? Reply(failure) : Reply(ExecutionError.partial(.failed(failure))))
+        }
+        self.service.host.schedule(after: Self.pause, then)
+    }
+
+    private func send(_ reply: Reply) {
+        self.done?(reply)
+        self.done = nil
+    }
+
+    private func end(_ reply: Reply) {
+        guard !self.isOver else { return }
+        self.isOver = true
+        self.service.flushes -= 1
+        // Once more, for nodes that have read a script meanwhile.
+        if self.buckets.contains(ScriptStore.bucket) { self.service.scripts.forgetEverywhere() }
+        if case .error(let reason) = reply, self.done == nil {
+            self.service.host.warn("a flush was not done to its end; run it again", reason: reason)
+        }
+        self.send(reply)
+    }
+}

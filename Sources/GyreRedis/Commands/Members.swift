@@ -1,0 +1,187 @@
+import GyreBase
+import GyreCausality
+import GyreData
+import NIOCore
+
+/// What the commands of several types of collection share.
+enum Members {
+    typealias Member = (key: ByteBuffer, value: ByteBuffer)
+
+    /// The most members that one command draws.
+    private static let drawnMax = 1 << 20
+
+    /// `SCARD`, `HLEN` and the like.
+    static func count(_ kind: Collection.Kind) -> Command.DataHandler {
+        { _, transaction in .count(try transaction.key.collection(kind, byName: true).count(at: transaction.key.now)) }
+    }
+
+    /// Removes members and says how many were there.
+    static func remove(
+        _ members: [ByteBuffer], _ kind: Collection.Kind, _ event: String, in transaction: inout Transaction
+    ) throws -> Reply {
+        let now = transaction.key.now
+        let count = try transaction.key.change(kind, byName: true) { all in members.count { all.remove($0, at: now) } }
+        transaction.notify(KeyEvent.Class(kind), event, isRemoval: true)
+        return .count(count)
+    }
+
+    /// Puts a new collection in place of the first key; one without members leaves nothing.
+    static func store(
+        _ kind: Collection.Kind, _ arguments: Arguments, in transaction: inout Transaction,
+        _ fill: (inout Collection) -> Void
+    ) throws {
+        transaction.key.remove()
+        try transaction.key.change(kind, fill)
+        transaction.notify(KeyEvent.Class(kind), arguments.name)
+    }
+
+    /// So many members by chance; below zero as many, and each perhaps several times.
+    static func draw(_ count: Int64, _ kind: Collection.Kind, in transaction: inout Transaction) throws -> [Member] {
+        let (all, now) = (try transaction.key.collection(kind), transaction.key.now)
+        let length = all.count(at: now)
+        guard length > 0 else { return [] }
+        let living = length == all.count(at: 0) ? nil : all.pairs(at: now)
+        // A shuffle that stops early, with only the places noted that it has moved.
+        var moved: [Int: Int] = [:]
+        return (0..<Int(min(count.magnitude, UInt64(count < 0 ? Self.drawnMax : length)))).map { drawn in
+            let first = count < 0 ? 0 : drawn
+            var place = first + Int(transaction.random.below(UInt64(length - first)))
+            if count > 1 { place = moved.updateValue(moved[first] ?? first, forKey: place) ?? place }
+            return living?[place] ?? all[place]
+        }
+    }
+
+    /// `SRANDMEMBER`, `HRANDFIELD` and `ZRANDMEMBER`; with `option` each member comes with its value.
+    static func random(
+        _ kind: Collection.Kind, option: Keyword? = nil,
+        value: @escaping @Sendable (ByteBuffer) -> Reply = { .bulk($0) }
+    ) -> Command.DataHandler {
+        { arguments, transaction in
+            let hasValues = arguments.count == 4 && arguments.keyword(3) == option
+            guard arguments.count <= 3 || hasValues else { throw ReplyError.syntax }
+            let drawn = try Self.draw(arguments.count > 2 ? try arguments.integer(2) : 1, kind, in: &transaction)
+            guard arguments.count > 2 else { return .value(drawn.first?.key) }
+            return hasValues ? .pairs(drawn.map { (.bulk($0.key), value($0.value)) }) : .bulks(drawn.map(\.key))
+        }
+    }
+
+    /// `SSCAN`, `HSCAN` and `ZSCAN`: all at once, as Redis does with small collections.
+    static func scan(_ kind: Collection.Kind) -> Command.DataHandler {
+        { arguments, transaction in
+            guard let cursor = UInt64(String(buffer: arguments[2])) else { throw ReplyError("ERR invalid cursor") }
+            var (pattern, hasValues, index) = (GlobPattern?.none, kind != .set, 3)
+            while let option = arguments.keyword(index) {
+                index += 2
+                switch option {
+                case "NOVALUES" where kind == .hash: (hasValues, index) = (false, index - 1)
+                case "MATCH" where index <= arguments.count: pattern = try GlobPattern(arguments[index - 1])
+                case "COUNT" where try index <= arguments.count && arguments.integer(index - 1) > 0: break
+                default: throw ReplyError.syntax
+                }
+            }
+            var found: [Reply] = []
+            try transaction.key.collection(kind).forEach(at: transaction.key.now) { key, value in
+                guard cursor == 0, pattern?.matches(key) ?? true else { return cursor == 0 }
+                found.append(.bulk(key))
+                if hasValues { found.append(kind == .sorted ? .text((Double(text: value) ?? 0).text) : .bulk(value)) }
+                return true
+            }
+            return .array([.text("0"), .array(found)])
+        }
+    }
+
+    /// Checks `numkeys key [key …] [LIMIT n]` of `SINTERCARD` and `ZINTERCARD`, and returns the limit.
+    static func cardinalityLimit(_ arguments: Arguments) throws -> Int {
+        let count = try arguments.integer(1, atLeast: 1, or: "ERR numkeys should be greater than 0")
+        guard count <= arguments.count - 2 else {
+            throw ReplyError("ERR Number of keys can't be greater than number of args")
+        }
+        let index = 2 + Int(count)
+        guard arguments.count > index else { return .max }
+        guard arguments.count == index + 2, arguments.keyword(index) == "LIMIT" else { throw ReplyError.syntax }
+        let limit = try arguments.integer(index + 1, atLeast: 0, or: "ERR LIMIT can't be negative")
+        return limit == 0 ? .max : Int(limit)
+    }
+
+    // MARK: - Taking from the first key that has something
+
+    /// Reads `numkeys key [key …] END [COUNT n]` from `position` on: whether the end is the first of the two, and the count.
+    static func popOptions(
+        _ arguments: Arguments, from position: Int, ends: (Keyword, Keyword)
+    ) throws -> (isFirstEnd: Bool, count: Int64) {
+        let keys = try arguments.integer(position, atLeast: 1, or: "ERR numkeys should be greater than 0")
+        guard keys < arguments.count - position - 1 else { throw ReplyError.syntax }
+        let index = position + 1 + Int(keys)
+        let isFirstEnd = try arguments.isFirst(of: ends, at: index)
+        guard arguments.count > index + 1 else { return (isFirstEnd, 1) }
+        guard arguments.count == index + 3, arguments.keyword(index + 1) == "COUNT" else { throw ReplyError.syntax }
+        return (isFirstEnd, try arguments.integer(index + 2, atLeast: 1, or: "ERR count should be greater than 0"))
+    }
+
+    /// The name of the first key that exists, and what `take` makes of that key.
+    static func popFirst(
+        in transaction: inout Transaction, _ take: (Int, inout Transaction) throws -> [Reply]
+    ) throws -> Reply {
+        guard let key = (0..<transaction.count).first(where: { transaction[$0].exists }) else { return .nullArray }
+        let taken = try take(key, &transaction)
+        return .array([.bulk(transaction[key].name.key)] + taken)
+    }
+}
+
+extension Arguments {
+    /// Which of two options an argument is.
+    func isFirst(of options: (Keyword, Keyword), at index: Int) throws(ReplyError) -> Bool {
+        guard self.keyword(index) == options.0 || self.keyword(index) == options.1 else { throw .syntax }
+        return self.keyword(index) == options.0
+    }
+}
+
+extension KeyEvent.Class {
+    init(_ kind: Collection.Kind) {
+        switch kind {
+        case .set: self = .set
+        case .hash: self = .hash
+        case .sorted: self = .sorted
+        case .list: self = .list
+        case .stream: self = .stream
+        }
+    }
+}
+
+extension Collection {
+    /// Removes the members at some places, and returns them.
+    @discardableResult
+    mutating func take(_ places: some Sequence<Int>) -> [Members.Member] {
+        let taken = places.map { self[$0] }
+        for one in taken { self.remove(one.key, at: 0) }
+        return taken
+    }
+
+    /// Keys and values that are shown, in the order of the keys' bytes.
+    func pairs(at now: UInt64) -> [Members.Member] {
+        var pairs: [Members.Member] = []
+        self.forEach(at: now) { key, value in
+            pairs.append((key, value))
+            return true
+        }
+        return pairs
+    }
+}
+
+extension KeyState {
+    /// All members of the collection of that type.
+    mutating func pairs(_ kind: Collection.Kind) throws -> [Members.Member] {
+        try self.collection(kind).pairs(at: self.now)
+    }
+
+    /// The value of one member; nil if it is not there.
+    mutating func member(_ key: ByteBuffer, _ kind: Collection.Kind) throws -> ByteBuffer? {
+        try self.collection(kind, byName: true).value(of: key, at: self.now)
+    }
+
+    /// The same of several.
+    mutating func members(_ keys: [ByteBuffer], _ kind: Collection.Kind) throws -> [ByteBuffer?] {
+        let all = try self.collection(kind, byName: true)
+        return keys.map { all.value(of: $0, at: self.now) }
+    }
+}

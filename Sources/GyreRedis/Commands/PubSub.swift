@@ -1,0 +1,160 @@
+import GyreData
+import NIOCore
+
+/// Messages between clients.
+enum PubSub {
+    private static let flags: Command.Flags = [.pubSub, .noScript, .anytime, .noMulti, .whileSubscribed]
+
+    static let commands: [Command] = [
+        Command("publish", arity: 3, [.pubSub, .anytime, .fast, .feedsConsumers], handler: .publish),
+        .client("subscribe", arity: -2, Self.flags) { try $1.subscribe($0, isPattern: false) },
+        .client("psubscribe", arity: -2, Self.flags) { try $1.subscribe($0, isPattern: true) },
+        .client("unsubscribe", arity: -1, Self.flags) { $1.unsubscribe($0, isPattern: false) },
+        .client("punsubscribe", arity: -1, Self.flags) { $1.unsubscribe($0, isPattern: true) },
+        .client("pubsub", arity: -2, .container) { arguments, client in
+            let all = client.service.subscriptions
+            switch (arguments.keyword(1), arguments.count) {
+            case ("CHANNELS", 2): return .bulks(all.channelNames)
+            case ("CHANNELS", 3): return .bulks(all.channelNames.filter(try GlobPattern(arguments[2]).matches))
+            case ("NUMSUB", _): return .array(arguments.from(2).flatMap { [.bulk($0), .count(all.count(of: $0))] })
+            case ("NUMPAT", 2): return .count(all.patternCount)
+            default: throw ReplyError.subcommand(arguments)
+            }
+        },
+    ]
+}
+
+/// What one client has subscribed to.
+final class Subscriber {
+    /// The most subscriptions of one connection.
+    fileprivate static let countMax = 65_536
+
+    fileprivate var subscriptions: Set<Subscription> = []
+    fileprivate var reservation: Reservation
+    /// How many replies are under way that a message must not come before or into.
+    fileprivate var holds = 0
+    /// The messages that wait for those replies.
+    fileprivate var held: [Reply] = []
+    fileprivate var heldBytes: Reservation
+
+    fileprivate init(_ memory: any Memory) {
+        self.reservation = Reservation(in: memory)
+        self.heldBytes = Reservation(in: memory)
+    }
+}
+
+extension Client {
+    var isSubscribed: Bool { self.subscriber?.subscriptions.isEmpty == false }
+
+    /// To how many channels and patterns it has subscribed.
+    package var subscriptionCounts: (channels: Int, patterns: Int) {
+        let all = self.subscriber?.subscriptions ?? []
+        return (all.count { !$0.isPattern }, all.count { $0.isPattern })
+    }
+
+    fileprivate func subscribe(_ arguments: Arguments, isPattern: Bool) throws -> Reply? {
+        if isPattern { for name in arguments.from(1) { _ = try GlobPattern(name) } }
+        let subscriber = self.subscriber ?? Subscriber(self.service.memory)
+        self.subscriber = subscriber
+        subscriber.holds += 1
+        defer {
+            self.service.subscriptions.sendChanges()
+            self.releaseMessagesBehindReplies()
+        }
+        for name in arguments.copied.from(1) {
+            let subscription = Subscription(name: name, isPattern: isPattern)
+            if !subscriber.subscriptions.contains(subscription) {
+                guard subscriber.subscriptions.count < Subscriber.countMax else {
+                    return .error("ERR at most \(Subscriber.countMax) channels and patterns")
+                }
+                guard subscriber.reservation.grow(by: subscription.bytes) else { return .overloaded }
+                subscriber.subscriptions.insert(subscription)
+                self.service.subscriptions.set(self, subscription, isSubscribed: true)
+            }
+            self.confirm(arguments, name)
+        }
+        return nil
+    }
+
+    /// Without names it ends all subscriptions of that kind.
+    fileprivate func unsubscribe(_ arguments: Arguments, isPattern: Bool) -> Reply? {
+        let own = (self.subscriber?.subscriptions ?? []).lazy.filter { $0.isPattern == isPattern }.map(\.name)
+        let names =
+            arguments.count > 1
+            ? arguments.from(1) : own.sorted { $0.readableBytesView.lexicographicallyPrecedes($1.readableBytesView) }
+        for name in names {
+            self.end(Subscription(name: name, isPattern: isPattern))
+            self.confirm(arguments, name)
+        }
+        if names.isEmpty { self.confirm(arguments, nil) }
+        self.service.subscriptions.sendChanges()
+        return nil
+    }
+
+    /// The connection has ended, or begins anew.
+    func unsubscribeFromAll() {
+        guard let subscriber = self.subscriber else { return }
+        for subscription in subscriber.subscriptions.sorted(by: { $0.digest(count: 1) < $1.digest(count: 1) }) {
+            self.end(subscription)
+        }
+        (subscriber.held, subscriber.heldBytes.bytes) = ([], 0)
+        self.service.subscriptions.sendChanges()
+    }
+
+    private func end(_ subscription: Subscription) {
+        guard let subscriber = self.subscriber, subscriber.subscriptions.remove(subscription) != nil else { return }
+        subscriber.reservation.bytes -= subscription.bytes
+        self.service.subscriptions.set(self, subscription, isSubscribed: false)
+    }
+
+    private func confirm(_ arguments: Arguments, _ name: ByteBuffer?) {
+        self.reply(.push([.text(arguments.name), .value(name), .count(self.subscriber?.subscriptions.count ?? 0)]))
+    }
+
+    /// What a subscriber gets that speaks RESP2, and so could not tell replies from messages; nil for a command that runs as always.
+    func replyAsSubscriber(_ command: Command?, _ arguments: Arguments) -> Reply? {
+        guard self.isSubscribed, self.state.version == .two else { return nil }
+        guard command?.flags.contains(.whileSubscribed) ?? false else {
+            return .error(
+                "ERR Can't execute '\(arguments.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
+            )
+        }
+        guard command?.name == "ping", arguments.count <= 2 else { return nil }
+        return .array([.text("pong"), arguments.count == 2 ? .bulk(arguments[1]) : .text("")])
+    }
+
+    // MARK: - Messages among replies
+
+    /// Hands the client a message.
+    func push(_ parts: [Reply]) {
+        let message = Reply.push(parts)
+        guard let subscriber = self.subscriber,
+            self.connection?.admits(message, behind: subscriber.heldBytes.bytes) ?? false
+        else { return }
+        guard subscriber.holds > 0 else { return self.connection?.write(message, self.state.version) ?? () }
+        subscriber.held.append(message)
+        subscriber.heldBytes.bytes += message.bytesExpected
+    }
+
+    /// Keeps messages back until a reply has gone out, if the client can get any; `releaseMessages` follows where this is true.
+    func holdMessages() -> Bool {
+        guard self.isSubscribed else { return false }
+        self.subscriber?.holds += 1
+        return true
+    }
+
+    /// Releases them when all replies that are waited for now are sent.
+    func releaseMessagesBehindReplies() {
+        guard !self.pipeline.isEmpty else { return self.releaseMessages() }
+        let marker = self.append(.null)
+        (marker.isSilent, marker.releasesMessages) = (true, true)
+    }
+
+    /// Called between two replies.
+    func releaseMessages() {
+        guard let subscriber = self.subscriber else { return }
+        subscriber.holds -= 1
+        subscriber.heldBytes.bytes = 0
+        for message in subscriber.held.takeAll() { self.connection?.write(message, self.state.version) }
+    }
+}

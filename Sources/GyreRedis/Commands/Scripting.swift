@@ -1,0 +1,56 @@
+import GyreBase
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// Scripts: running them, and sending them before.
+enum Scripting {
+    private static let runs: Command.Flags = [.noScript, .stale]
+
+    static let commands: [Command] = [
+        Command(
+            "eval", arity: -3, [Self.runs, .feedsConsumers], keys: .counted(at: 2), handler: .script(isHash: false)),
+        Command(
+            "evalsha", arity: -3, [Self.runs, .feedsConsumers], keys: .counted(at: 2), handler: .script(isHash: true)),
+        Command("eval_ro", arity: -3, [Self.runs, .readOnly], keys: .counted(at: 2), handler: .script(isHash: false)),
+        Command(
+            "evalsha_ro", arity: -3, [Self.runs, .readOnly], keys: .counted(at: 2), handler: .script(isHash: true)),
+        Command(
+            "script", arity: -2, .container, refine: { if $0.keyword(1) == "FLUSH" { $1.insert(.notIsolated) } },
+            handler: .client(Self.script)),
+    ]
+
+    @Sendable private static func script(_ arguments: Arguments, _ client: Client) throws -> Reply? {
+        let scripts = client.service.scripts
+        switch (arguments.keyword(1), arguments.count) {
+        case ("LOAD", 3):
+            guard client.service.requests.admits(arguments.bytes) else { return .overloaded }
+            if let reason = client.service.host.objection(toScript: arguments[2]) {
+                throw ReplyError("ERR Error compiling script (new function): \(reason)")
+            }
+            // As a write of all keys, it is behind a `SCRIPT FLUSH` that came before it, and before an `EVALSHA` that follows.
+            client.enter(KeyAccess(.write, []), .other, bytes: arguments.bytes) { done in
+                scripts.add(arguments[2]) { result in
+                    switch result {
+                    case .success(let hash): done(.text(hash))
+                    case .failure(let failure): done(Reply(failure))
+                    }
+                }
+            }
+        case ("EXISTS", 3...):
+            client.enter(KeyAccess(.read, []), .other, bytes: arguments.keptBytes) { done in
+                scripts.findAll(arguments.from(2).map { String(buffer: $0) }, find: scripts.find) { result in
+                    switch result {
+                    case .success(let bodies): done(.array(bodies.map { .flag($0 != nil) }))
+                    case .failure(let failure): done(Reply(failure))
+                    }
+                }
+            }
+        case ("FLUSH", 2...3):
+            client.enter(KeyAccess(.update, []), .delete, bytes: 0, client.flush([ScriptStore.bucket], isAsync: false))
+        case ("KILL", 2): throw ReplyError("NOTBUSY No scripts in execution right now.")
+        default: throw ReplyError.subcommand(arguments)
+        }
+        return nil
+    }
+}

@@ -1,0 +1,85 @@
+import GyreBase
+import GyreCausality
+import GyreData
+import NIOCore
+
+/// Sets.
+enum Sets {
+    private typealias Operation = @Sendable (inout Set<ByteBuffer>, Set<ByteBuffer>) -> Void
+    private static let operations: [(name: String, apply: Operation)] = [
+        ("sinter", { $0.formIntersection($1) }), ("sunion", { $0.formUnion($1) }), ("sdiff", { $0.subtract($1) }),
+    ]
+
+    static let commands: [Command] =
+        [
+            Command("sadd", arity: -3, [.write, .denyOOM, .fast]) { arguments, transaction in
+                // One that is there is added anew, so that it outlasts a removal on another side.
+                let count = try transaction.key.change(.set, byName: true) { set in
+                    (2..<arguments.count).count { set.put(arguments[$0]) }
+                }
+                if count > 0 { transaction.notify(.set, "sadd") }
+                return .count(count)
+            },
+            Command("srem", arity: -3, [.write, .fast]) { try Members.remove($0.from(2), .set, "srem", in: &$1) },
+            Command("smembers", arity: 2, .readOnly) { .set(try $1.key.pairs(.set).map { .bulk($0.key) }) },
+            Command("scard", arity: 2, [.readOnly, .fast], run: Members.count(.set)),
+            Command("sismember", arity: 3, [.readOnly, .fast]) { .flag(try $1.key.member($0[2], .set) != nil) },
+            Command("smismember", arity: -3, [.readOnly, .fast]) { arguments, transaction in
+                .array(try transaction.key.members(arguments.from(2), .set).map { .flag($0 != nil) })
+            },
+            Command("srandmember", arity: -2, .readOnly, run: Members.random(.set)),
+            Command("sscan", arity: -3, .readOnly, run: Members.scan(.set)),
+            Command("spop", arity: -2, [.write, .fast]) { arguments, transaction in
+                guard arguments.count <= 3 else { throw ReplyError.syntax }
+                let count = try arguments.optionalAmount()
+                let drawn = try Members.draw(count ?? 1, .set, in: &transaction).map(\.key)
+                _ = try Members.remove(drawn, .set, "spop", in: &transaction)
+                return count == nil ? .value(drawn.first) : .set(drawn.map(Reply.bulk))
+            },
+            Command("smove", arity: 4, [.write, .fast], keys: .firstTwo, run: Self.move),
+            Command("sintercard", arity: -3, .readOnly, keys: .counted(at: 1)) { arguments, transaction in
+                let limit = try Members.cardinalityLimit(arguments)
+                return .count(min(limit, try Self.combine(from: 0, in: &transaction, Self.operations[0].apply).count))
+            },
+        ]
+        + Self.operations.flatMap { name, operation in
+            [
+                Command(name, arity: -2, .readOnly, keys: .all) { _, transaction in
+                    .set(try Self.combine(from: 0, in: &transaction, operation).map(Reply.bulk))
+                },
+                Command(name + "store", arity: -3, [.write, .denyOOM], keys: .all) { arguments, transaction in
+                    let members = try Self.combine(from: 1, in: &transaction, operation)
+                    try Members.store(.set, arguments, in: &transaction) { set in
+                        for member in members { set.put(member) }
+                    }
+                    return .count(members.count)
+                },
+            ]
+        }
+
+    @Sendable private static func move(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply {
+        let member = arguments[3]
+        guard transaction.key.exists else { return .flag(false) }
+        let (isThere, isNew) = (
+            try transaction[0].member(member, .set) != nil, try transaction[1].member(member, .set) == nil
+        )
+        guard isThere, transaction[0].name != transaction[1].name else { return .flag(isThere) }
+        transaction.key.noteHandOver()
+        _ = try Members.remove([member], .set, "srem", in: &transaction)
+        if isNew { try transaction[1].change(.set, byName: true) { _ = $0.put(member) } }
+        transaction.notify(.set, "sadd", key: 1)
+        return .flag(true)
+    }
+
+    /// What the keys from `first` on come to, in the order of the members' bytes.
+    private static func combine(from first: Int, in transaction: inout Transaction, _ operation: Operation) throws
+        -> [ByteBuffer]
+    {
+        var result: Set<ByteBuffer> = []
+        for key in first..<transaction.count {
+            let members = Set(try transaction[key].pairs(.set).map(\.key))
+            if key == first { result = members } else { operation(&result, members) }
+        }
+        return result.sorted { Collection.order($0, $1) < 0 }
+    }
+}

@@ -1,0 +1,210 @@
+import GyreBase
+import GyreCausality
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// Strings and counters. What two sides of a partition have added to a counter is all in the sum afterwards.
+enum Strings {
+    static let commands: [Command] = [
+        Command(
+            "get", arity: 2, [.readOnly, .fast], keys: .first, plain: Self.plainGet,
+            handler: .data { _, transaction in .value(try transaction.key.string()) }),
+        Command(
+            "set", arity: -3, [.write, .denyOOM, .blind, .headOnly], keys: .first, plain: Self.plainSet,
+            refine: { arguments, flags in
+                let returnsOld = (3..<max(3, arguments.count)).contains { arguments.keyword($0) == "GET" }
+                if returnsOld { flags.subtract([.blind, .headOnly]) }
+            }, handler: .data(Self.set)),
+        Self.setWithTTL("setex", unit: 1_000), Self.setWithTTL("psetex", unit: 1),
+        Command("setnx", arity: 3, [.write, .denyOOM, .fast, .blind, .headOnly]) { arguments, transaction in
+            guard !transaction.key.exists else { return .flag(false) }
+            try transaction.store(arguments[2])
+            return .flag(true)
+        },
+        Command("getset", arity: 3, [.write, .denyOOM, .fast]) { arguments, transaction in
+            let old = try transaction.key.string()
+            try transaction.store(arguments[2])
+            return .value(old)
+        },
+        Command("getdel", arity: 2, [.write, .fast, .deletes]) { _, transaction in
+            let old = try transaction.key.string()
+            transaction.delete()
+            return .value(old)
+        },
+        Command("getex", arity: -2, [.write, .fast], run: Self.getAndExpire),
+        Command(
+            "mget", arity: -2, [.readOnly, .fast, .perKey], keys: .all, plain: Self.plainGet,
+            handler: .data { _, transaction in
+                .array((0..<transaction.count).map { .value(try? transaction[$0].string()) })
+            }),
+        Command(
+            "mset", arity: -3, [.write, .denyOOM, .blind, .headOnly, .perKey], keys: .pairs, plain: Self.plainSet,
+            handler: .data(Self.setMany(onlyIfNew: false))),
+        Command(
+            "msetnx", arity: -3, [.write, .denyOOM, .blind, .headOnly], keys: .pairs, run: Self.setMany(onlyIfNew: true)
+        ),
+        Command("strlen", arity: 2, [.readOnly, .fast]) { _, transaction in
+            .count(try transaction.key.string()?.readableBytes ?? 0)
+        },
+        Command("getrange", arity: 4, .readOnly, run: Self.getRange),
+        Command("substr", arity: 4, .readOnly, run: Self.getRange),
+        Command("setrange", arity: 4, [.write, .denyOOM, .blind]) { arguments, transaction in
+            let offset = try arguments.integer(2)
+            guard offset >= 0 else { throw ReplyError("ERR offset is out of range") }
+            guard arguments[3].readableBytes > 0 else {
+                return .count(try transaction.key.string()?.readableBytes ?? 0)
+            }
+            defer { transaction.notify(.string, "setrange") }
+            return .count(try transaction.key.write(arguments[3], at: offset))
+        },
+        Command("append", arity: 3, [.write, .denyOOM, .fast]) { arguments, transaction in
+            let length = try transaction.key.string()?.readableBytes ?? 0
+            defer { transaction.notify(.string, "append") }
+            return .count(try transaction.key.write(arguments[2], at: Int64(length)))
+        },
+        Command("incr", arity: 2, [.write, .denyOOM, .fast], run: Self.increment(sign: 1)),
+        Command("decr", arity: 2, [.write, .denyOOM, .fast], run: Self.increment(sign: -1)),
+        Command("incrby", arity: 3, [.write, .denyOOM, .fast], run: Self.increment(sign: 1)),
+        Command("decrby", arity: 3, [.write, .denyOOM, .fast], run: Self.increment(sign: -1)),
+        Command("incrbyfloat", arity: 3, [.write, .denyOOM, .fast]) { arguments, transaction in
+            guard let number = Fraction(try transaction.key.string()), let change = Fraction(arguments[2]) else {
+                throw ReplyError.notFloat
+            }
+            let sum = try number.text(adding: change)
+            try transaction.key.put(sum, expiry: transaction.key.expiry)
+            transaction.notify(.string, "incrbyfloat")
+            return .bulk(sum)
+        },
+    ]
+
+    @Sendable private static func plainGet(_: Arguments, _ name: ObjectName, _: Client) -> ClientRequest? {
+        .get(GetRequest(name: name))
+    }
+
+    /// Nil where what is there decides what is done.
+    @Sendable private static func plainSet(_ arguments: Arguments, _ name: ObjectName, _ client: Client) throws
+        -> ClientRequest?
+    {
+        guard arguments.count > 3 else { return client.put(arguments[2], under: name, ttl: nil) }
+        let now = client.service.host.clusterTime.milliseconds
+        let options = try SetOptions(arguments, from: 3, at: now)
+        guard options.isUnconditional, let expiry = options.expiry, expiry > now else { return nil }
+        return client.put(arguments[2], under: name, ttl: expiry - now)
+    }
+
+    @Sendable private static func set(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply {
+        let options = try SetOptions(arguments, from: 3, at: transaction.key.now)
+        let old = options.returnsOld ? Reply.value(try transaction.key.string()) : nil
+        guard transaction.key.exists ? !options.onlyIfNew : !options.onlyIfThere else { return old ?? .null }
+        if options.keepsTTL {
+            try transaction.key.put(arguments[2], expiry: transaction.key.expiry)
+            transaction.notify(.string, "set")
+        } else {
+            try transaction.store(arguments[2], expiry: options.expiry)
+        }
+        return old ?? .ok
+    }
+
+    private static func setWithTTL(_ name: String, unit: Int64) -> Command {
+        let form = Expiry.Form(unit: unit, isMoment: false)
+        return Command(
+            name, arity: 4, [.write, .denyOOM, .blind, .headOnly], keys: .first,
+            plain: { arguments, name, client in
+                let now = client.service.host.clusterTime.milliseconds
+                return client.put(
+                    arguments[3], under: name, ttl: try form.expiry(arguments, 2, at: now, atLeast: 1) - now)
+            },
+            handler: .data { arguments, transaction in
+                try transaction.store(
+                    arguments[3], expiry: form.expiry(arguments, 2, at: transaction.key.now, atLeast: 1))
+                return .ok
+            })
+    }
+
+    /// With `onlyIfNew` it stores all values or none.
+    private static func setMany(onlyIfNew: Bool) -> Command.DataHandler {
+        { arguments, transaction in
+            guard arguments.count % 2 == 1 else { throw ReplyError.arity(arguments) }
+            let keys = 0..<transaction.count
+            if onlyIfNew, keys.contains(where: { transaction[$0].exists }) { return .flag(false) }
+            for key in keys where arguments[2 + 2 * key].readableBytes > KeyState.valueBytesMax {
+                throw KeyError.valueTooLarge
+            }
+            for key in keys { try transaction.store(arguments[2 + 2 * key], key: key) }
+            return onlyIfNew ? .flag(true) : .ok
+        }
+    }
+
+    /// `GETEX`, whose options are those of `SET` about the TTL, and `PERSIST`.
+    @Sendable private static func getAndExpire(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply
+    {
+        guard arguments.count > 2 else { return .value(try transaction.key.string()) }
+        let persists = arguments.count == 3 && arguments.keyword(2) == "PERSIST"
+        let expiry = persists ? nil : try SetOptions(arguments, from: 2, at: transaction.key.now).expiry
+        guard persists || expiry != nil && arguments.count == 4 else { throw ReplyError.syntax }
+        let value = try transaction.key.string()
+        transaction.expire(at: expiry)
+        return .value(value)
+    }
+
+    @Sendable private static func getRange(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply {
+        let (from, to) = (try arguments.integer(2), try arguments.integer(3))
+        let value = try transaction.key.string() ?? ByteBuffer()
+        let range = Range(from: from, to: to, inStringOf: value.readableBytes)
+        return .value(value.getSlice(at: value.readerIndex + range.lowerBound, length: range.count))
+    }
+
+    private static func increment(sign: Int64) -> Command.DataHandler {
+        { arguments, transaction in
+            let (change, overflow) = (arguments.count > 2 ? try arguments.integer(2) : 1).multipliedReportingOverflow(
+                by: sign)
+            guard !overflow else { throw ReplyError("ERR decrement would overflow") }
+            let sum = try transaction.key.increment(by: change)
+            transaction.notify(.string, "incrby")
+            return .integer(sum)
+        }
+    }
+}
+
+extension Transaction {
+    /// What `SET` does. An expiry in the past deletes the key.
+    fileprivate mutating func store(_ value: ByteBuffer, expiry: UInt64? = nil, key: Int = 0) throws {
+        if let expiry, expiry <= self.time.milliseconds { return self.delete(key: key) }
+        try self[key].put(value, expiry: expiry)
+        self.notify(.string, "set", key: key)
+        if expiry != nil { self.notify(.generic, "expire", key: key) }
+    }
+}
+
+/// What may follow key and value of a `SET`.
+private struct SetOptions {
+    /// In milliseconds since 1970.
+    var expiry: UInt64?
+    var (keepsTTL, onlyIfNew, onlyIfThere, returnsOld) = (false, false, false, false)
+
+    /// Whether it makes no difference what is there.
+    var isUnconditional: Bool { !(self.keepsTTL || self.onlyIfNew || self.onlyIfThere || self.returnsOld) }
+
+    init(_ arguments: Arguments, from first: Int, at now: UInt64) throws(ReplyError) {
+        var index = first
+        while let option = arguments.keyword(index) {
+            index += 1
+            switch option {
+            case "NX": self.onlyIfNew = true
+            case "XX": self.onlyIfThere = true
+            case "GET": self.returnsOld = true
+            case "KEEPTTL": self.keepsTTL = true
+            case "EX", "PX", "EXAT", "PXAT":
+                guard self.expiry == nil, index < arguments.count else { throw .syntax }
+                let form = Expiry.Form(
+                    unit: option == "EX" || option == "EXAT" ? 1_000 : 1, isMoment: option == "EXAT" || option == "PXAT"
+                )
+                self.expiry = try form.expiry(arguments, index, at: now, atLeast: 1)
+                index += 1
+            default: throw .syntax
+            }
+        }
+        if self.onlyIfNew && self.onlyIfThere || self.expiry != nil && self.keepsTTL { throw .syntax }
+    }
+}

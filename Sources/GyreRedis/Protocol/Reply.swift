@@ -1,0 +1,199 @@
+import GyreBase
+import GyreCausality
+package import GyreData
+package import GyreMessages
+package import NIOCore
+
+/// What a client is told. Pure value.
+package enum Reply: Equatable, Sendable {
+    /// A short text such as `OK`; no line break in it.
+    case simple(StaticString)
+    /// An error; its first word is its code. Line breaks in it are written as spaces.
+    case error(String)
+    /// A number.
+    case integer(Int64)
+    /// Bytes.
+    case bulk(ByteBuffer)
+    /// Nothing in place of bytes.
+    case null
+    /// Nothing in place of an array; only RESP2 tells the two apart.
+    case nullArray
+    /// Replies in order.
+    indirect case array([Reply])
+    /// Members without an order; RESP2 shows an array.
+    indirect case set([Reply])
+    /// A fraction; RESP2 shows it as text.
+    case double(Double)
+    /// Something that the client did not ask for now; RESP2 shows it as an array.
+    indirect case push([Reply])
+    /// A reply that is encoded already.
+    case raw(ByteBuffer)
+    /// The beginning of an array of so many replies, which follow by themselves.
+    case header(Int)
+    /// Pairs of key and value; RESP2 shows them as one array.
+    indirect case map([(Reply, Reply)])
+    /// Pairs in an order; RESP2 shows them as one array, RESP3 as an array of arrays.
+    indirect case pairs([(Reply, Reply)])
+
+    /// `OK`.
+    package static var ok: Reply { .simple("OK") }
+    /// A text as bytes.
+    package static func text(_ text: String) -> Reply { .bulk(ByteBuffer(string: text)) }
+    /// Bytes, or null.
+    static func value(_ bytes: ByteBuffer?) -> Reply { bytes.map(Reply.bulk) ?? .null }
+    static func bulks(_ all: [ByteBuffer]) -> Reply { .array(all.map(Reply.bulk)) }
+    /// A number of things.
+    package static func count(_ count: some BinaryInteger) -> Reply { .integer(Int64(clamping: count)) }
+    static func flag(_ isSet: Bool) -> Reply { .integer(isSet ? 1 : 0) }
+
+    /// Equal when kind and content are.
+    package static func == (a: Self, b: Self) -> Bool {
+        switch (a, b) {
+        case (.simple(let x), .simple(let y)): x.description == y.description
+        case (.error(let x), .error(let y)): x == y
+        case (.integer(let x), .integer(let y)): x == y
+        case (.header(let x), .header(let y)): x == y
+        case (.bulk(let x), .bulk(let y)), (.raw(let x), .raw(let y)): x == y
+        case (.null, .null), (.nullArray, .nullArray): true
+        case (.array(let x), .array(let y)), (.set(let x), .set(let y)), (.push(let x), .push(let y)): x == y
+        case (.double(let x), .double(let y)): x == y
+        case (.map(let x), .map(let y)), (.pairs(let x), .pairs(let y)): x.elementsEqual(y, by: ==)
+        default: false
+        }
+    }
+
+    var isError: Bool { if case .error = self { true } else { false } }
+    /// The first word of an error; nil for any other reply.
+    package var code: Substring? { if case .error(let text) = self { text.prefix { $0 != " " } } else { nil } }
+
+    /// Whether the store has failed or refused. An error in a command's arguments, or a key of another type, is no failure.
+    var isFailure: Bool { self.code.map { !["ERR", "WRONGTYPE", "NOSCRIPT"].contains($0) } ?? false }
+
+    /// About how many bytes it has when it is written.
+    package var bytesExpected: Int {
+        switch self {
+        case .simple(let text): text.utf8CodeUnitCount + 3
+        case .error(let text): text.utf8.count + 3
+        case .integer, .null, .nullArray, .header, .double: 16
+        case .raw(let bytes): bytes.readableBytes
+        case .bulk(let bytes): bytes.readableBytes + 16
+        case .array(let all), .set(let all), .push(let all): all.reduce(16) { $0 + $1.bytesExpected }
+        case .map(let pairs), .pairs(let pairs): pairs.reduce(16) { $0 + $1.0.bytesExpected + $1.1.bytesExpected }
+        }
+    }
+
+    /// The reply to a plain `GET` or `SET`; nil where a collection was found, which only the command's handler can judge.
+    package init?(plain response: ClientResponse) {
+        switch response {
+        case .stored: self = .ok
+        case .notFound: self = .null
+        case .found(let record):
+            guard let (value, isCollection) = Siblings.latest(of: record) else {
+                self = Reply(Failure.corrupt)
+                return
+            }
+            guard !isCollection else { return nil }
+            self = .bulk(value)
+        default: self = Reply(Failure(response))
+        }
+    }
+}
+
+/// A command that cannot be carried out as it stands.
+package struct ReplyError: Error, Sendable {
+    /// Begins with a code, which is `ERR` for most.
+    package let text: String
+    /// Whether it is for a limit that Redis does not have.
+    private(set) var isLimit = false
+
+    /// Wraps the text.
+    package init(_ text: String) { self.text = text }
+    init(limit text: String) { (self.text, self.isLimit) = (text, true) }
+
+    /// Options that make no sense.
+    package static var syntax: ReplyError { ReplyError("ERR syntax error") }
+    /// A number that is none.
+    package static var notInteger: ReplyError { ReplyError("ERR value is not an integer or out of range") }
+    static var notFloat: ReplyError { ReplyError("ERR value is not a valid float") }
+    static var noSuchKey: ReplyError { ReplyError("ERR no such key") }
+    /// Too few or too many arguments.
+    static func arity(_ arguments: Arguments) -> ReplyError {
+        ReplyError("ERR wrong number of arguments for '\(arguments.name)' command")
+    }
+    /// A time that is out of range.
+    static func expiry(_ arguments: Arguments) -> ReplyError {
+        ReplyError("ERR invalid expire time in '\(arguments.name)' command")
+    }
+    /// A word that follows a command without meaning anything there.
+    package static func subcommand(_ arguments: Arguments) -> ReplyError {
+        ReplyError(
+            "ERR unknown subcommand or wrong number of arguments for '\(arguments.shown(1, 64))'."
+                + " Try \(arguments.name.uppercased()) in docs/redis.md.")
+    }
+}
+
+/// What went wrong, in the words that Redis clients get.
+extension Reply {
+    /// Nothing was done, since the node has no room for it.
+    package static let overloaded = Reply(Failure.overloaded)
+
+    /// What a handler has thrown.
+    package init(thrown error: any Error) {
+        switch error {
+        case let error as ReplyError: self = .error(error.text)
+        case let error as KeyError: self.init(error)
+        default: self = .error("ERR \(error)")
+        }
+    }
+
+    init(_ error: KeyError) {
+        switch error {
+        case .wrongType: self = .error("WRONGTYPE Operation against a key holding the wrong kind of value")
+        case .notInteger: self = .error(ReplyError.notInteger.text)
+        case .overflow: self = .error("ERR increment or decrement would overflow")
+        case .valueTooLarge: self.init(Failure.tooLarge(limit: UInt64(KeyState.valueBytesMax)))
+        case .collectionTooLarge:
+            self = .error(
+                "TOOLARGE a collection has at most \(Collection.bytesMax >> 20) MiB; remove members, or use another key"
+            )
+        case .corrupt: self.init(Failure.corrupt)
+        }
+    }
+
+    /// Why a transaction has not taken effect.
+    package init(_ error: ExecutionError) {
+        switch error {
+        case .failed(let failure): self.init(failure)
+        case .key(let error): self.init(error)
+        case .partial(let cause):
+            let text = if case .error(let text) = Reply(cause) { text.lowercased() } else { "" }
+            self = .error("UNKNOWN a part may have been written; cause: \(text)")
+        case .notRun:
+            self = .error("UNAVAILABLE an earlier write to this key got no answer; this command was not run, try again")
+        case .lockLost: self = .error("UNAVAILABLE a lock could not be renewed; nothing was changed")
+        case .abandoned: self.init(Failure.unexpectedReply)
+        }
+    }
+
+    /// Why a request to the node has failed.
+    package init(_ failure: Failure) { self = .error(Self.text(of: failure)) }
+
+    static func text(of failure: Failure) -> String {
+        switch failure {
+        // The code that clients know for a store without room.
+        case .diskFull: "OOM the disk is full: make room or add a node; deletes still work"
+        case .unavailable(let needed, let got): "UNAVAILABLE needed \(needed) got \(got)"
+        case .unknown(let needed, let got): "UNKNOWN needed \(needed) got \(got); the write may yet take effect"
+        case .overloaded: "OVERLOADED a limit of the node was reached; try again later"
+        case .tooLarge(let limit) where limit == UInt64(Siblings.siblingsMax):
+            "TOOLARGE the key has \(limit) siblings; read it with GYRE.GET, and GYRE.PUT one value with the context"
+        case .tooLarge(let limit): "TOOLARGE above the limit of \(limit)"
+        case .timeout: "TIMEOUT the time is up; a write may yet take effect"
+        case .badRequest(let reason): "ERR \(reason)"
+        case .notMember: "NOTMEMBER this node is not serving, or not yet; try another"
+        case .corrupt: "CORRUPT every replica that answered holds a damaged record"
+        case .exists: "ERR there is a value already"
+        case .denied(let reason): "NOPERM \(reason)"
+        }
+    }
+}

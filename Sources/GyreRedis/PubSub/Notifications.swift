@@ -1,0 +1,132 @@
+import GyreBase
+import GyreCausality
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// `notify-keyspace-events`. Of two settings the later one counts. Pure value.
+struct NotificationSetting: Comparable {
+    private static let all = String(KeyEvent.Class.allCases.map(\.rawValue))
+
+    /// The letters of the classes, and `K` and `E`.
+    private let letters: Set<Character>
+    /// When it was set, in the cluster's milliseconds; 0 for never.
+    let setAt: UInt64
+
+    /// The one that nobody has set.
+    init() { (self.letters, self.setAt) = ([], 0) }
+
+    init(_ text: ByteBuffer, setAt: UInt64) throws(ReplyError) {
+        let refusal = "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - "
+        let letters = Set(Set(text.readableBytesView).map { Character(UnicodeScalar($0)) })
+        guard letters.isSubset(of: Set(Self.all + "AKEmn")) else {
+            throw ReplyError(refusal + "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+        }
+        guard letters.isDisjoint(with: Set("mn")) else {
+            throw ReplyError(refusal + "Gyre sends no events of the classes m and n.")
+        }
+        (self.letters, self.setAt) = (letters.contains("A") ? letters.union(Self.all) : letters, setAt)
+    }
+
+    func contains(_ letter: Character) -> Bool { self.letters.contains(letter) }
+
+    /// As Redis shows it. Without a setting it names the classes of `del` and `expired`, which libraries look for.
+    var text: String {
+        guard self.setAt > 0 else { return "gxKE" }
+        return (self.letters.isSuperset(of: Self.all) ? "A" : Self.all.filter(self.contains))
+            + "KE".filter(self.contains)
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.writeVarint(self.setAt)
+        writer.writeCounted(self.setAt > 0 ? self.text : "")
+    }
+
+    init?(decoding reader: inout ByteReader) {
+        guard let setAt = try? reader.readVarint(), setAt < 1 << 63, let text = try? reader.readCounted(bytesMax: 64),
+            let setting = try? NotificationSetting(text, setAt: setAt)
+        else { return nil }
+        self = setting
+    }
+
+    static func == (a: Self, b: Self) -> Bool { (a.setAt, a.text) == (b.setAt, b.text) }
+    static func < (a: Self, b: Self) -> Bool { (a.setAt, a.text) < (b.setAt, b.text) }
+}
+
+/// Keyspace notifications. They cost something on every node, and so are sent only while somebody has subscribed to them: a node with such a
+/// subscriber says so every ten seconds, and on each new link.
+final class Notifications {
+    private static let interval = TimeSpan.seconds(10)
+
+    private unowned let service: RedisService
+    var setting = NotificationSetting()
+    /// How many subscriptions of this node are to keyspace channels.
+    private var subscriptions = 0
+    private var announceAt = Instant.start
+    /// Until then somebody wants to hear of this node's keys.
+    private var wantedUntil = Instant.start
+
+    init(_ service: RedisService) { self.service = service }
+
+    /// A client of this node has subscribed, or unsubscribed.
+    func note(_ subscription: Subscription, isSubscribed: Bool) {
+        guard subscription.name.readableBytesView.starts(with: "__key".utf8) else { return }
+        self.subscriptions += isSubscribed ? 1 : -1
+        if isSubscribed, self.subscriptions == 1 { self.announce() }
+    }
+
+    func onSecond(at now: Instant) {
+        if self.subscriptions > 0, now >= self.announceAt { self.announce() }
+        self.service.executor.wantsEvents = now < self.wantedUntil
+    }
+
+    func onPeerUp(_ node: NodeID) {
+        if self.subscriptions > 0 { self.service.send(ByteBuffer(), on: .notifications, to: node) }
+    }
+
+    private func announce() {
+        self.announceAt = self.service.host.instant.advanced(by: Self.interval)
+        self.service.send(ByteBuffer(), on: .notifications)
+        self.onWanted()
+    }
+
+    /// Somebody on some node has subscribed.
+    func onWanted() {
+        self.wantedUntil = self.service.host.instant.advanced(by: Self.interval * 3)
+        self.service.executor.wantsEvents = true
+        self.service.host.reportChanges(for: Self.interval * 3)
+    }
+
+    /// Reports a write that no command of the executor has named.
+    func send(_ change: Change) {
+        switch change.kind {
+        case .set(let hasTTL):
+            self.send(KeyEvent(change.name, .string, "set"))
+            if hasTTL { self.send(KeyEvent(change.name, .generic, "expire")) }
+        case .incremented: self.send(KeyEvent(change.name, .string, "incrby"))
+        case .deleted: self.send(KeyEvent(change.name, .generic, "del"))
+        case .members(let kind):
+            let events: [Collection.Kind: String] = [
+                .set: "sadd", .hash: "hset", .sorted: "zadd", .list: "rpush", .stream: "xadd",
+            ]
+            self.send(KeyEvent(change.name, KeyEvent.Class(kind), events[kind] ?? ""))
+        }
+    }
+
+    func send(_ event: KeyEvent) {
+        guard self.service.executor.wantsEvents, let database = Database.buckets.firstIndex(of: event.name.bucket)
+        else { return }
+        let isSet = self.setting.contains(event.class.rawValue)
+        // Who has not asked for renames hears that the key is gone.
+        let name = event.event == "rename_from" && !isSet ? "del" : event.event
+        let needsNoSetting = name == "del" || name == "expired"
+        if needsNoSetting || isSet && self.setting.contains("K") {
+            var channel = ByteBuffer(string: "__keyspace@\(database)__:")
+            channel.writeImmutableBuffer(event.name.key)
+            self.service.publish(ByteBuffer(string: name), on: channel)
+        }
+        if needsNoSetting || isSet && self.setting.contains("E") {
+            self.service.publish(event.name.key, on: ByteBuffer(string: "__keyevent@\(database)__:\(name)"))
+        }
+    }
+}

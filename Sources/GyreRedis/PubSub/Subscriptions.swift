@@ -1,0 +1,224 @@
+import GyreBase
+import GyreData
+import NIOCore
+
+/// A channel or a pattern that a client has subscribed to.
+struct Subscription: Hashable {
+    let name: ByteBuffer
+    let isPattern: Bool
+
+    /// About what it takes to keep it.
+    var bytes: Int { self.name.readableBytes + 4 * Reservation.itemBytes }
+
+    /// The share of so many subscribers in the digest of a node.
+    func digest(count: Int) -> UInt64 {
+        count == 0 ? 0 : StableHash.xxh3(self.name, seed: UInt64(count) << 1 | (self.isPattern ? 1 : 0))
+    }
+}
+
+/// Who has subscribed to what: the clients of this node, and how many there are on others. A message is kept for nobody.
+///
+/// Nodes send each other every change of a count, and each second a digest of all. One that comes to another digest asks for all counts, and one that
+/// hears nothing forgets them (docs/internals/wire.md). So `PUBLISH` counts the cluster's subscribers without a round trip.
+final class Subscriptions {
+    private final class Entry {
+        var clients: [UInt64: Client] = [:]
+        /// Subscribers of other nodes.
+        var elsewhere = 0
+        let pattern: GlobPattern?
+
+        init(_ pattern: GlobPattern?) { self.pattern = pattern }
+        var count: Int { self.clients.count + self.elsewhere }
+    }
+
+    /// What another node has told.
+    private final class Peer {
+        var counts: [Subscription: Int] = [:]
+        var digest: UInt64 = 0
+        var heardAt = Instant.start
+        var askAt = Instant.start
+        var reservation: Reservation
+
+        init(_ memory: any Memory) { self.reservation = Reservation(in: memory) }
+    }
+
+    // The first byte of a message; never renumber.
+    private enum Message: UInt8 {
+        /// Some counts.
+        case counts = 0
+        /// The same, in place of all that is known of the sender.
+        case allCounts = 1
+        case digest = 2
+        /// Asks for all counts.
+        case request = 3
+    }
+
+    /// The counts of a node that has said nothing for so long are forgotten; as often a node is asked for its counts at most.
+    private static let silenceMost = TimeSpan.seconds(3)
+    private static let messageBytesMax = 32 << 10
+
+    private unowned let service: RedisService
+    private var channels: [ByteBuffer: Entry] = [:]
+    private var patterns: [ByteBuffer: Entry] = [:]
+    private var peers: [NodeID: Peer] = [:]
+    /// Of this node's counts.
+    private var digest: UInt64 = 0
+    /// Those of this node that others do not know yet.
+    private var unsent: [Subscription] = []
+
+    init(_ service: RedisService) { self.service = service }
+
+    var isEmpty: Bool { self.channels.isEmpty && self.patterns.isEmpty }
+
+    private func entry(_ subscription: Subscription) -> Entry? {
+        subscription.isPattern ? self.patterns[subscription.name] : self.channels[subscription.name]
+    }
+
+    private func change(_ subscription: Subscription, _ body: (Entry) -> Void) {
+        let entry =
+            self.entry(subscription) ?? Entry(subscription.isPattern ? try? GlobPattern(subscription.name) : nil)
+        body(entry)
+        let kept = entry.count > 0 ? entry : nil
+        if subscription.isPattern {
+            self.patterns[subscription.name] = kept
+        } else {
+            self.channels[subscription.name] = kept
+        }
+    }
+
+    // MARK: - Clients of this node
+
+    /// Adds a subscriber or takes one away; `sendChanges` follows.
+    func set(_ client: Client, _ subscription: Subscription, isSubscribed: Bool) {
+        self.change(subscription) { entry in
+            self.digest &-= subscription.digest(count: entry.clients.count)
+            entry.clients[client.state.number] = isSubscribed ? client : nil
+            self.digest &+= subscription.digest(count: entry.clients.count)
+        }
+        self.unsent.append(subscription)
+        self.service.notifications.note(subscription, isSubscribed: isSubscribed)
+    }
+
+    /// Hands a message to the subscribers of this node.
+    func deliver(_ message: ByteBuffer, on channel: ByteBuffer) {
+        for client in (self.channels[channel]?.clients ?? [:]).values {
+            client.push([.text("message"), .bulk(channel), .bulk(message)])
+        }
+        for (name, entry) in self.patterns where !entry.clients.isEmpty && entry.pattern?.matches(channel) ?? false {
+            for client in entry.clients.values {
+                client.push([.text("pmessage"), .bulk(name), .bulk(channel), .bulk(message)])
+            }
+        }
+    }
+
+    // MARK: - The cluster's
+
+    /// How many get a message on a channel, by its name or by a pattern.
+    func receivers(of channel: ByteBuffer) -> Int {
+        self.patterns.values.reduce(self.count(of: channel)) {
+            $0 + ($1.pattern?.matches(channel) ?? false ? $1.count : 0)
+        }
+    }
+
+    func count(of channel: ByteBuffer) -> Int { self.channels[channel]?.count ?? 0 }
+    var patternCount: Int { self.patterns.count }
+    /// Channels with subscribers, in the order of their bytes.
+    var channelNames: [ByteBuffer] {
+        self.channels.keys.sorted { $0.readableBytesView.lexicographicallyPrecedes($1.readableBytesView) }
+    }
+
+    // MARK: - Between nodes
+
+    private func writer(_ kind: Message) -> ByteWriter {
+        var writer = ByteWriter()
+        writer.writeInteger(kind.rawValue)
+        writer.writeInteger(self.service.host.nodeID.rawValue)
+        return writer
+    }
+
+    /// Tells the other nodes the counts that have changed.
+    func sendChanges() {
+        let changed = self.unsent.takeAll()
+        if !changed.isEmpty, self.service.host.peerCount > 0 { self.send(changed, as: .counts, to: nil) }
+    }
+
+    private func send(_ subscriptions: [Subscription], as kind: Message, to node: NodeID?) {
+        var (rest, kind) = (subscriptions[...], kind)
+        repeat {
+            var writer = self.writer(kind)
+            while writer.writerIndex < Self.messageBytesMax, let subscription = rest.popFirst() {
+                writer.writeVarint(
+                    UInt64(self.entry(subscription)?.clients.count ?? 0) << 1 | (subscription.isPattern ? 1 : 0))
+                writer.writeCounted(subscription.name)
+            }
+            self.service.send(writer.finish(), on: .subscribers, to: node)
+            kind = .counts
+        } while !rest.isEmpty
+    }
+
+    /// The setting of keyspace notifications goes along, so that a node that starts learns it.
+    func sendDigest(to node: NodeID? = nil) {
+        guard self.digest != 0 || self.service.notifications.setting.setAt > 0 else { return }
+        var writer = self.writer(.digest)
+        writer.writeInteger(self.digest)
+        self.service.notifications.setting.encode(into: &writer)
+        self.service.send(writer.finish(), on: .subscribers, to: node)
+    }
+
+    func onSecond(at now: Instant) {
+        for (node, peer) in self.peers where now.since(peer.heardAt) > Self.silenceMost {
+            self.forget(peer)
+            self.peers[node] = nil
+        }
+        self.sendDigest()
+    }
+
+    func receive(_ message: ByteBuffer) {
+        var reader = ByteReader(message)
+        guard let kind = (try? reader.readFixed(as: UInt8.self)).flatMap(Message.init),
+            let node = (try? reader.readFixed(as: UInt64.self)).map(NodeID.init(rawValue:))
+        else { return }
+        let (peer, now) = (self.peers[node] ?? Peer(self.service.memory), self.service.host.instant)
+        (self.peers[node], peer.heardAt) = (peer, kind == .request ? peer.heardAt : now)
+        switch kind {
+        case .counts, .allCounts:
+            if kind == .allCounts { self.forget(peer) }
+            while let field = try? reader.readVarint(), field < 1 << 32,
+                let name = try? reader.readCounted(bytesMax: message.readableBytes)
+            {
+                self.set(
+                    Subscription(name: ByteBuffer(bytes: name.readableBytesView), isPattern: field & 1 == 1),
+                    Int(field >> 1), of: peer)
+            }
+        case .digest:
+            guard let digest = try? reader.readFixed(as: UInt64.self),
+                let setting = NotificationSetting(decoding: &reader)
+            else { return }
+            self.service.notifications.setting = max(self.service.notifications.setting, setting)
+            guard digest != peer.digest, now >= peer.askAt else { return }
+            peer.askAt = now.advanced(by: Self.silenceMost)
+            self.service.send(self.writer(.request).finish(), on: .subscribers, to: node)
+        case .request:
+            let all =
+                self.channels.filter { !$0.value.clients.isEmpty }.keys.map { Subscription(name: $0, isPattern: false) }
+                + self.patterns.filter { !$0.value.clients.isEmpty }.keys.map {
+                    Subscription(name: $0, isPattern: true)
+                }
+            self.send(all.sorted { $0.digest(count: 1) < $1.digest(count: 1) }, as: .allCounts, to: node)
+        }
+    }
+
+    /// A count for which there is no memory is left out, and asked for again.
+    private func set(_ subscription: Subscription, _ count: Int, of peer: Peer) {
+        let old = peer.counts[subscription] ?? 0
+        guard count != old, old > 0 || peer.reservation.grow(by: subscription.bytes) else { return }
+        if count == 0 { peer.reservation.bytes -= subscription.bytes }
+        peer.counts[subscription] = count > 0 ? count : nil
+        peer.digest &+= subscription.digest(count: count) &- subscription.digest(count: old)
+        self.change(subscription) { $0.elsewhere += count - old }
+    }
+
+    private func forget(_ peer: Peer) {
+        for subscription in Array(peer.counts.keys) { self.set(subscription, 0, of: peer) }
+    }
+}

@@ -1,0 +1,94 @@
+package import GyreBase
+package import GyreData
+package import GyreMessages
+package import NIOCore
+
+/// The process around a node, as the Redis layer sees it: the server, or the simulator.
+package protocol RedisHost: Store {
+    /// The node's identity.
+    var nodeID: NodeID { get }
+    /// To how many other nodes it has a link.
+    var peerCount: Int { get }
+    /// Whether it is about to stop or to leave.
+    var isStopping: Bool { get }
+
+    /// Calls `body` later, unless what is returned is called before.
+    @discardableResult
+    func schedule(after span: TimeSpan, _ body: @escaping () -> Void) -> () -> Void
+    /// Hands a message to one other node or to all, if they read that format. It may be lost.
+    func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?, format: FormatVersion)
+    /// Has the node report all changes and expiries for so long.
+    func reportChanges(for span: TimeSpan)
+
+    /// The SHA-1 of a script, in hexadecimal.
+    func hash(ofScript body: ByteBuffer) -> String
+    /// Why a script cannot be compiled; nil if it can.
+    func objection(toScript body: ByteBuffer) -> String?
+    /// Runs a script on the transaction of a paused execution, through a `ScriptSession`.
+    func run(
+        _ script: Script, _ body: ByteBuffer, in execution: Execution,
+        then: @escaping (Result<Reply, ReplyError>) -> Void)
+
+    /// Lets go of a value for which there is no memory, rather than keep it for its client.
+    func bounded(_ response: ClientResponse) -> ClientResponse
+    /// A client waits for another number of values.
+    func expect(values: Int, inPlaceOf old: Int)
+    /// Counts a command that is over; `response` is that of a plain `GET` or `SET`.
+    func record(_ operation: OperationKind, _ response: ClientResponse?, isError: Bool, bytes: Int, took span: TimeSpan)
+    /// Tells the operator what no client is left to hear.
+    func warn(_ message: String, reason: String)
+}
+
+/// What a request counts as in metrics.
+package enum OperationKind: Int, CaseIterable, Sendable {
+    case put, get, delete, other
+}
+
+/// The way to one client: a socket, or a simulated one.
+package protocol Connection: AnyObject {
+    /// Sends the next reply or message.
+    func write(_ reply: Reply, _ version: ProtocolVersion)
+    /// Sends `-OVERLOADED` so many times.
+    func writeOverloaded(times: Int)
+    /// Whether a subscriber may get a message behind `heldBytes` of others. If not, the connection is closed.
+    func admits(_ message: Reply, behind heldBytes: Int) -> Bool
+    /// Something has changed that may let further commands be read, or the connection end.
+    func wake()
+    /// Reads no more, and closes when all replies are sent.
+    func endAfterReplies()
+    /// Does what needs more than the node. Nil where it sees to the reply by itself.
+    func run(_ request: ServerRequest) throws -> Reply?
+    /// Has a flush in the audit log before it begins; `then` gets why that failed.
+    func audit(flushOf buckets: [ByteBuffer], then: @escaping (String?) -> Void)
+}
+
+/// A command about the process, its users or its connections.
+package enum ServerRequest {
+    /// `INFO` with these sections.
+    case info([ByteBuffer])
+    /// `CONFIG GET` with these patterns.
+    case settings([ByteBuffer])
+    /// `ACL` with what follows it.
+    case acl([ByteBuffer])
+    /// `SLOWLOG`.
+    case slowLog(Arguments)
+    /// `CLIENT INFO`, `LIST` and `KILL`.
+    case clients(Arguments)
+    /// A secret has to be checked.
+    case login(Login)
+    /// The client is nobody again.
+    case logOut
+}
+
+/// A name and a secret, with what `HELLO` chooses beside them.
+package struct Login {
+    /// Whom `AUTH` with a password alone means.
+    package static let standardUser = ByteBuffer(string: "default")
+
+    package let user: ByteBuffer
+    package let secret: ByteBuffer
+    /// The version that is spoken afterwards; nil for `AUTH`.
+    package var version: ProtocolVersion?
+    /// The name of the connection afterwards.
+    package var name: ByteBuffer?
+}

@@ -1,0 +1,162 @@
+package import GyreBase
+import GyreCausality
+package import GyreData
+package import GyreMessages
+package import NIOCore
+
+/// What the Redis clients of one node share. It owns no clock, socket or thread: all of that is its host's.
+package final class RedisService {
+    /// The channels on which nodes talk to each other. No client's message goes out on them.
+    enum NodeChannel: String, CaseIterable {
+        /// Who waits for a key, and that one was filled.
+        case filled = "\0filled"
+        /// All scripts were flushed.
+        case scripts = "\0scripts"
+        /// Somebody wants keyspace notifications.
+        case notifications = "\0notices"
+        /// How many subscribers a node has.
+        case subscribers = "\0subscribers"
+
+        init?(_ channel: ByteBuffer) {
+            guard channel.readableBytesView.first == 0, channel.readableBytes <= 16 else { return nil }
+            self.init(rawValue: String(buffer: channel))
+        }
+    }
+
+    /// The most bytes of keys that `KEYS` replies with, and of values that `MGET` does.
+    static let replyBytesMax = 32 << 20
+
+    unowned let host: any RedisHost
+    /// Runs all their transactions.
+    package let executor: Executor
+    let memory: any Memory
+    /// The part of the memory that requests may take.
+    let requests: Account
+    /// Names this process among the clients of all nodes.
+    let clientNumber: UInt64
+    private let timeout: TimeSpan
+    private(set) lazy var scripts = ScriptStore(self)
+    private(set) lazy var blocked = BlockedClients(self)
+    private(set) lazy var subscriptions = Subscriptions(self)
+    private(set) lazy var notifications = Notifications(self)
+    /// Scripts that run or wait for a thread, and flushes under way.
+    var (scriptsRunning, flushes) = (0, 0)
+    /// Commands that are done though their clients are gone.
+    var outliving = 0
+    /// Whether one reply is being collected beyond the memory, so that of many who collect more than all can have, somebody comes to the end.
+    var isExceedingMemory = false
+    private var secondAt = Instant.start
+
+    /// `requests` is a part of `memory`.
+    package init(_ host: any RedisHost, memory: any Memory, requests: Account, timeouts: Timeouts, clientNumber: UInt64)
+    {
+        (self.host, self.memory, self.requests) = (host, memory, requests)
+        (self.clientNumber, self.timeout) = (clientNumber, timeouts.plain)
+        self.executor = Executor(host, memory: memory, timeouts: timeouts, client: clientNumber)
+        self.executor.onCommit = { [unowned self] in self.onCommit($0) }
+    }
+
+    /// Whether a stop now would leave a transaction partly written.
+    package var isAmidWrites: Bool { self.outliving > 0 || self.executor.isAmidCommit }
+    /// How many clients wait in commands such as `BLPOP`.
+    package var blockedCount: Int { self.blocked.count }
+    /// What `CONFIG GET notify-keyspace-events` shows.
+    package var notificationSetting: String { self.notifications.setting.text }
+    /// Whether anybody in the cluster is known to have subscribed to anything.
+    package var hasSubscribers: Bool { !self.subscriptions.isEmpty }
+    /// How many clients of the cluster get a message on this channel.
+    package func subscribers(of channel: ByteBuffer) -> Int { self.subscriptions.receivers(of: channel) }
+
+    // MARK: - Inputs
+
+    /// Wanted with every tick of the node.
+    package func onTick() {
+        self.executor.onTick()
+        let now = self.host.instant
+        guard now >= self.secondAt else { return }
+        self.secondAt = now.advanced(by: .seconds(1))
+        self.blocked.sweep(at: now)
+        self.subscriptions.onSecond(at: now)
+        self.notifications.onSecond(at: now)
+    }
+
+    /// The node has acknowledged a write, over whichever protocol.
+    package func onChange(_ change: Change) {
+        // The executor's writes are announced when their whole transaction is stored, and under the names of their commands.
+        guard !self.executor.owns(change.id) else { return }
+        if case .members(let kind) = change.kind, kind.isQueue { self.blocked.onFilled(change.name) }
+        self.notifications.send(change)
+    }
+
+    /// Keys have expired.
+    package func onExpired(_ names: [ObjectName]) {
+        for name in names { self.notifications.send(KeyEvent(name, .expired, "expired")) }
+    }
+
+    /// A link to another node has opened, which may just have started.
+    package func onPeerUp(_ node: NodeID) {
+        self.subscriptions.sendDigest(to: node)
+        self.notifications.onPeerUp(node)
+    }
+
+    /// Another node has handed on a message.
+    package func receive(_ message: ByteBuffer, on channel: ByteBuffer) {
+        switch NodeChannel(channel) {
+        case .filled: self.blocked.receive(message)
+        case .scripts: self.scripts.forget()
+        case .notifications: self.notifications.onWanted()
+        case .subscribers: self.subscriptions.receive(message)
+        case nil: self.subscriptions.deliver(message, on: channel)
+        }
+    }
+
+    private func onCommit(_ transaction: borrowing Transaction) {
+        for (message, channel) in transaction.messages { self.publish(message, on: channel) }
+        for place in transaction.keys.indices where transaction.keys[place].isFilled {
+            self.blocked.onFilled(transaction.keys[place].name)
+        }
+        for event in transaction.events ?? [] { self.notifications.send(event) }
+    }
+
+    // MARK: - For commands
+
+    func ask(_ request: ClientRequest, then: @escaping (ClientResponse) -> Void) {
+        self.host.ask(request, timeout: self.timeout, then: then)
+    }
+
+    /// Reads the heads of keys side by side, without locks; `then` gets the first failure.
+    func readHeads(_ names: [ObjectName], each: @escaping (KeyState) -> Void, then: @escaping (Reply?) -> Void) {
+        var failure: Reply?
+        Fanout.run(names.count) { place, fanout in
+            self.executor.read(names[place], headOnly: true) { result in
+                switch result {
+                case .success(let key): each(key)
+                case .failure(let error):
+                    failure = failure ?? Reply(error)
+                    fanout.stop()
+                }
+                fanout.end()
+            }
+        } finish: {
+            then(failure)
+        }
+    }
+
+    /// Hands a message to the subscribers of all nodes.
+    func publish(_ message: ByteBuffer, on channel: ByteBuffer) {
+        if NodeChannel(channel) == nil { self.host.send(message, on: channel, to: nil, format: .messages) }
+        self.subscriptions.deliver(message, on: channel)
+    }
+
+    func send(_ message: ByteBuffer, on channel: NodeChannel, to node: NodeID? = nil) {
+        let format: FormatVersion = channel == .subscribers ? .subscriptionCounts : .messages
+        self.host.send(message, on: ByteBuffer(string: channel.rawValue), to: node, format: format)
+    }
+
+    /// `CONFIG SET notify-keyspace-events`, for the whole cluster.
+    func configureNotifications(_ text: ByteBuffer) throws(ReplyError) {
+        let setAt = max(self.host.clusterTime.milliseconds, self.notifications.setting.setAt + 1)
+        self.notifications.setting = try NotificationSetting(text, setAt: setAt)
+        self.subscriptions.sendDigest()
+    }
+}

@@ -1,0 +1,143 @@
+import Glibc
+import GyreBase
+import GyreRedis
+import NIOCore
+
+/// What `INFO` tells: this node and its connections, in the lines by which clients of Redis decide whether and how to use a server.
+struct Info {
+    /// In the order in which they are shown.
+    private enum Section: String, CaseIterable {
+        case server, clients, memory, persistence, stats, replication, cpu, cluster, keyspace
+    }
+
+    /// Words for all sections.
+    private static let everything: Set<String> = ["default", "all", "everything"]
+    /// The longest name of a section; a longer word names none.
+    private static let nameBytesMax = 16
+
+    let shell: NodeShell
+    /// Where Redis clients are served.
+    let port: Int
+
+    /// The sections that `names` name in any case, all for none; a name that means nothing adds nothing.
+    func text(_ names: [ByteBuffer]) -> String {
+        let wanted = Set(
+            names.map { String(decoding: $0.readableBytesView.prefix(Self.nameBytesMax), as: UTF8.self).lowercased() })
+        let sections = Section.allCases.filter {
+            wanted.isEmpty || wanted.contains($0.rawValue) || !wanted.isDisjoint(with: Self.everything)
+        }
+        return sections.map { section in
+            let name = section.rawValue
+            let title = section == .cpu ? "CPU" : name.prefix(1).uppercased() + name.dropFirst()
+            return (["# \(title)"] + self.lines(section)).map { $0 + "\r\n" }.joined()
+        }.joined(separator: "\r\n")
+    }
+
+    private func lines(_ section: Section) -> [String] {
+        switch section {
+        case .server: return self.server
+        case .clients:
+            return [
+                "connected_clients:\(self.shell.connections.count)", "maxclients:\(self.shell.limits.connectionsMax)",
+                "blocked_clients:\(self.shell.redis.blockedCount)",
+            ]
+        case .memory: return self.memory
+        case .persistence:
+            // A write that fails ends the process, so that whoever reads this finds none.
+            let loading = self.shell.servesClients ? ["loading:0"] : ["loading:1", "loading_eta_seconds:1"]
+            return loading + [
+                "rdb_changes_since_last_save:0", "rdb_bgsave_in_progress:0", "rdb_last_bgsave_status:ok",
+                "aof_enabled:1",
+                "aof_rewrite_in_progress:0", "aof_last_write_status:ok",
+            ]
+        case .stats: return self.stats
+        case .replication: return [ClientState.role, "connected_slaves:0", "master_repl_offset:0"]
+        case .cpu:
+            let usage = ProcessFigures.usage
+            return [
+                "used_cpu_sys:\(Self.seconds(usage.ru_stime))", "used_cpu_user:\(Self.seconds(usage.ru_utime))",
+            ]
+        case .cluster: return ["cluster_enabled:0"]
+        case .keyspace:
+            // Counting one database would take a walk through all keys.
+            let keys = self.shell.storageFigures?().keys ?? 0
+            return keys == 0 ? [] : ["db0:keys=\(keys),expires=0,avg_ttl=0"]
+        }
+    }
+
+    private var server: [String] {
+        let now = self.shell.now
+        let seconds = now.instant.nanoseconds / 1_000_000_000
+        return [
+            "redis_version:\(ClientState.redisVersion)", "gyre_version:\(gyreVersion)", "redis_mode:standalone",
+            "gyre_node:\(self.shell.identity.node)", "gyre_cluster:\(self.shell.identity.cluster)", "os:Linux",
+            "arch_bits:\(UInt.bitWidth)", "multiplexing_api:epoll", "process_id:\(getpid())", "tcp_port:\(self.port)",
+            "server_time_usec:\(now.wall.milliseconds * 1_000)", "uptime_in_seconds:\(seconds)",
+            "uptime_in_days:\(seconds / 86_400)",
+        ]
+    }
+
+    private var memory: [String] {
+        let used = ProcessFigures.residentBytes
+        // The system counts the most that was ever in use in KiB.
+        let peak = max(used, UInt64(clamping: ProcessFigures.usage.ru_maxrss) << 10)
+        return [
+            "used_memory:\(used)", "used_memory_human:\(Self.short(used))", "used_memory_rss:\(used)",
+            "used_memory_peak:\(peak)", "used_memory_peak_human:\(Self.short(peak))", "maxmemory:0",
+            "maxmemory_human:0B", "maxmemory_policy:noeviction",
+        ]
+    }
+
+    private var stats: [String] {
+        let counters = self.shell.counters
+        let lately = self.shell.board.samples.last?.operations.reduce(0) { $0 &+ $1.count } ?? 0
+        return [
+            "total_connections_received:\(counters.connectionsAccepted)",
+            "total_commands_processed:\(counters.requests.reduce(0, &+))", "instantaneous_ops_per_sec:\(lately)",
+            "total_net_input_bytes:\(counters.receivedBytes)", "total_net_output_bytes:\(counters.sentBytes)",
+            "rejected_connections:\(counters.connectionsRefused)", "evicted_keys:0",
+        ]
+    }
+
+    /// Bytes as Redis shortens them for people, such as `6.87M`.
+    private static func short(_ bytes: UInt64) -> String {
+        let units: [(Character, UInt64)] = [("G", 1 << 30), ("M", 1 << 20), ("K", 1 << 10)]
+        guard let (letter, size) = units.first(where: { bytes >= $0.1 }) else { return "\(bytes)B" }
+        let hundredths = bytes * 100 / size
+        return "\(hundredths / 100).\(hundredths % 100 < 10 ? "0" : "")\(hundredths % 100)\(letter)"
+    }
+
+    private static func seconds(_ time: timeval) -> String {
+        let millionths = String(time.tv_usec)
+        return "\(time.tv_sec).\(String(repeating: "0", count: max(0, 6 - millionths.count)))\(millionths)"
+    }
+
+    // MARK: - Settings
+
+    /// The settings of Redis that clients look at before they work with a server, and what comes nearest to them here.
+    private var settings: [(name: String, value: String)] {
+        let limits = self.shell.limits
+        return [
+            ("appendonly", "yes"), ("cluster-enabled", "no"), ("databases", String(Database.count)),
+            ("maxclients", String(limits.connectionsMax)), ("maxmemory", "0"), ("maxmemory-policy", "noeviction"),
+            ("notify-keyspace-events", self.shell.redis.notificationSetting), ("port", String(self.port)),
+            ("proto-max-bulk-len", String(limits.resp.bulkBytesMax)), ("requirepass", ""), ("save", ""),
+            ("timeout", "0"),
+        ]
+    }
+
+    /// The settings whose names match one of the patterns.
+    func settings(_ patterns: [ByteBuffer]) throws -> Reply {
+        let settings = self.settings
+        // One pattern at a time: as it is matched, it takes forty times its bytes.
+        var shown = [Bool](repeating: false, count: settings.count)
+        for bytes in patterns {
+            let name = bytes.readableBytesView.map { (65...90).contains($0) ? $0 + 32 : $0 }
+            let pattern = try GlobPattern(ByteBuffer(bytes: name))
+            for place in settings.indices where pattern.matches(ByteBuffer(string: settings[place].name)) {
+                shown[place] = true
+            }
+        }
+        return .map(zip(settings, shown).filter(\.1).map { (.text($0.0.name), .text($0.0.value)) })
+    }
+}

@@ -1,0 +1,174 @@
+import GyreBase
+import GyreMessages
+import GyreNode
+import GyreRedis
+import GyreSecurity
+import NIOCore
+
+/// `ACL`: users as Redis shows and changes them.
+extension RedisConnection {
+    /// Categories of commands that `ACL CAT` names, and rules are about.
+    private static let categories: [(name: String, permissions: Permissions)] = [
+        ("read", .read), ("write", .write), ("keyspace", .list),
+    ]
+
+    /// Answers one `ACL` command, now or when the node has done it.
+    func carryOut(acl words: [ByteBuffer]) {
+        let done = self.client.replyLater()
+        do throws(ReplyError) { try self.answer(acl: words, done) } catch { done(.error(error.text)) }
+    }
+
+    private func answer(acl words: [ByteBuffer], _ done: @escaping (Reply) -> Void) throws(ReplyError) {
+        let command = words.first.map { String(buffer: $0).uppercased() } ?? ""
+        let table = self.shell.access
+        switch (command, words.count) {
+        case ("WHOAMI", 1): done(.bulk(self.access.requester.user?.bytes ?? Login.standardUser))
+        case ("GENPASS", 1...2): done(.text(SecretText.make()))
+        case ("CAT", 1): done(.array(Self.categories.map { .text($0.name) }))
+        case ("CAT", 2):
+            let name = String(buffer: words[1]).lowercased()
+            guard let category = Self.categories.first(where: { $0.name == name }) else {
+                throw ReplyError("ERR Unknown category '\(name.prefix(64))'")
+            }
+            let commands = CommandTable.all.filter { $0.permissions?.contains(category.permissions) ?? false }
+            done(.array(commands.map { .text($0.name) }))
+        case ("USERS", 1):
+            try self.needAdministrator("acl users")
+            done(.array(table.reports.map { .bulk($0.name.bytes) }))
+        case ("LIST", 1):
+            try self.needAdministrator("acl list")
+            done(.array(table.reports.map { .text("user \($0.name) \(Self.rules(of: table.rights(of: $0.name)))") }))
+        case ("GETUSER", 2):
+            try self.needAdministrator("acl getuser")
+            done((try? UserName(words[1])).flatMap { table.rights(of: $0) }.map(Self.description) ?? .null)
+        case ("DRYRUN", 3...): done(try self.dryRun(words))
+        case ("LOG", 1...2): try self.showLog(words, done)
+        case ("SETUSER", 2...): try self.setUser(words, done)
+        case ("DELUSER", 2...): try self.deleteUsers(words.dropFirst(), done)
+        default:
+            throw ReplyError(
+                "ERR unknown subcommand or wrong number of arguments for '\(command.prefix(64))'. Try ACL in docs/redis.md."
+            )
+        }
+    }
+
+    /// Refuses whoever may not administer the cluster.
+    func needAdministrator(_ operation: String) throws(ReplyError) {
+        guard self.shell.access.mode == .on, let reason = self.access.objection(to: .everywhere(.admin)) else { return }
+        self.shell.noteDenied(reason, operation, nil, self.access, self.origin, isRefused: true)
+        throw ReplyError("NOPERM \(reason)")
+    }
+
+    // MARK: - What is shown
+
+    private static func rules(of rights: UserRights?) -> String {
+        guard let rights else { return "off" }
+        let permissions = rights.ofDatabases
+        return
+            "\(rights.isEnabled ? "on" : "off") \(permissions.isEmpty ? "resetkeys" : "~*") \(RedisRules.text(permissions))"
+    }
+
+    private static func description(_ rights: UserRights) -> Reply {
+        let permissions = rights.ofDatabases
+        return .map([
+            (.text("flags"), .array([.text(rights.isEnabled ? "on" : "off")])),
+            // What a secret is recognised by is nobody's business.
+            (.text("passwords"), .array(rights.secrets.map { _ in .text("(hidden)") })),
+            (.text("commands"), .text(RedisRules.text(permissions))),
+            (.text("keys"), .text(permissions.isEmpty ? "" : "~*")),
+            (.text("channels"), .text("")), (.text("selectors"), .array([])),
+        ])
+    }
+
+    private func dryRun(_ words: [ByteBuffer]) throws(ReplyError) -> Reply {
+        try self.needAdministrator("acl dryrun")
+        guard let name = try? UserName(words[1]), let rights = self.shell.access.rights(of: name) else {
+            throw ReplyError("ERR User '\(String(buffer: words[1]).prefix(64))' not found")
+        }
+        guard let command = CommandTable.find(Keyword(words[2])) else {
+            throw ReplyError("ERR Command '\(String(buffer: words[2]).prefix(64))' not found")
+        }
+        let need = command.permissions.map { AccessNeed.bucket($0, self.client.state.bucket) } ?? .login
+        return rights.objection(to: need, of: name).map { .text($0) } ?? .ok
+    }
+
+    /// `ACL LOG [count | RESET]`, which is the audit log where there is one; here is only how much there was.
+    private func showLog(_ words: [ByteBuffer], _ done: @escaping (Reply) -> Void) throws(ReplyError) {
+        try self.needAdministrator("acl log")
+        if words.count == 2, String(buffer: words[1]).uppercased() == "RESET" {
+            self.shell.denials.removeAll()
+            return done(.ok)
+        }
+        let most = words.count == 2 ? Int(String(buffer: words[1])) : 10
+        guard let most, most >= 0 else { throw .notInteger }
+        done(
+            .array(
+                self.shell.denials.suffix(most).reversed().map { denial in
+                    .map([
+                        (.text("count"), .integer(1)), (.text("reason"), .text(denial.isLogin ? "auth" : "command")),
+                        (.text("context"), .text("toplevel")), (.text("object"), .text(denial.operation)),
+                        (.text("username"), .text(denial.user)),
+                        (
+                            .text("age-seconds"),
+                            .text("\(self.shell.now.instant.since(denial.at).wholeMilliseconds / 1_000)")
+                        ),
+                        (.text("client-info"), .text("addr=\(denial.address)")),
+                    ])
+                }))
+    }
+
+    // MARK: - What is changed
+
+    private func setUser(_ words: [ByteBuffer], _ done: @escaping (Reply) -> Void) throws(ReplyError) {
+        try self.needAdministrator("acl setuser")
+        let name: UserName
+        do throws(UserNameError) { name = try UserName(words[1]) } catch { throw ReplyError("ERR \(error)") }
+        let known = self.shell.access.rights(of: name)
+        let rules = try RedisRules(Array(words.dropFirst(2)), now: known?.ofDatabases ?? [])
+        let bound = NIOLoopBound((connection: self, done: done), eventLoop: self.shell.loop)
+        let (loop, board) = (self.shell.loop, self.shell.accessSnapshot)
+        Task {
+            let stored = await board.store(rules.secrets)
+            loop.execute {
+                let (connection, done) = bound.value
+                switch stored {
+                case .failure(let error): done(.error("ERR \(error)"))
+                case .success(let stored):
+                    var changes = rules.changes(stored)
+                    // As with Redis a new user is off until a rule says something else.
+                    if known == nil, rules.isEnabled == nil { changes.append(.disable) }
+                    connection.change(name, changes, isNew: known == nil) { done($0 ?? .ok) }
+                }
+            }
+        }
+    }
+
+    private func deleteUsers(_ words: ArraySlice<ByteBuffer>, _ done: @escaping (Reply) -> Void)
+        throws(ReplyError)
+    {
+        try self.needAdministrator("acl deluser")
+        let names = words.compactMap { try? UserName($0) }.filter { self.shell.access.rights(of: $0) != nil }
+        self.delete(names[...], then: { done($0 ?? .integer(Int64(names.count))) })
+    }
+
+    private func delete(_ names: ArraySlice<UserName>, then: @escaping (Reply?) -> Void) {
+        guard let name = names.first else { return then(nil) }
+        self.change(name, [.remove], isNew: false) { failure in
+            if let failure { return then(failure) }
+            self.delete(names.dropFirst(), then: then)
+        }
+    }
+
+    /// Has the node change a user, once that is in the audit log; `then` gets the error, if there is one.
+    private func change(_ name: UserName, _ changes: [UserChange], isNew: Bool, then: @escaping (Reply?) -> Void) {
+        let request = ClientRequest.admin(.access(.change(name, changes, mustBeNew: isNew)))
+        let shell = self.shell
+        shell.record(shell.event(.admin, request.auditName, nil, self.access, self.origin, result: "ok")) { failure in
+            if let failure { return then(.error("ERR \(failure)")) }
+            shell.calls.ask(request, timeout: shell.limits.respTimeout) { response in
+                if case .failed(let failure) = response { return then(Reply(failure)) }
+                then(nil)
+            }
+        }
+    }
+}

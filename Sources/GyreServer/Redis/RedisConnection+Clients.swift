@@ -1,0 +1,90 @@
+import GyreBase
+import GyreData
+import GyreRedis
+import NIOCore
+
+/// What clients ask about each other.
+extension RedisConnection {
+    /// `CLIENT INFO`, `LIST` and `KILL`.
+    func reply(aboutClients arguments: Arguments) throws(ReplyError) -> Reply? {
+        if arguments.keyword(1) == "INFO" { return .text(self.line) }
+        try self.needAdministrator("client \(arguments.shown(1, 4).lowercased())")
+        let all = self.shell.connections.all.compactMap {
+            if case .resp(let connection) = $0 { connection } else { nil }
+        }
+        guard arguments.keyword(1) == "LIST" else { return try self.kill(all, arguments) }
+        let shown: [RedisConnection]
+        switch (arguments.keyword(2), arguments.count) {
+        case (nil, _): shown = all
+        case ("TYPE", 4): shown = try Self.filter(all, ofType: arguments, 3)
+        case ("ID", 4...):
+            let ids = Set(arguments.from(3).map { UInt64(String(buffer: $0)) })
+            guard !ids.contains(nil) else { throw ReplyError("ERR Invalid client ID") }
+            shown = all.filter { ids.contains($0.client.state.number) }
+        default: throw .syntax
+        }
+        return .text(shown.sorted { $0.client.state.number < $1.client.state.number }.map(\.line).joined())
+    }
+
+    private static func filter(_ all: [RedisConnection], ofType arguments: Arguments, _ index: Int) throws(ReplyError)
+        -> [RedisConnection]
+    {
+        switch arguments.keyword(index) {
+        case "NORMAL": all.filter { $0.client.subscriptionCounts == (0, 0) }
+        case "PUBSUB": all.filter { $0.client.subscriptionCounts != (0, 0) }
+        case "MASTER", "REPLICA", "SLAVE": []
+        default: throw ReplyError("ERR Unknown client type '\(arguments.shown(index, 64))'")
+        }
+    }
+
+    private static func text(_ address: SocketAddress?) -> String {
+        guard let host = address?.ipAddress, let port = address?.port else { return "" }
+        return host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+    }
+
+    private var address: String { Self.text(self.context?.remoteAddress) }
+
+    /// The client in the fields of Redis 7.0, all of which libraries count on. Those that mean nothing here are 0 or -1.
+    private var line: String {
+        let (client, state, now) = (self.client, self.client.state, self.shell.now.instant)
+        let (channels, patterns) = client.subscriptionCounts
+        let flags =
+            (channels + patterns > 0 ? "P" : "") + (state.queue == nil ? "" : "x") + (client.isBlocked ? "b" : "")
+        let (input, output) = (self.parser.bytesHeld, self.answerBytes + (self.context?.pendingBytes ?? 0))
+        let fields: KeyValuePairs<String, any CustomStringConvertible> = [
+            "id": state.number, "addr": self.address, "laddr": Self.text(self.context?.localAddress), "fd": -1,
+            "name": String(buffer: state.name), "age": now.since(self.openedAt).wholeMilliseconds / 1_000,
+            "idle": now.since(client.last.at).wholeMilliseconds / 1_000, "flags": flags.isEmpty ? "N" : flags,
+            "db": state.database,
+            "sub": channels, "psub": patterns, "ssub": 0, "multi": state.queue?.count ?? -1, "qbuf": input,
+            "qbuf-free": 0,
+            "argv-mem": client.requests.bytes, "multi-mem": 0, "rbs": 0, "rbp": 0, "obl": 0, "oll": 0, "omem": output,
+            "tot-mem": input + client.requests.bytes + output, "events": "r", "cmd": client.lastCommandName,
+            "user": self.access.requester.user.map { "\($0)" } ?? "default", "redir": -1,
+            "resp": state.version.rawValue,
+        ]
+        return fields.map { "\($0)=\($1)" }.joined(separator: " ") + "\n"
+    }
+
+    /// An address, or filters with their values.
+    private func kill(_ all: [RedisConnection], _ arguments: Arguments) throws(ReplyError) -> Reply? {
+        var found = all
+        if arguments.count == 3 {
+            found = found.filter { $0.address == String(buffer: arguments[2]) }
+            guard !found.isEmpty else { throw ReplyError("ERR No such client") }
+        }
+        for index in stride(from: 2, to: arguments.count > 3 ? arguments.count : 0, by: 2) {
+            guard index + 1 < arguments.count else { throw .syntax }
+            let value = String(buffer: arguments[index + 1])
+            switch arguments.keyword(index) {
+            case "ID": found = found.filter { String($0.client.state.number) == value }
+            case "ADDR": found = found.filter { $0.address == value }
+            case "SKIPME": if value.lowercased() == "yes" { found = found.filter { $0 !== self } }
+            default: throw .syntax
+            }
+        }
+        self.client.reply(arguments.count == 3 ? .ok : .count(found.count))
+        for connection in found { connection.endAfterReplies() }
+        return nil
+    }
+}

@@ -1,0 +1,88 @@
+import GyreBase
+import GyreCausality
+import NIOCore
+
+/// What Redis clients were told, against what the disks hold when all is healed.
+extension SimWorld {
+    func checkRedis() throws(Violation) {
+        try self.checkSerializable()
+        for key in RedisHistory.counters { try self.checkCount(of: key, self.latest(key)?.value, "INV 19") }
+        var lostElements = 0
+        for key in RedisHistory.collections {
+            let version = self.latest(key)
+            let all = version.flatMap { Collection($0) }
+            try self.checkCount(of: key, all?.value(of: ByteBuffer(string: RedisHistory.sum), at: 0), "INV 20")
+            var shown: Set<Int?> = []
+            all?.forEach(at: 0) { member, value in
+                shown.insert(Int(String(buffer: all?.kind == .list ? value : member)))
+                return true
+            }
+            for (number, member) in (self.redis.members[key] ?? []).enumerated() {
+                let isLost = member.isAdded && !member.mayBeGone && !member.isGone && !shown.contains(number)
+                if isLost, key.hasPrefix("q") { lostElements += 1 }
+                guard
+                    member.isGone && shown.contains(number)
+                        || isLost && (!key.hasPrefix("q") || lostElements > self.redis.blindPops)
+                else { continue }
+                throw Violation("INV 20", "member \(number) of \(key) is \(isLost ? "lost" : "back")")
+            }
+            if !shown.isEmpty, self.redis.members[key]?.contains(where: \.isGone) ?? false { self.mark(.gathered) }
+            if version?.journal != nil { self.mark(.appended) }
+        }
+    }
+
+    /// The keys of Redis clients that all owners must agree on.
+    var redisNames: [ObjectName] { self.plan.speaksRedis ? RedisHistory.collections.compactMap(RedisHistory.name) : [] }
+
+    private func latest(_ key: String) -> Version? {
+        guard let name = RedisHistory.name(key) else { return nil }
+        var merged = Siblings()
+        for machine in self.members { merged.merge(machine.disk.siblings(name)) }
+        return merged.showingLatest().versions.first
+    }
+
+    /// Every acknowledged increment is in the sum, and none is there twice.
+    private func checkCount(of key: String, _ value: ByteBuffer?, _ promise: String) throws(Violation) {
+        guard let count = self.redis.counts[key] else { return }
+        let sum = Int(value.flatMap(Counter.number) ?? 0)
+        guard sum >= count.acknowledged, sum <= count.possible else {
+            throw Violation(
+                promise,
+                "\(key) has the sum \(sum) after \(count.acknowledged) acknowledged increments of \(count.possible)")
+        }
+        if count.acknowledged > 0 { self.mark(.counted) }
+    }
+
+    /// The acknowledged transactions have a serial order: each comes after those whose values it has read, and before those that replaced them.
+    private func checkSerializable() throws(Violation) {
+        let all = self.redis.committed
+        var later: [Int: [Int]] = [:]
+        var replacers: [[Int]: [Int]] = [:]
+        for one in all {
+            for (register, writer) in one.reads where one.writes.contains(register) {
+                replacers[[register, writer], default: []].append(one.id)
+            }
+        }
+        for one in all {
+            for (register, writer) in one.reads {
+                later[writer, default: []].append(one.id)
+                later[one.id, default: []] += (replacers[[register, writer]] ?? []).filter { $0 != one.id }
+            }
+        }
+        // Takes away, again and again, those that nothing has to come before.
+        var waiting = Dictionary(uniqueKeysWithValues: all.map { ($0.id, 0) })
+        for one in all { for next in later[one.id] ?? [] { waiting[next]? += 1 } }
+        var free = all.map(\.id).filter { waiting[$0] == 0 }
+        while let id = free.popLast() {
+            waiting[id] = nil
+            for next in later[id] ?? [] {
+                waiting[next]? -= 1
+                if waiting[next] == 0 { free.append(next) }
+            }
+        }
+        if let id = waiting.keys.min() {
+            throw Violation("INV 21", "the transactions from \(id) on have no serial order")
+        }
+        if all.count > 1 { self.mark(.serialized) }
+    }
+}

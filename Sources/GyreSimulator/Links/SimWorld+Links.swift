@@ -1,0 +1,86 @@
+import GyreBase
+import GyreMessages
+import GyreNode
+import GyreRedis
+import GyreWire
+import NIOCore
+
+/// Messages between nodes, and the connections that carry them.
+extension SimWorld {
+    /// Puts a message on its way, as the bytes that a socket would carry.
+    func send(_ message: PeerMessage, from index: Int, to node: NodeID) throws(Violation) {
+        guard let intended = self.nodes.firstIndex(where: { $0.id == node }), intended != index else { return }
+        if case .replicate(let tag, _, _) = message, tag == 0 { self.marks[.readRepaired, default: 0] += 1 }
+        if case .exchange(_, _, _, let question) = message { self.noteExchange(question) }
+        if case .forward = message { self.marks[.forwarded, default: 0] += 1 }
+        let target = self.misdirected(message, from: index, to: intended)
+        let connection = self.connections.number(at: index, to: target)
+        guard connection != 0 else { return }
+        var bytes = ByteBuffer()
+        let message = self.misquoted(message)
+        do { try FrameEncoder.encode(message, into: &bytes) } catch {
+            throw Violation("wire", "node \(index) made a message that cannot be encoded: \(error)")
+        }
+        self.hash.record(UInt64(index) << 32 | UInt64(target))
+        self.hash.record(bytes)
+        self.arrivals.removeAll(keepingCapacity: true)
+        if self.options.plantedBug == .forwardAgain, case .forward(_, _, .write) = message {
+            self.handedOn[[index, target]] = bytes
+        }
+        if case .clocks = message { return self.sendClocks(bytes, from: index, to: target, connection) }
+        if case .tombstones = message { return self.sendInOrder(bytes, from: index, to: target, connection) }
+        self.links.send(from: index, to: target, at: self.queue.now, arrivals: &self.arrivals)
+        for time in self.arrivals {
+            self.lastArrivals[index * self.nodes.count + target] = max(
+                self.lastArrivals[index * self.nodes.count + target], time)
+            self.queue.schedule(.frame(from: index, to: target, connection: connection, bytes), at: time)
+        }
+    }
+
+    func onFrame(from: Int, to: Int, connection: UInt64, _ bytes: ByteBuffer) throws(Violation) {
+        guard self.nodes[to].life != nil else { return }
+        guard self.connections.number(at: to, to: from) == connection else {
+            self.marks[.staleConnection, default: 0] += 1
+            return
+        }
+        var decoder = FrameDecoder(handshakeDone: true)
+        decoder.append(bytes)
+        let frame: Frame?
+        do { frame = try decoder.next() } catch {
+            throw Violation("wire", "node \(to) cannot decode what node \(from) sent: \(error)")
+        }
+        guard case .peer(let message) = frame else {
+            throw Violation("wire", "node \(from) sent something else than a peer's message")
+        }
+        self.hash.record(UInt64(to))
+        if case .published(let channel, let text) = message {
+            return self.nodes[to].life?.redis?.service.receive(text, on: channel) ?? ()
+        }
+        if case .replicate(let tag, let name, let record) = message, tag == 0 {
+            self.nodes[to].disk.noteRepair(record, of: name)
+        }
+        try self.feed(to, .peer(self.apparentSender(of: message, from: from, to: to), message))
+        try self.forgeAnswers(to: message, from: from, at: to)
+    }
+
+    func onConnect(_ from: Int, _ to: Int, life: UInt64) throws(Violation) {
+        guard self.nodes[from].lives == life, self.nodes[from].life != nil, self.nodes[to].life != nil,
+            self.links.joins(from, to), !self.connections.isWhole(from, to)
+        else { return }
+        for (node, other) in [(from, to), (to, from)] where self.connections.number(at: node, to: other) != 0 {
+            if self.plan.replacesConnections {
+                self.mark(.connectionReplaced)
+                continue
+            }
+            self.connections.close(at: node, to: other)
+            try self.feed(node, .peerDown(self.nodes[other].id))
+        }
+        // Either of them may end at a point of a change that it passes as it hears of this.
+        guard self.nodes[from].life != nil, self.nodes[to].life != nil else { return }
+        self.connections.connect(from, to)
+        self.forwardAgain(from, to)
+        try self.feed(from, .peerUp(self.nodes[to].id, self.nodes[to].address))
+        guard self.connections.isWhole(from, to) else { return }
+        try self.feed(to, .peerUp(self.nodes[from].id, self.nodes[from].address))
+    }
+}

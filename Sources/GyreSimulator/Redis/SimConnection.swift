@@ -1,0 +1,89 @@
+import GyreBase
+import GyreRedis
+import NIOCore
+
+/// A Redis client's connection to a simulated node. Commands are lines, as a person types them.
+package final class SimConnection {
+    /// The node's side, which the client keeps alive.
+    private final class Outlet: Connection {
+        weak var owner: SimConnection?
+
+        func write(_ reply: Reply, _ version: ProtocolVersion) {
+            guard let owner = self.owner else { return }
+            owner.replies.append(reply)
+            ReplyEncoder.write(reply, version, into: &owner.received)
+            self.wake()
+        }
+
+        func writeOverloaded(times: Int) { for _ in 0..<times { self.write(.overloaded, .two) } }
+        func admits(_ message: Reply, behind heldBytes: Int) -> Bool { true }
+        func wake() { self.owner?.wake() }
+        func endAfterReplies() { self.owner?.parser = CommandParser() }
+        func run(_ request: ServerRequest) throws -> Reply? {
+            guard case .logOut = request else { throw ReplyError("ERR only a server knows that") }
+            return nil
+        }
+        func audit(flushOf buckets: [ByteBuffer], then: @escaping (String?) -> Void) { then(nil) }
+    }
+
+    private let host: SimRedisHost
+    let client: Client
+    private var parser = CommandParser()
+    /// What has come and was not taken yet, as values and as bytes.
+    private(set) var replies: [Reply] = []
+    private var received = ByteBuffer()
+    private var awaited: (count: Int, then: ([Reply]) throws(Violation) -> Void)?
+    private var isAwake = false
+
+    init(_ host: SimRedisHost, number: UInt64) {
+        let outlet = Outlet()
+        (self.host, self.client) = (host, Client(number: number, of: host.service, over: outlet))
+        outlet.owner = self
+    }
+
+    /// Sends commands in one piece.
+    package func send(_ commands: [String]) {
+        self.parser.append(ByteBuffer(string: commands.map { $0 + "\r\n" }.joined()))
+        self.wake()
+    }
+
+    /// The same; `then` gets one reply for each, unless the node ends first. The connection is closed afterwards.
+    func send(_ commands: [String], then: @escaping ([Reply]) throws(Violation) -> Void) {
+        self.awaited = (
+            commands.count,
+            { replies throws(Violation) in
+                self.close()
+                try then(replies)
+            }
+        )
+        self.send(commands)
+    }
+
+    /// The bytes that have come since the last call, with a space for each end of a line.
+    package func take() -> String {
+        defer { (self.replies, self.received) = ([], ByteBuffer()) }
+        return String(buffer: self.received).split(separator: "\r\n", omittingEmptySubsequences: false).dropLast()
+            .joined(separator: " ")
+    }
+
+    /// Whether every command has its reply.
+    package var isAnswered: Bool { !self.isAwake && self.parser.bytesHeld == 0 && self.client.pendingCount == 0 }
+
+    /// Ends it, as a client that is killed does.
+    package func close() { self.client.disconnect() }
+
+    private func wake() {
+        guard !self.isAwake else { return }
+        self.isAwake = true
+        self.host.later { () throws(Violation) in
+            self.isAwake = false
+            while !self.client.isHeldUp, (try? self.parser.next()) == true {
+                let (command, arguments) = (CommandTable.find(self.parser.name), self.parser.arguments)
+                self.parser.consume()
+                self.client.begin(command, at: self.host.instant)
+                self.client.run(command, arguments)
+            }
+            if self.replies.count == self.awaited?.count { try self.awaited.take()?.then(self.replies) }
+        }
+    }
+}

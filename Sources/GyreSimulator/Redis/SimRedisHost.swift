@@ -1,0 +1,157 @@
+import GyreBase
+import GyreData
+import GyreMessages
+import GyreNode
+import GyreRedis
+import NIOCore
+
+/// The world of the Redis layer in one life of a simulated node. What it is asked happens as an event of its own.
+final class SimRedisHost: RedisHost {
+    /// The connection that the node's replies to it go to; no other client has it.
+    static let connection = UInt64.max - 2
+    private static let memoryBytes = 256 << 20
+
+    private unowned let world: SimWorld
+    private unowned let machine: SimNode
+    private let life: UInt64
+    private var random: SeededRandom
+    private var waiting: [UInt64: (ClientResponse) -> Void] = [:]
+    /// The locks that were asked for and, by a planted bug, not taken.
+    private var skippedLocks: Set<RequestID> = []
+    private var requests: UInt64 = 0
+    private var connections: UInt64 = 0
+    let memory = Account(most: SimRedisHost.memoryBytes, of: nil)
+    private(set) lazy var service = RedisService(
+        self, memory: self.memory, requests: Account(most: Self.memoryBytes / 2, of: self.memory),
+        timeouts: Timeouts(plain: .seconds(3), locked: .seconds(3)), clientNumber: self.random.next())
+
+    init(_ world: SimWorld, _ machine: SimNode) {
+        (self.world, self.machine, self.life) = (world, machine, machine.lives)
+        self.random = machine.randomRoot.split("redis", index: machine.lives)
+    }
+
+    /// Has `body` done later, unless this life is over by then.
+    func later(_ span: TimeSpan = .zero, _ body: @escaping () throws(Violation) -> Void) {
+        self.world.queue.schedule(.redis(node: self.machine.index, life: self.life, body), after: span)
+    }
+
+    private func feed(_ input: NodeInput) {
+        self.later { () throws(Violation) in try self.world.feed(self.machine.index, input) }
+    }
+
+    func connect() -> SimConnection {
+        self.connections += 1
+        return SimConnection(self, number: self.connections)
+    }
+
+    /// The node has replied.
+    func take(_ response: ClientResponse, to request: UInt64) { self.waiting.removeValue(forKey: request)?(response) }
+
+    // MARK: - Store
+
+    private var clocks: Now { self.machine.clocks(at: self.world.queue.now) }
+
+    var instant: Instant { self.clocks.instant }
+    var clusterTime: WallTime { self.machine.life?.node.clusterTime(at: self.clocks) ?? self.clocks.wall }
+
+    func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void) {
+        var request = request
+        // Where disks are lost, only a write that all owners have must stay: as in a bucket that asks for all.
+        let asksAll = self.world.plan.faults.contains(.disk) || self.world.plan.faults.contains(.membership)
+        switch request {
+        case .write(.put(var put)) where asksAll:
+            (put.writes, put.primaryWrites) = (.all, .matching)
+            request = .put(put)
+        case .write(.delete(var delete)) where asksAll:
+            (delete.writes, delete.primaryWrites) = (.all, .matching)
+            request = .delete(delete)
+        case .get(var get) where self.world.options.plantedBug == .watchWithoutLocks:
+            guard let lock = get.lock, RedisHistory.registers.contains(String(buffer: get.name.key)) else { break }
+            self.skippedLocks.insert(lock)
+            get.lock = nil
+            request = .get(get)
+        default: break
+        }
+        self.requests += 1
+        self.waiting[self.requests] = then
+        self.world.told?.requests.append((self.world.queue.now, request))
+        self.feed(.client(ReplyAddress(connection: Self.connection, request: self.requests), request, timeout: timeout))
+    }
+
+    func release(_ lock: RequestID) { self.feed(.release(lock)) }
+    func renew(_ lock: RequestID) { self.feed(.renew(lock)) }
+
+    func leaseLeft(of lock: RequestID) -> TimeSpan {
+        let now = self.instant
+        if self.skippedLocks.contains(lock) { return .seconds(1) }
+        return self.machine.life?.node.leaseLeft(of: lock, at: now) ?? .zero
+    }
+
+    // MARK: - RedisHost
+
+    private var peers: [SimNode] {
+        self.world.nodes.filter { self.world.connections.number(at: self.machine.index, to: $0.index) != 0 }
+    }
+
+    var nodeID: NodeID { self.machine.id }
+    var peerCount: Int { self.peers.count }
+    var isStopping: Bool { false }
+
+    func schedule(after span: TimeSpan, _ body: @escaping () -> Void) -> () -> Void {
+        var isCancelled = false
+        self.later(span) { if !isCancelled { body() } }
+        return { isCancelled = true }
+    }
+
+    func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?, format: FormatVersion) {
+        self.world.told?.published.append((self.machine.index, channel, message))
+        for peer in self.peers where node ?? peer.id == peer.id {
+            self.later { () throws(Violation) in
+                try self.world.send(
+                    .published(channel: channel, message: message), from: self.machine.index, to: peer.id)
+            }
+        }
+    }
+
+    func reportChanges(for span: TimeSpan) { self.feed(.notify(span)) }
+    func bounded(_ response: ClientResponse) -> ClientResponse { response }
+    func expect(values: Int, inPlaceOf old: Int) {}
+    func record(_ operation: OperationKind, _ response: ClientResponse?, isError: Bool, bytes: Int, took span: TimeSpan)
+    {}
+    func warn(_ message: String, reason: String) {}
+
+    // MARK: - Scripts
+
+    func hash(ofScript body: ByteBuffer) -> String {
+        String(repeating: hexadecimal(StableHash.xxh3(body)), count: 40).prefix(40).lowercased()
+    }
+    func objection(toScript body: ByteBuffer) -> String? { nil }
+
+    /// There is no Lua here. A script is commands with `;` between them, on keys that it names, and replies with all their replies. `SLEEP n` takes so
+    /// many milliseconds.
+    func run(
+        _ script: Script, _ body: ByteBuffer, in execution: Execution,
+        then: @escaping (Result<Reply, ReplyError>) -> Void
+    ) {
+        let counts = Dictionary(
+            script.arguments.map { ($0, self.service.subscribers(of: $0)) }, uniquingKeysWith: { first, _ in first })
+        var session = ScriptSession(script) { _ in
+            .failure(.badRequest("a key that is not named"))
+        } subscribers: {
+            counts[$0] ?? 0
+        }
+        var (replies, span) = ([Reply](), TimeSpan.microseconds(50))
+        session.transaction = execution.transaction
+        for words in String(buffer: body).split(separator: ";").map({ $0.split(separator: " ") }) {
+            if words.first == "SLEEP" {
+                span = .milliseconds(words.last.flatMap { Int64($0) } ?? 0)
+            } else if let reply = session.call(Arguments(words.map { ByteBuffer(substring: $0) })) {
+                replies.append(reply)
+            }
+        }
+        execution.transaction = session.transaction
+        self.later(span) { [session, replies] in
+            then(session.result(ByteBuffer(), wasStopped: false).map { _ in .array(replies) })
+        }
+    }
+}

@@ -1,0 +1,40 @@
+import Foundation
+import Testing
+
+@Suite("Redis clients of a node that leaves", .serialized, .timeLimit(.minutes(2)))
+struct LeaveClientTests {
+    /// Increments a key, on a new connection whenever one ends, until nobody listens: how many were acknowledged, and all other replies.
+    private static func count(_ key: String, _ port: UInt16) async throws -> (count: Int, others: Set<String>) {
+        try await Command.waiting {
+            var (count, others) = (0, Set<String>())
+            while let socket = LineSocket(port: port) {
+                while let reply = socket.ask("INCR \(key)") {
+                    if reply.hasPrefix(":") { count += 1 } else { others.insert(reply) }
+                }
+                usleep(5_000)
+            }
+            return (count, others)
+        }
+    }
+
+    @Test("are answered or lose their connection, and are never refused", arguments: ["0", "1"])
+    func areNeverRefused(_ threads: String) async throws {
+        let resp = ["--resp", "127.0.0.1:0", "--io-threads", threads]
+        let first = try await ServedNode.start(resp)
+        let second = try await ServedNode.start(["--name", "n2", "--seed", first.address, "--hold"] + resp)
+        try await first.waitForStatus("\nn2 ")
+        #expect(try await first.gyre(["join", "n2", "--wait"]).code == 0)
+        let port = second.port("resp")
+        async let a = Self.count("a", port)
+        async let b = Self.count("b", port)
+        try await Task.sleep(for: .milliseconds(300))
+        #expect(try await first.gyre(["leave", "n2", "--wait"]).code == 0)
+        #expect(try await second.ended() == 0)
+        for (key, client) in try await [("a", a), ("b", b)] {
+            #expect(client.count > 0 && client.others.isEmpty, "\(client)")
+            // What was done was answered.
+            #expect(LineSocket(port: first.port("resp"))?.ask("INCRBY \(key) 0") == ":\(client.count)")
+        }
+        #expect(try await first.stop() == 0)
+    }
+}

@@ -1,0 +1,137 @@
+import GyreRedis
+import NIOCore
+import TestSocket
+
+/// A blocking Redis client that says exactly the bytes it is told, with a limit of ten seconds on every wait.
+final class RedisSocket {
+    private let socket: TestSocket
+    private var buffer: [UInt8] = []
+    private var place = 0
+
+    enum Failure: Error {
+        case closed
+        case unreadable(UInt8)
+    }
+
+    /// Connects to a port of 127.0.0.1; `receiveBytes` bounds what the system takes in for a client that does not read.
+    init(port: UInt16, receiveBytes: Int32? = nil) throws {
+        self.socket = try TestSocket(port: port, waitSeconds: 10, receiveBytes: receiveBytes)
+    }
+
+    /// Sends all bytes.
+    func send(_ bytes: some Sequence<UInt8>) throws {
+        guard try self.socket.send(bytes) else { throw Failure.closed }
+    }
+
+    /// A command as clients write it.
+    static func command(_ arguments: [[UInt8]]) -> [UInt8] {
+        var bytes = Array("*\(arguments.count)\r\n".utf8)
+        for argument in arguments {
+            bytes += Array("$\(argument.count)\r\n".utf8)
+            bytes += argument
+            bytes += [13, 10]
+        }
+        return bytes
+    }
+
+    /// Sends one command.
+    func send(_ arguments: String...) throws { try self.send(Self.command(arguments.map { Array($0.utf8) })) }
+
+    /// Sends one command and waits for the answer.
+    func ask(_ arguments: String...) throws -> Reply {
+        try self.send(Self.command(arguments.map { Array($0.utf8) }))
+        return try self.receive()
+    }
+
+    /// Says nothing more; reading goes on.
+    func finishSending() { self.socket.finishSending() }
+
+    /// The next answer's first line, as it was sent.
+    func receiveLine() throws -> String { try self.line() }
+
+    /// The next answer, of either version.
+    func receive() throws -> Reply {
+        let kind = try self.byte()
+        switch kind {
+        case UInt8(ascii: "+"):
+            switch try self.line() {
+            case "OK": return .simple("OK")
+            case "PONG": return .simple("PONG")
+            case "RESET": return .simple("RESET")
+            case "QUEUED": return .simple("QUEUED")
+            case "string": return .simple("string")
+            case "none": return .simple("none")
+            case let text: return .raw(ByteBuffer(string: "+\(text)\r\n"))
+            }
+        case UInt8(ascii: "-"): return .error(try self.line())
+        case UInt8(ascii: ":"): return .integer(try self.number())
+        case UInt8(ascii: "_"):
+            _ = try self.line()
+            return .null
+        case UInt8(ascii: "$"):
+            let count = try self.number()
+            guard count >= 0 else { return .null }
+            let bytes = try self.bytes(Int(count))
+            _ = try self.bytes(2)
+            return .bulk(ByteBuffer(bytes: bytes))
+        case UInt8(ascii: "*"):
+            let count = try self.number()
+            return count < 0 ? .nullArray : .array(try (0..<count).map { _ in try self.receive() })
+        case UInt8(ascii: "%"):
+            return .map(try (0..<(try self.number())).map { _ in (try self.receive(), try self.receive()) })
+        default: throw Failure.unreadable(kind)
+        }
+    }
+
+    /// Whether the other side has closed or reset the connection, once all it sent is read.
+    func isClosed() throws -> Bool {
+        do {
+            while true { _ = try self.byte() }
+        } catch Failure.closed { return true }
+    }
+
+    private func byte() throws -> UInt8 {
+        try self.fill(1)
+        self.place += 1
+        return self.buffer[self.place - 1]
+    }
+
+    private func line() throws -> String {
+        var line: [UInt8] = []
+        while true {
+            let byte = try self.byte()
+            if byte == 13 { break }
+            line.append(byte)
+        }
+        _ = try self.byte()
+        return String(decoding: line, as: UTF8.self)
+    }
+
+    private func number() throws -> Int64 { Int64(try self.line()) ?? 0 }
+
+    private func bytes(_ count: Int) throws -> ArraySlice<UInt8> {
+        try self.fill(count)
+        self.place += count
+        return self.buffer[self.place - count..<self.place]
+    }
+
+    /// Takes what has come, at most `count` bytes, and forgets it.
+    func drop(_ count: Int) throws -> Int {
+        let chunk = try self.socket.receive(count)
+        if chunk.isEmpty { throw Failure.closed }
+        return chunk.count
+    }
+
+    /// Waits until `count` bytes are there.
+    private func fill(_ count: Int) throws {
+        while self.buffer.count - self.place < count {
+            if self.place > 0 {
+                self.buffer.removeFirst(self.place)
+                self.place = 0
+            }
+            let chunk = try self.socket.receive(256 << 10)
+            if chunk.isEmpty { throw Failure.closed }
+            self.buffer += chunk
+        }
+    }
+}
