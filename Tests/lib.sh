@@ -140,6 +140,10 @@ torture() { .build/debug/gyre-torture "$@"; }
 
 # Runs the Swift tests that these options choose. Not through `swift test`, which lets only one run at a time.
 swift_tests() {
-    NO_COLOR=1 .build/debug/gyrePackageTests.xctest --testing-library swift-testing "$@" 2>&1 | tee "$home/tests.txt"
+    NO_COLOR=1 .build/debug/gyrePackageTests.xctest --testing-library swift-testing "$@" 2>&1 | tee "$home/tests.txt" || {
+        # Again at the end, which is all that the summary of Tests/run shows.
+        grep --after-context=2 '^✘.* recorded an issue' "$home/tests.txt" | tail --lines=45
+        return 1
+    }
     grep --extended-regexp --quiet 'Test run with [1-9][0-9]* tests?.* passed' "$home/tests.txt" || fail "no test was reported as passed"
 }

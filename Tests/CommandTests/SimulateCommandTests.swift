@@ -43,7 +43,7 @@ struct SimulateCommandTests {
 
     @Test("with --crash --json counts the steps")
     func sweep() async throws {
-        let story = "nodes a b c\nput cart plums via a\nrun 2s\n"
+        let story = "nodes a b c\nput cart plums via a\nrun 300ms\n"
         let (outcome, _) = try await self.run(story, ["--json", "--crash", "b", "--power"])
         #expect(outcome.code == 0, "\(outcome.out)\(outcome.error)")
         let document = try outcome.json

@@ -13,7 +13,8 @@ struct StatusCommandTests {
         func check(_ arguments: [String] = []) async throws -> Command.Outcome {
             try await first.gyre(["status", "--check"] + arguments)
         }
-        for _ in 0..<150 where try await check().out != "healthy: 2 nodes\n" {
+        for _ in 0..<150 {
+            if try await check().out == "healthy: 2 nodes\n" { break }
             try await Task.sleep(for: .milliseconds(200))
         }
         #expect(try await check().code == 0)
@@ -31,7 +32,8 @@ struct StatusCommandTests {
         let puts = [
             "bench", "--workload", "put", "--ops", "50", "--keys", "50", "--clients", "50", "--timeout", "500ms",
         ]
-        for _ in 0..<60 where try await !first.gyre(["status"]).out.contains("for gyre-1") {
+        for _ in 0..<60 {
+            if try await first.gyre(["status"]).out.contains("for gyre-1") { break }
             _ = try await Command.run(puts, environment: environment)
         }
         for columns in [40, 80] {

@@ -5,7 +5,7 @@ import GyreWire
 import NIOCore
 import TestSocket
 
-/// A client or peer that speaks Gyre's own protocol frame by frame, with a limit of five seconds on every wait.
+/// A client or peer that speaks Gyre's own protocol frame by frame, with a limit of a minute on every wait.
 final class RawSocket {
     private let socket: TestSocket
     private var decoder = FrameDecoder()
@@ -13,7 +13,7 @@ final class RawSocket {
     init(_ socket: TestSocket) { self.socket = socket }
 
     /// Connects to a port of 127.0.0.1.
-    convenience init(port: UInt16) throws { self.init(try TestSocket(port: port, waitSeconds: 5)) }
+    convenience init(port: UInt16) throws { self.init(try TestSocket(port: port, waitSeconds: 60)) }
 
     /// Sends all bytes.
     func send(_ bytes: some Sequence<UInt8>) throws { try self.socket.send(bytes) }

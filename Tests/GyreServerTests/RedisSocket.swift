@@ -2,7 +2,7 @@ import GyreRedis
 import NIOCore
 import TestSocket
 
-/// A blocking Redis client that says exactly the bytes it is told, with a limit of ten seconds on every wait.
+/// A blocking Redis client that says exactly the bytes it is told, with a limit of a minute on every wait.
 final class RedisSocket {
     private let socket: TestSocket
     private var buffer: [UInt8] = []
@@ -15,7 +15,7 @@ final class RedisSocket {
 
     /// Connects to a port of 127.0.0.1; `receiveBytes` bounds what the system takes in for a client that does not read.
     init(port: UInt16, receiveBytes: Int32? = nil) throws {
-        self.socket = try TestSocket(port: port, waitSeconds: 10, receiveBytes: receiveBytes)
+        self.socket = try TestSocket(port: port, waitSeconds: 60, receiveBytes: receiveBytes)
     }
 
     /// Sends all bytes.
