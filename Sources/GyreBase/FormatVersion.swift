@@ -27,11 +27,13 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
     package static let renewals = Self(rawValue: 8)
     /// Nodes tell each other how many subscribers each channel has, and which keyspace notifications are wanted.
     package static let subscriptionCounts = Self(rawValue: 9)
+    /// Transactions are prepared on disks. A program that does not know them would leave half of one.
+    package static let transactions = Self(rawValue: 10)
     /// What this program reads, and writes where all members read it.
-    package static let newest = Self.subscriptionCounts
+    package static let newest = Self.transactions
 
     /// Whether a form of this version stays on disks: once one was written, a program that does not read it must not open them.
-    package var staysOnDisks: Bool { self == .access || self == .valueFiles || self > .newest }
+    package var staysOnDisks: Bool { self == .access || self == .valueFiles || self >= .transactions }
 
     /// The first version of Gyre that reads this format, as in the table of docs/upgrade.md; nil for a format newer than this program.
     package var firstRelease: String? {
@@ -39,6 +41,7 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
         case 1...7: "0.1.0"
         case 8: "0.2.0"
         case 9: "0.3.0"
+        case 10: "0.4.0"
         default: nil
         }
     }

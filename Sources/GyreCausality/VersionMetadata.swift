@@ -81,7 +81,7 @@ package struct VersionMetadata: Hashable, Sendable {
     package var isEmpty: Bool { if case .none = self.bytes { true } else { false } }
 
     /// The most bytes `encode` appends.
-    var encodedBytesMax: Int { self.bytes?.readableBytes ?? 2 }
+    package var encodedBytesMax: Int { self.bytes?.readableBytes ?? 2 }
 
     /// Appends the one canonical form: content type (counted), count of fields, name and value (counted) of each.
     package func encode(into buffer: inout ByteWriter) {

@@ -124,15 +124,7 @@ public final class GyreClient: Sendable {
     ) async throws(GyreError) -> WriteResult {
         let time = self.time(options.timeout)
         let seen = try await self.seen(options.mode, of: name, within: time)
-        let metadata: VersionMetadata
-        do throws(DecodeError) {
-            metadata = try VersionMetadata(
-                contentType: ByteBuffer(string: options.contentType),
-                fields: options.metadata.map { MetadataField(name: $0.name, value: $0.value) }
-            )
-        } catch {
-            throw GyreError(.badRequest, "the content type or the metadata is above a limit")
-        }
+        let metadata = try Self.metadata(options.contentType, options.metadata)
         let request = PutRequest(
             id: self.requests.next(), name: name, seen: seen, value: value, metadata: metadata,
             timeToLiveMilliseconds: options.timeToLive.map { UInt64(max(1, $0.span.wholeMilliseconds)) },
@@ -158,7 +150,8 @@ public final class GyreClient: Sendable {
         return (result, StoredCollection(all, at: now))
     }
 
-    private func getWithRecord(
+    /// A get, with the response that it was made from.
+    func getWithRecord(
         _ name: ObjectName, _ options: GetOptions
     ) async throws(GyreError) -> (result: GetResult, response: ClientResponse) {
         let request = GetRequest(
@@ -295,6 +288,18 @@ public final class GyreClient: Sendable {
     /// A timeout of a call in the units of the loop; nil for the default.
     func amount(_ timeout: Duration?) -> TimeAmount {
         .nanoseconds(max(0, (timeout ?? self.options.timeout).span.nanoseconds))
+    }
+
+    /// What is stored beside a value; refuses what is above a limit.
+    static func metadata(_ contentType: String, _ fields: [UserMetadata]) throws(GyreError) -> VersionMetadata {
+        do throws(DecodeError) {
+            return try VersionMetadata(
+                contentType: ByteBuffer(string: contentType),
+                fields: fields.map { MetadataField(name: $0.name, value: $0.value) }
+            )
+        } catch {
+            throw GyreError(.badRequest, "the content type or the metadata is above a limit")
+        }
     }
 
     /// The name of a key given as text; refuses what is above a limit.

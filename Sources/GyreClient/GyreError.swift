@@ -24,7 +24,7 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
         case notMember
         /// Every replica that answered holds a corrupt record.
         case corrupt
-        /// A live value is there, and the put asked for none.
+        /// A live value is there, and the put asked for none; or a transaction had a conflict in every attempt.
         case exists
         /// No node could be connected to.
         case noNodeReachable

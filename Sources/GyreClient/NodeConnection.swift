@@ -59,6 +59,10 @@ package final class NodeConnection {
     private let login: ClientLogin?
     private let encryption: ConnectionEncryption?
     private var state = State.opening
+    /// The protocol version that the handshake agreed on.
+    private var version: UInt16 = 0
+    /// Commits that wait for the handshake: a node that does not know them would end the connection.
+    private var held: [(request: ClientRequest, deadline: NIODeadline, completion: Completion)] = []
     private var channel: (any Channel)?
     private var outlet: (any Outlet)?
     private var decoder = FrameDecoder()
@@ -74,7 +78,7 @@ package final class NodeConnection {
     /// When the node last said anything.
     package private(set) var lastReceived = NIODeadline.distantPast
     /// Calls that wait for an answer.
-    package var callsInFlight: Int { self.calls.count - self.freePlaces.count }
+    package var callsInFlight: Int { self.calls.count - self.freePlaces.count + self.held.count }
     /// Whether an operation may be sent now; else it waits in the `NodeLine`.
     var hasRoom: Bool {
         self.callsInFlight < Self.operationsMax && self.out.readableBytes < Self.waitingBytesMax
@@ -135,6 +139,14 @@ package final class NodeConnection {
         }
         let left = (deadline - NIODeadline.now()).nanoseconds
         guard left > 0 else { return self.later(completion, .timeout) }
+        if case .admin(.transact) = request {
+            guard self.state == .open else { return self.held.append((request, deadline, completion)) }
+            guard self.version >= FormatVersion.transactions.rawValue else {
+                let text =
+                    "\(self.address.place) runs a version without transactions: upgrade all nodes to 0.4.0 or later"
+                return self.loop.assumeIsolated().execute { completion(.success(.failed(.badRequest(text)))) }
+            }
+        }
         let place = self.freePlaces.popLast() ?? self.calls.count
         self.generation = (self.generation + 1) & 0xFFFF_FFFF
         let tag = self.generation << 32 | UInt64(place)
@@ -244,6 +256,7 @@ package final class NodeConnection {
                 return self.end("\(self.address.place) answers with protocol version \(version)")
             }
             self.decoder.completeHandshake()
+            self.version = version
             self.onWelcome(version)
         case .helloReply(.refused(let reason)): self.end("\(self.address.place) refused: \(reason)")
         case .response(Self.loginTag, let response): self.onLogin(response)
@@ -286,6 +299,9 @@ package final class NodeConnection {
 
     private func open() {
         self.state = .open
+        let held = self.held
+        self.held = []
+        for call in held { self.send(call.request, deadline: call.deadline, completion: call.completion) }
         self.flush()
     }
 
@@ -301,6 +317,8 @@ package final class NodeConnection {
         self.channel?.close(promise: nil)
         self.channel = nil
         self.out = ByteBuffer()
+        for call in self.held { self.later(call.completion, failure) }
+        self.held = []
         let waiting = self.calls.compactMap(\.completion)
         self.calls = []
         self.freePlaces = []

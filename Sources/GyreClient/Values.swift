@@ -99,9 +99,13 @@ extension Sibling {
     /// The value, decoded as `put` encodes it.
     /// - Throws: `badRequest` when it is no `Value`.
     public func decoded<Value: Decodable>(as type: Value.Type) throws(GyreError) -> Value {
-        let bytes = self.value.readableBytesView
+        try Self.decode(self.value, as: type)
+    }
+
+    static func decode<Value: Decodable>(_ stored: ByteBuffer, as type: Value.Type) throws(GyreError) -> Value {
+        let bytes = stored.readableBytesView
         do {
-            if let value = self.value as? Value { return value }
+            if let value = stored as? Value { return value }
             if type == String.self, let value = String(validating: bytes, as: UTF8.self) as? Value { return value }
             guard type != String.self else { throw NotText() }
             return try JSONDecoder().decode(type, from: Data(bytes))

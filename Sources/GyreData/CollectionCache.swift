@@ -40,7 +40,7 @@ final class CollectionCache {
     /// Reads a key. Those who take no lock and come while a read is under way share the next one: a large collection is loaded once.
     func read(_ get: GetRequest, then: @escaping Reader) {
         if get.headOnly { return self.readHead(get, then: then) }
-        guard get.lock == nil else { return self.fetch(get, then: then) }
+        guard get.lock == nil, get.reads == .standard else { return self.fetch(get, then: then) }
         guard let count = self.readers[get.name]?.count else { return self.share(get.name, among: [then]) }
         guard count < Executor.waitingMax else { return then(.failure(.overloaded)) }
         self.readers[get.name]?.append(then)
@@ -104,13 +104,19 @@ final class CollectionCache {
         return journal
     }
 
-    /// Writes what commands have made of a key; `then` gets what went wrong, or nil.
+    /// The write that stores what commands have made of a key; nil where there is none.
+    func request(_ key: KeyState, _ id: RequestID, mayAppend: Bool = true) throws(KeyError) -> ClientRequest? {
+        let request = try key.request(id, mayAppend: mayAppend)
+        if key.wasJournal, request?.isAppending == false { self.set(key.name, to: nil) }
+        return request
+    }
+
+    /// Does that write by itself; `then` gets what went wrong, or nil.
     func write(_ key: KeyState, _ id: RequestID, mayAppend: Bool = true, then: @escaping (ExecutionError?) -> Void) {
         let request: ClientRequest?
-        do { request = try key.request(id, mayAppend: mayAppend) } catch { return then(.key(error)) }
+        do { request = try self.request(key, id, mayAppend: mayAppend) } catch { return then(.key(error)) }
         guard let request else { return then(nil) }
         let again = request.isAppending ? { self.write(key, id, mayAppend: false, then: then) } : nil
-        if again == nil, key.wasJournal { self.set(key.name, to: nil) }
         self.store.ask(request, timeout: self.timeouts.locked) { response in
             if case .stored = response { return then(nil) }
             if let again, response.refusesAppending { return again() }

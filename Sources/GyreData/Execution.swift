@@ -4,41 +4,65 @@ import NIOCore
 
 /// One transaction on its way through the executor. Nothing is written before all its work has run, so a failure until then has no effect.
 package final class Execution {
+    /// How its keys are locked and written.
+    enum Way: Equatable {
+        /// Not at all.
+        case unlocked
+        /// Each by itself under a lease: a single key, and several where no commit can be atomic.
+        case leases
+        /// All together, as the node's transaction of that name.
+        case atomic(RequestID)
+    }
+
+    /// Why paused work has not got a key, and so has given up.
+    private enum Interruption { case again, tooLarge }
+
     /// How often locks are renewed, and what must be left of each lease when the first write begins.
-    private static let renewInterval = TimeSpan.milliseconds(500)
-    /// Locks are not renewed while nothing has gone forward for so long: a script may be stuck in the interpreter.
+    static let renewInterval = TimeSpan.milliseconds(500)
+    /// Locks end when nothing has gone forward for so long: a script may be stuck in the interpreter.
     private static let stuckAfter = TimeSpan.seconds(10)
-    /// How often it begins when a lease has run out before the first write, as when an owner has stopped.
-    private static let attemptsMax = 3
-    /// If a write fails after this long, the commands queued behind it fail at once.
-    private static let slowFailure = TimeSpan.seconds(1)
+    /// It begins again after a lost lock until both of these are used up.
+    private static let (attemptsMax, patience) = (3, TimeSpan.seconds(3))
+    /// How often it begins again with keys that it had not declared.
+    private static let extensionsMax = 64
+    /// If it fails after this long, the work queued behind it fails at once.
+    static let slowFailure = TimeSpan.seconds(1)
+    /// Joined work that has not begun after so long is left for the next execution, so that other nodes get the keys.
+    private static let turnMost = TimeSpan.milliseconds(100)
 
     /// What the work has made of the keys so far.
     package var transaction: Transaction
-
-    private let executor: Executor
-    /// The declared keys, in the order in which all nodes lock them.
-    private let names: [ObjectName]
-    private let mode: Executor.Mode
-    /// Where its work comes from, if it is shared.
-    private let queue: Executor.Queue?
-    private var works: [any Work]
-    /// The locks that were granted, by the place of their key in `names`.
-    private var locks: [(place: Int, id: RequestID)] = []
+    let executor: Executor
+    /// The declared keys, in the order in which all nodes lock them, and those that paused work has asked for.
+    private(set) var names: [ObjectName]
+    private var undeclared: [ObjectName] = []
+    let mode: Executor.Mode
+    private(set) var way: Way
+    /// Where its work comes from, and further work waits.
+    let queue: Executor.Queue?
+    private var jobs: [Executor.Job]
+    /// How many of them have run.
+    private var applied = 0
+    private var interruption: Interruption?
+    /// The leases that were granted, by the place of their key in `names`.
+    var locks: [(place: Int, id: RequestID)] = []
     private var reservation: Reservation
     /// Its number among those that renew their locks.
     private var number: UInt64?
-    private var attempts = 0
+    private var (attempts, extensions) = (0, 0)
     /// Whether its first write has begun.
-    private(set) var isCommitting = false
-    private var forwardAt = Instant.start
+    var isCommitting = false
+    private var beganAt = Instant.start
+    private var appliedAt = Instant.start
+    var forwardAt = Instant.start
     private var renewAt = Instant.start
 
     init(
-        _ executor: Executor, _ names: [ObjectName], _ mode: Executor.Mode, works: [any Work] = [],
+        _ executor: Executor, _ names: [ObjectName], _ mode: Executor.Mode, jobs: [Executor.Job] = [],
         queue: Executor.Queue? = nil
     ) {
-        (self.executor, self.names, self.mode, self.works, self.queue) = (executor, names, mode, works, queue)
+        (self.executor, self.names, self.mode, self.jobs, self.queue) = (executor, names, mode, jobs, queue)
+        self.way = mode.contains(.readOnly) ? .unlocked : .leases
         self.transaction = Transaction(at: WallTime(milliseconds: 0))
         self.reservation = Reservation(in: executor.memory)
     }
@@ -55,22 +79,82 @@ package final class Execution {
                 }
             }
         }
-        self.attempts += 1
-        self.forwardAt = self.executor.store.instant
+        let store = self.executor.store
+        self.forwardAt = store.instant
+        if self.attempts == 0 { self.beganAt = self.forwardAt }
+        guard self.way != .unlocked else { return self.readTogether() }
+        guard self.names.count <= TransactionLimits.keysMax else { return self.end(.tooLarge) }
         self.renewAt = self.forwardAt.advanced(by: Self.renewInterval)
-        if self.number == nil, !self.mode.contains(.readOnly) {
+        if self.number == nil {
             let number = self.executor.nextID().sequence
             (self.number, self.executor.renewing[number]) = (number, self)
         }
-        self.readTogether()
+        // Joined work must not lose its guarantee for the keys of another.
+        let mustBeAtomic = self.mode.contains(.atomic) || self.jobs.count > 1 && self.names.count > 1
+        guard
+            mustBeAtomic
+                ? store.commitsAtomically(self.names) : self.names.count > 1 && self.executor.isTransaction(self.names)
+        else {
+            guard !mustBeAtomic, self.names.count <= Executor.leasesMax else { return self.end(.notAtomic) }
+            return self.readTogether()
+        }
+        let id = self.executor.nextID()
+        self.way = .atomic(id)
+        store.ask(.begin(id, self.names)) { failure in
+            if failure == .timeout { return self.end(.busy) }
+            if let failure { return self.fail(failure) }
+            self.fetch(self.names, under: id) { result in
+                switch result {
+                case .success(let keys):
+                    self.joinQueued()
+                    self.apply(to: keys)
+                case .failure(let failure): self.fail(failure)
+                }
+            }
+        }
+    }
+
+    private func fail(_ failure: Failure) { if failure == .exists { self.retry() } else { self.end(.failed(failure)) } }
+
+    /// Gives all locks back and begins again, with the keys that were asked for meanwhile. Nothing was written.
+    func retry() {
+        if self.undeclared.isEmpty || self.extensions >= Self.extensionsMax {
+            self.attempts += 1
+        } else {
+            self.extensions += 1
+        }
+        guard self.attempts < Self.attemptsMax || self.executor.store.instant.since(self.beganAt) < Self.patience else {
+            return self.end(.lockLost)
+        }
+        self.unlock()
+        self.names = (self.names + self.undeclared.takeAll()).sorted()
+        for job in self.jobs { job.work.restart() }
+        self.begin()
     }
 
     /// Whoever has come until now takes part, as far as what was read serves it.
     private func takeQueued() {
         guard let queue = self.queue else { return }
         let other = self.mode.contains(.headOnly) ? queue.waiting.firstIndex { !$0.mode.contains(.headOnly) } : nil
-        self.works = queue.waiting[..<(other ?? queue.waiting.count)].map(\.work)
-        queue.waiting.removeFirst(self.works.count)
+        guard let other else { return swap(&self.jobs, &queue.waiting) }
+        self.jobs = Array(queue.waiting[..<other])
+        queue.waiting.removeFirst(other)
+    }
+
+    /// The same for transactions whose keys are all locked here. Not soon after a flush: the dots that came with the locks may be older than the
+    /// flush, which would then delete what was written after it.
+    private func joinQueued() {
+        guard let queue = self.queue, !queue.waiting.isEmpty, !self.mode.contains(.alone),
+            self.executor.store.lastFlush.map({ self.beganAt.since($0) > Self.stuckAfter }) ?? true
+        else { return }
+        let locked = Set(self.names)
+        let jobs = Array(
+            queue.waiting.prefix(Executor.joinedMax).prefix { job in
+                job.mode.isSuperset(of: self.mode) && job.mode.subtracting(self.mode).isSubset(of: .headOnly)
+                    && locked.isSuperset(of: job.names)
+            })
+        self.jobs += jobs
+        queue.waiting.removeFirst(jobs.count)
     }
 
     private func read(_ place: Int, waits: Bool, then: @escaping (Result<KeyState, Failure>) -> Void) {
@@ -132,12 +216,17 @@ package final class Execution {
         return self.reservation.grow(by: Self.bytes(of: key)) ? .success(key) : .failure(.overloaded)
     }
 
-    /// Reads keys that paused work has not declared, without locks.
-    package func read(_ names: [ObjectName], then: @escaping (Result<[KeyState], Failure>) -> Void) {
+    /// Reads keys under the locks of the node's transaction, or else without any.
+    private func fetch(
+        _ names: [ObjectName], under lock: RequestID? = nil, reads: QuorumSize = .standard,
+        then: @escaping (Result<[KeyState], Failure>) -> Void
+    ) {
         var found: [KeyState] = []
         var failure: Failure?
-        Fanout.run(names.count, bringingValues: true) { place, fanout in
-            self.executor.read(names[place], headOnly: false) { result in
+        let headOnly = self.mode.contains(.headOnly)
+        Fanout.run(names.count, bringingValues: !headOnly) { place, fanout in
+            self.executor.cache.read(GetRequest(name: names[place], reads: reads, headOnly: headOnly, lock: lock)) {
+                result in
                 switch result.flatMap(self.keep) {
                 case .success(let key): found.append(key)
                 case .failure(let error):
@@ -147,15 +236,54 @@ package final class Execution {
                 fanout.end(bytes: found.last?.bytes ?? 0)
             }
         } finish: {
-            then(failure.map { .failure($0) } ?? .success(found))
+            then(failure.map { .failure($0) } ?? .success(found.takeAll()))
         }
     }
 
-    func isRenewalDue(at now: Instant) -> Bool { now >= self.renewAt && now.since(self.forwardAt) < Self.stuckAfter }
+    /// Reads keys that paused work has not declared; they are locked and validated together before the commit. After a failure the work abandons the execution, which may then begin again.
+    package func read(_ names: [ObjectName], then: @escaping (Result<[KeyState], Failure>) -> Void) {
+        func interrupt(_ reason: Interruption) {
+            self.interruption = reason
+            then(.failure(.exists))
+        }
+        let isFirst = self.undeclared.isEmpty
+        self.undeclared += names
+        guard self.names.count + self.undeclared.count <= TransactionLimits.keysMax else { return interrupt(.tooLarge) }
+        guard case .atomic = self.way else {
+            let mayLock =
+                self.way == .leases && isFirst && self.names.count <= 1
+                && (self.jobs.count > 1 || self.executor.isTransaction(self.names + names))
+            return mayLock ? interrupt(.again) : self.fetch(names, then: then)
+        }
+        // One replica, as a rule this node's own, costs no round trip. It may be stale for long, so later attempts ask more.
+        self.fetch(names, reads: self.extensions > 2 ? .standard : .one, then: then)
+    }
+
+    /// Locks the undeclared keys, and goes on if they are still as the work has seen them. Otherwise it runs again with these keys declared.
+    private func validate(then: @escaping () -> Void) {
+        guard case .atomic(let id) = self.way, !self.undeclared.isEmpty else { return then() }
+        self.executor.store.ask(.extend(id, self.undeclared)) { failure in
+            guard failure == nil else { return self.retry() }
+            let seen = Dictionary(uniqueKeysWithValues: self.transaction.keys.map { ($0.name, $0.version) })
+            self.fetch(self.undeclared, under: id) { result in
+                guard let keys = try? result.get(), keys.allSatisfy({ seen[$0.name] == $0.version }) else {
+                    return self.retry()
+                }
+                self.transaction.noteLock(id)
+                then()
+            }
+        }
+    }
+
+    func isRenewalDue(at now: Instant) -> Bool { now >= self.renewAt }
 
     func renew(at now: Instant) {
         self.renewAt = now.advanced(by: Self.renewInterval)
-        for lock in self.locks { self.executor.store.renew(lock.id) }
+        if now.since(self.forwardAt) < Self.stuckAfter {
+            for lock in self.locks { self.executor.store.renew(lock.id) }
+        } else if case .atomic(let id) = self.way {
+            self.executor.store.release(id)
+        }
     }
 
     // MARK: - Applying
@@ -165,92 +293,81 @@ package final class Execution {
             at: self.executor.store.clusterTime, seed: self.executor.random.next(),
             wantsEvents: self.executor.wantsEvents)
         for key in keys { transaction.add(key) }
-        self.transaction = transaction
+        (self.transaction, self.applied, self.appliedAt) = (transaction, 0, self.forwardAt)
         self.resume()
     }
 
     /// Runs the work, or goes on with it after a pause.
     package func resume() {
-        for work in self.works {
-            switch work.apply(to: &self.transaction) {
-            case .done: continue
+        while self.applied < self.jobs.count {
+            switch self.jobs[self.applied].work.apply(to: &self.transaction) {
+            case .done: self.applied += 1
             case .abandoned: return self.abandon()
             case .paused(let elsewhere):
-                assert(self.mode.contains(.exclusive), "work that pauses shares its transaction")
+                assert(self.mode.contains(.exclusive), "work that pauses cannot begin again")
                 self.forwardAt = self.executor.store.instant
                 return elsewhere(self)
             }
+            if self.number != nil, self.executor.store.instant.since(self.appliedAt) >= Self.turnMost {
+                self.queue?.waiting.insert(contentsOf: self.jobs[self.applied...], at: 0)
+                self.jobs.removeSubrange(self.applied...)
+            }
         }
-        self.commit()
+        if self.undeclared.isEmpty { self.commit() } else { self.validate(then: self.commit) }
     }
 
     /// Ends it without a write.
     package func abandon() {
-        assert(self.queue == nil, "work that is abandoned shares its transaction")
-        self.end(.abandoned)
+        assert(self.mode.contains(.exclusive), "work that is abandoned cannot begin again")
+        switch self.interruption.take() {
+        case .again: self.retry()
+        case .tooLarge: self.end(.tooLarge)
+        case nil: self.validate { self.end(.abandoned) }
+        }
     }
 
     // MARK: - Committing
 
     /// All writes leave through here.
     private func commit() {
-        if self.mode.contains(.readOnly) {
-            assert(!self.transaction.hasWrites, "work without locks has changed a key")
-            return self.end(nil)
-        }
-        if self.number == nil { return self.commitOnlyKey() }
-        let stages = self.transaction.stages
-        if stages.joined().contains(where: { self.transaction.keys[$0].isTooLarge() }) {
-            return self.end(.key(.collectionTooLarge))
-        }
-        // Also those of keys that were only read: all must have been locked at one moment.
-        let least = stages.isEmpty ? .zero : Self.renewInterval
-        guard self.locks.contains(where: { self.executor.store.leaseLeft(of: $0.id) <= least }) else {
-            return self.write(stages[...], hasWritten: false)
-        }
-        guard self.attempts < Self.attemptsMax else { return self.end(.lockLost) }
-        self.unlock()
-        for work in self.works { work.restart() }
-        self.begin()
-    }
-
-    /// The node itself refuses the write of a lock that has run out.
-    private func commitOnlyKey() {
-        let began = self.executor.store.instant
-        let isPut = self.transaction.keys[0].isChanged && self.transaction.keys[0].exists
-        self.executor.cache.write(self.transaction.keys[0], self.locks[0].id) { error in
-            // A put that is done unlocks its key.
-            if isPut, error == nil { self.locks = [] }
-            let isSlow = error != nil && self.executor.store.instant.since(began) >= Self.slowFailure
-            let refused = isSlow ? self.queue?.waiting.takeAll() ?? [] : []
-            self.end(error)
-            for (work, _) in refused { work.finish(.notRun) }
-        }
-    }
-
-    private func write(_ stages: ArraySlice<[Int]>, hasWritten: Bool) {
-        guard let stage = stages.first else { return self.end(nil) }
-        self.isCommitting = true
-        var (errors, hasWritten) = ([ExecutionError](), hasWritten)
-        Fanout.run(stage.count) { part, fanout in
-            let key = self.transaction.keys[stage[part]]
-            self.executor.cache.write(key, key.lock ?? self.executor.nextID()) { error in
-                self.forwardAt = self.executor.store.instant
-                if let error {
-                    errors.append(error)
-                    fanout.stop()
-                } else {
-                    hasWritten = true
+        switch self.way {
+        case .unlocked: self.confirm()
+        case .leases: if self.number == nil { self.commitOnlyKey() } else { self.commitInStages() }
+        case .atomic(let id):
+            var writes: [WriteRequest] = []
+            do {
+                for key in self.transaction.keys {
+                    if case .write(let write) = try self.executor.cache.request(key, id) { writes.append(write) }
                 }
-                fanout.end()
+            } catch { return self.end(.key(error)) }
+            self.isCommitting = true
+            self.executor.store.ask(.commit(id, writes)) { failure in
+                guard let failure else { return self.end(nil) }
+                if failure == .tooLarge(limit: UInt64(TransactionLimits.bytesMax)) {
+                    self.end(.tooLarge)
+                } else {
+                    self.fail(failure)
+                }
             }
-        } finish: {
-            guard errors.isEmpty else { return self.end(.ofWrites(errors, hasWritten: hasWritten)) }
-            self.write(stages.dropFirst(), hasWritten: true)
         }
     }
 
-    private func end(_ error: ExecutionError?) {
+    /// Work that may have read half of a transaction runs again under locks.
+    private func confirm() {
+        assert(!self.transaction.hasWrites, "work without locks has changed a key")
+        guard self.transaction.keys.count > 1 else { return self.end(nil) }
+        let names = self.names + self.undeclared
+        self.executor.confirm(names, since: self.beganAt) { mayStand in
+            guard !mayStand else { return self.end(nil) }
+            self.unlock()
+            for job in self.jobs {
+                job.work.restart()
+                self.executor.run(job.work, on: names, job.mode.subtracting(.readOnly).union(.exclusive))
+            }
+        }
+    }
+
+    func end(_ error: ExecutionError?) {
         if let number = self.number { self.executor.renewing[number] = nil }
         self.unlock()
         if error == nil {
@@ -265,13 +382,42 @@ package final class Execution {
         }
         // The next execution changes a cached collection in place only if no copy of it is left.
         self.transaction = Transaction(at: self.transaction.time)
-        for work in self.works { work.finish(error) }
-        if let queue = self.queue { self.executor.advance(queue, self.names) }
+        guard let queue = self.queue, self.mode.contains(.exclusive) else {
+            for job in self.jobs { job.work.finish(error) }
+            if let queue = self.queue { self.executor.advance(queue, self.names) }
+            return
+        }
+        let refused = error.map { self.sortOut(queue, after: $0) } ?? []
+        for job in self.jobs { job.work.finish(error) }
+        for job in refused { job.work.finish(.notRun) }
+        self.executor.advanceTransactions(queue)
+    }
+
+    /// An error that one of several jobs may have caused must not fail the others, so each runs again by itself. Returns the waiting jobs that would
+    /// only wait as long again for the same keys.
+    private func sortOut(_ queue: Executor.Queue, after error: ExecutionError) -> [Executor.Job] {
+        let isSlow = self.executor.store.instant.since(self.beganAt) >= Self.slowFailure
+        switch error {
+        case .failed(.unavailable) where !isSlow, .abandoned, .tooLarge, .notAtomic, .key, .failed(.tooLarge),
+            .failed(.diskFull), .failed(.overloaded):
+            guard self.jobs.count > 1 else { return [] }
+            for job in self.jobs { job.work.restart() }
+            queue.waiting.insert(
+                contentsOf: self.jobs.takeAll().map {
+                    Executor.Job(work: $0.work, names: $0.names, mode: $0.mode.union(.alone))
+                }, at: 0)
+            return []
+        case .failed, .partial, .notRun, .lockLost, .busy:
+            return isSlow ? queue.waiting.takeAll() : []
+        }
     }
 
     private func unlock() {
-        self.reservation.bytes = 0
+        (self.reservation.bytes, self.isCommitting) = (0, false)
         for lock in self.locks.takeAll() { self.executor.store.release(lock.id) }
+        guard case .atomic(let id) = self.way else { return }
+        self.way = .leases
+        self.executor.store.release(id)
     }
 }
 

@@ -36,8 +36,14 @@ package enum ExecutionError: Error, Hashable, Sendable {
     indirect case partial(ExecutionError)
     /// The write before it in the queue of its key got no reply in time.
     case notRun
-    /// A lock could not be renewed.
+    /// Its locks were lost again and again.
     case lockLost
+    /// Others have kept one of its keys locked.
+    case busy
+    /// It has more keys or bytes than `TransactionLimits` allow.
+    case tooLarge
+    /// It has to be atomic, which the cluster cannot do now.
+    case notAtomic
     /// The work itself has given up.
     case abandoned
 
@@ -45,7 +51,7 @@ package enum ExecutionError: Error, Hashable, Sendable {
     package var isUncertain: Bool {
         switch self {
         case .failed(.unknown), .failed(.timeout), .partial: true
-        case .failed, .key, .notRun, .lockLost, .abandoned: false
+        case .failed, .key, .notRun, .lockLost, .busy, .tooLarge, .notAtomic, .abandoned: false
         }
     }
 
@@ -58,7 +64,7 @@ package enum ExecutionError: Error, Hashable, Sendable {
 /// Runs every transaction of a node's Redis clients: lock, read, apply, commit, unlock. The server and the simulator run the same one.
 ///
 /// Commands of one key that come while another is under way for it are applied together afterwards, in order: one read and one write, however many
-/// clients want the key. Work comes to its end though its client is gone.
+/// clients want the key. Transactions that share a key are joined in the same way. Work comes to its end though its client is gone.
 package final class Executor {
     /// How work uses its keys.
     package struct Mode: OptionSet, Sendable {
@@ -66,17 +72,32 @@ package final class Executor {
         /// Wraps the bits.
         package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-        /// It changes nothing, and so takes no locks.
+        /// It changes nothing, and so takes locks only where it may have read half of a transaction.
         package static let readOnly = Mode(rawValue: 1)
         /// It does not look at values.
         package static let headOnly = Mode(rawValue: 2)
-        /// It may pause or be abandoned, and so shares its transaction with no other work.
+        /// It may pause or be abandoned, and can begin again.
         package static let exclusive = Mode(rawValue: 4)
+        /// It fails where its keys would be written one by one.
+        package static let atomic = Mode(rawValue: 8)
+        /// It shares its transaction with no other work.
+        static let alone = Mode(rawValue: 16)
     }
 
-    /// The work that waits for one key. It is there while an execution is under way for the key.
+    /// Work with its keys, sorted.
+    struct Job {
+        let work: any Work
+        let names: [ObjectName]
+        let mode: Mode
+    }
+
+    /// The work that waits for an execution.
     final class Queue {
-        var waiting: [(work: any Work, mode: Mode)] = []
+        var waiting: [Job] = []
+        /// The keys under which transactions find it.
+        fileprivate var names: [ObjectName] = []
+        /// How many executions are to begin; more than one while one ends within its own beginning.
+        fileprivate var turns = 0
     }
 
     /// Lets a collection expire if it is hollow.
@@ -90,8 +111,10 @@ package final class Executor {
         func finish(_ error: ExecutionError?) {}
     }
 
-    /// The most keys that one transaction locks.
-    package static let locksMax = 8_192
+    /// The most keys that are locked one by one, each of which is an operation of the node.
+    package static let leasesMax = 8_192
+    /// Transactions are joined until they name so many keys.
+    static let joinedMax = 1_024
     /// The most commands that wait for one key.
     static let waitingMax = 16_384
     /// The most hashes whose next expiry is known. Others leave the listings when a command reads them.
@@ -112,7 +135,9 @@ package final class Executor {
     private let client: UInt64
     private var sequence = Executor.firstSequence
     var random: SeededRandom
+    /// Those of commands of one key, and those of transactions.
     private var queues: [ObjectName: Queue] = [:]
+    private var transactionQueues: [ObjectName: Queue] = [:]
     /// The executions that may have to renew locks, by their numbers.
     var renewing: [UInt64: Execution] = [:]
     private var fieldExpiries: [ObjectName: UInt64] = [:]
@@ -138,18 +163,21 @@ package final class Executor {
 
     /// Runs `work` on these keys, which may repeat.
     package func run(_ work: any Work, on names: [ObjectName], _ mode: Mode) {
-        let names = names.count > 1 ? Set(names).sorted() : names
-        guard names.count == 1, mode.isDisjoint(with: [.readOnly, .exclusive]) else {
-            return Execution(self, names, mode, works: [work]).begin()
-        }
-        if let queue = self.queues[names[0]] {
+        let job = Job(work: work, names: names.count > 1 ? Set(names).sorted() : names, mode: mode)
+        guard !mode.contains(.readOnly) else { return Execution(self, job.names, mode, jobs: [job]).begin() }
+        let isPlain = !mode.contains(.exclusive)
+        assert(!isPlain || job.names.count == 1, "work on several keys cannot begin again")
+        if let queue = isPlain
+            ? self.queues[job.names[0]] : job.names.lazy.compactMap({ self.transactionQueues[$0] }).first
+        {
             guard queue.waiting.count < Self.waitingMax else { return work.finish(.failed(.overloaded)) }
-            return queue.waiting.append((work, mode))
+            return queue.waiting.append(job)
         }
         let queue = Queue()
-        queue.waiting.append((work, mode))
-        self.queues[names[0]] = queue
-        self.advance(queue, names)
+        queue.waiting.append(job)
+        guard isPlain else { return self.advanceTransactions(queue) }
+        self.queues[job.names[0]] = queue
+        self.advance(queue, job.names)
     }
 
     /// Begins the next execution for the one key in `names`.
@@ -159,6 +187,47 @@ package final class Executor {
             return
         }
         Execution(self, names, mode, queue: queue).begin()
+    }
+
+    /// Begins the transactions that wait in a queue as one.
+    func advanceTransactions(_ queue: Queue) {
+        queue.turns += 1
+        guard queue.turns == 1 else { return }
+        while queue.turns > 0 {
+            self.beginJoined(queue)
+            queue.turns -= 1
+        }
+    }
+
+    private func beginJoined(_ queue: Queue) {
+        for name in queue.names.takeAll() { self.transactionQueues[name] = nil }
+        guard let first = queue.waiting.first else { return }
+        var (jobs, names, mode) = ([first], first.names, first.mode)
+        for job in queue.waiting.dropFirst() {
+            guard !mode.union(job.mode).contains(.alone), names.count + job.names.count <= Self.joinedMax else { break }
+            jobs.append(job)
+            names += job.names
+            mode = mode.intersection(job.mode).union(mode.union(job.mode).intersection(.atomic))
+        }
+        queue.waiting.removeFirst(jobs.count)
+        if jobs.count > 1 { names = Set(names).sorted() }
+        queue.names = names.filter { self.transactionQueues[$0] == nil }
+        for name in queue.names { self.transactionQueues[name] = queue }
+        Execution(self, names, mode, jobs: jobs, queue: queue).begin()
+    }
+
+    /// Tells whether keys that were read without locks since that time may stand, or have to be read again under locks.
+    package func confirm(_ names: [ObjectName], since: Instant, then: @escaping (Bool) -> Void) {
+        guard names.count > 1, self.isTransaction(names) else { return then(true) }
+        self.store.ask(.confirm(names, since: since)) { then($0 == nil) }
+    }
+
+    /// Whether these keys can be one atomic transaction. If not, that is counted.
+    package func isTransaction(_ names: [ObjectName]) -> Bool {
+        let isTooLarge = names.count > TransactionLimits.keysMax
+        guard isTooLarge || !self.store.commitsAtomically(names) else { return true }
+        self.store.count(isTooLarge ? .split : .notAtomic)
+        return false
     }
 
     /// Reads one key without a lock.

@@ -70,6 +70,8 @@ package struct KeyState: Sendable {
     /// The collection, as soon as somebody has looked at it.
     private var members: Collection?
     private var edit = Edit.none
+    /// That of a string which was put.
+    private var metadata = VersionMetadata.none
 
     /// Counts accesses within a transaction, which orders its writes by the four marks below; 0 stands for never.
     var access = 1
@@ -118,6 +120,14 @@ package struct KeyState: Sendable {
         self.isHollow || self.stored?.version.metadata.isEnding ?? true ? nil : self.stored?.version.dot
     }
 
+    /// What was read, without the value.
+    package var version: KeyVersion { KeyVersion(stamp: self.stamp, context: self.context) }
+
+    /// Whether the key was written since `earlier` was read, also by a write that is deleted, hidden or not stored yet.
+    package func isChanged(since earlier: KeyVersion) -> Bool {
+        self.isChanged || self.stamp != earlier.stamp || !earlier.context.descends(from: self.context)
+    }
+
     /// The value of a key that holds no collection.
     package func string() throws(KeyError) -> ByteBuffer? {
         guard self.kind == nil else { throw .wrongType }
@@ -149,8 +159,11 @@ package struct KeyState: Sendable {
     // MARK: - Changing
 
     /// Stores a string, which lives until `expiry` or for as long as its bucket says.
-    package mutating func put(_ value: ByteBuffer, expiry: UInt64? = nil) throws(KeyError) {
+    package mutating func put(_ value: ByteBuffer, expiry: UInt64? = nil, metadata: VersionMetadata = .none)
+        throws(KeyError)
+    {
         guard value.readableBytes <= Self.valueBytesMax else { throw .valueTooLarge }
+        self.metadata = metadata
         (self.value, self.expiry, self.kind, self.members) = (value, expiry, nil, nil)
         (self.edit, self.changedAt) = (.value, self.access)
     }
@@ -289,7 +302,8 @@ package struct KeyState: Sendable {
             put.metadata = Counter.adding(change)
             // Only a lock lets the write carry the counter that was read.
             if self.lock == nil { put.seen = .overwrite }
-        case .none, .sum, .value, .members: break
+        case .value: put.metadata = self.metadata
+        case .none, .sum, .members: break
         }
         if let kind = self.kind { try self.encode(kind, into: &put, mayAppend: mayAppend) }
         return .put(put)
@@ -310,6 +324,11 @@ package struct KeyState: Sendable {
 extension Failure {
     /// The node has replied something else than what was asked; a bug.
     package static let unexpectedReply = Failure.badRequest("the node answered something else")
+
+    /// Why a `TransactionRequest` has failed; nil where it has not.
+    package static func of(_ response: ClientResponse) -> Failure? {
+        if case .stored = response { nil } else { Failure(response) }
+    }
 
     /// Why a request has failed that was replied `response` instead of what it asked for.
     package init(_ response: ClientResponse) {

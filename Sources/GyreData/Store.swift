@@ -9,9 +9,17 @@ package protocol Store: AnyObject {
     var instant: Instant { get }
     /// What the cluster's clocks show, by which keys expire.
     var clusterTime: WallTime { get }
+    /// When a flush last began, through whichever node.
+    var lastFlush: Instant? { get }
     /// Hands a request to the node; `then` is called once.
     func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void)
-    /// Gives a lock back. One that has ended is ignored.
+    /// The same about a transaction; `then` gets nil for success.
+    func ask(_ request: TransactionRequest, then: @escaping (Failure?) -> Void)
+    /// Whether a transaction on these keys is atomic or refused. If not, its keys have to be written one by one.
+    func commitsAtomically(_ names: [ObjectName]) -> Bool
+    /// Counts commands that have run as less than one transaction.
+    func count(_ shortfall: TransactionShortfall)
+    /// Gives a lock back, or all of a transaction. One that has ended is ignored.
     func release(_ lock: RequestID)
     /// Asks for another lease.
     func renew(_ lock: RequestID)

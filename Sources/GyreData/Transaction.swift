@@ -1,5 +1,6 @@
 package import GyreBase
 import GyreCausality
+import GyreMessages
 package import NIOCore
 
 /// What happened to a key, as a keyspace notification tells it. Pure value.
@@ -67,6 +68,9 @@ package struct Transaction: Sendable {
         for place in self.places.count..<self.keys.count { self.places[self.keys[place].name] = place }
     }
 
+    /// All keys were found under this lock as they had been read.
+    mutating func noteLock(_ lock: RequestID) { for place in self.keys.indices { self.keys[place].lock = lock } }
+
     /// Whether that key was read.
     package func contains(_ name: ObjectName) -> Bool { self.place(of: name) != nil }
 
@@ -106,6 +110,9 @@ package struct Transaction: Sendable {
         _read { yield self[0] }
         _modify { yield &self[0] }
     }
+
+    /// Whether the command has changed one of its keys.
+    package var isChangedByCommand: Bool { self.bound.contains { self.keys[$0].changedAt > self.boundAt } }
 
     /// Notes what the command has made of a key, if it has changed it. A key that does not exist any more is reported as `del` instead, or with
     /// `isRemoval` afterwards.

@@ -88,6 +88,12 @@ package struct StatusReport: Hashable, Sendable {
     package static let deadMilliseconds = "dead_milliseconds_"
     /// The counter that is 1 while the answering node knows of a change of the ring that is not over.
     package static let ringChanging = "ring_changing"
+    /// The counter of transactions that are prepared at the answering node and not decided.
+    package static let transactionsOpen = "transactions_open"
+    /// With a transaction, `_` and a NodeID behind it, the counter that says for how many milliseconds the transaction has waited for that decider.
+    package static let transactionWaits = "transaction_waits_"
+    /// The counter that is 1 while transactions are not atomic because of a member's program or disk format.
+    package static let transactionsOff = "transactions_off"
 
     /// Hints kept for one node.
     package struct Backlog: Hashable, Sendable {

@@ -205,6 +205,8 @@ package enum AdminRequest: Hashable, Sendable {
     case access(AccessRequest)
     /// Ask as this user from now on. Whoever holds the connection answers; a node that is asked refuses.
     case login(UserName, secret: ByteBuffer)
+    /// Commit a client's transaction. Whoever holds the connection runs it; a node that is asked refuses.
+    case transact(ClientCommit)
 }
 
 /// Anything a client can ask of a node. Boxed, so that a request moves between modules as one word.
@@ -242,5 +244,9 @@ package enum ClientRequest: Hashable, Sendable {
         @inline(never) get { if case .write(.put(let put)) = self { put.metadata } else { .none } }
     }
     /// Bytes of the value that it brings.
-    package var valueBytes: Int { if case .write(.put(let put)) = self { put.value.readableBytes } else { 0 } }
+    package var valueBytes: Int {
+        if case .write(.put(let put)) = self { put.value.readableBytes } else { self.commit?.bytes ?? 0 }
+    }
+    /// The transaction that it commits, if any.
+    package var commit: ClientCommit? { if case .admin(.transact(let commit)) = self { commit } else { nil } }
 }

@@ -54,6 +54,8 @@ package enum PeerMessage: Hashable, Sendable {
     case forwarded(tag: UInt64, ClientResponse)
     /// About holding an object while it is read and then written.
     indirect case lock(LockMessage)
+    /// About a transaction over several objects.
+    indirect case transaction(TransactionID, TransactionMessage)
     /// What the sender's clocks show: the first message of a connection, and again from time to time.
     case clocks(wall: WallTime, hybrid: HybridTime)
     /// About collecting what is left of deleted objects.

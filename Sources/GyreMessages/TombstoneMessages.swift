@@ -28,6 +28,8 @@ package enum TombstoneMessage: Hashable, Sendable {
     case listed(round: UInt64, marks: [TombstoneMark], last: Token)
     /// The leader: all owners have said what they have; end what you began before now.
     case finish(round: UInt64)
+    /// The same with the tombstones that may go, for members whose clients watch keys; since `FormatVersion.transactions`.
+    case finishFor(round: UInt64, marks: [TombstoneMark])
     /// To every member: what the sender began before `finish` is over, and it keeps no hint.
     case marker(round: UInt64)
     /// To the leader: the markers of all are here, and no hint was kept or read since the sender's own.
@@ -41,7 +43,7 @@ package enum TombstoneMessage: Hashable, Sendable {
     package var round: UInt64 {
         switch self {
         case .list(let round, _, _, _), .listed(let round, _, _), .finish(let round), .marker(let round),
-            .quiet(let round), .drop(let round, _), .refused(let round):
+            .quiet(let round), .drop(let round, _), .refused(let round), .finishFor(let round, _):
             round
         }
     }

@@ -47,6 +47,19 @@ package enum MetricCatalogue {
         counter("writes_unknown", "writes", "Quorum shortfalls: writes that fewer than W nodes took."),
         counter(
             "held_by_few", "requests", "Conditional writes done while most owners of their key were taken for dead."),
+        counter(
+            "transactions_committed", "transactions", "Transactions coordinated here that were committed atomically."),
+        counter(
+            "transactions_recovered", "transactions",
+            "Transactions decided by recovery instead of their coordinator's first proposal."),
+        counter("transactions_split", "transactions", "Transactions that were too large and ran in parts."),
+        counter(
+            "transactions_not_atomic", "transactions",
+            "Transactions that ran key by key, because nodes run an older program or are down."),
+        counter(
+            "transactions_bypassed", "transactions",
+            "Open transactions that plain reads and writes stopped waiting for."),
+        gauge("transactions_open", "transactions", "Transactions that are prepared here and not decided."),
         counter("reads_answered", "reads", "Gets coordinated here that reached R replicas."),
         counter(
             "unavailable", "requests", "Quorum shortfalls: requests refused because too few replicas could be reached."),

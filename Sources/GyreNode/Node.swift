@@ -44,6 +44,7 @@ package struct Node: ~Copyable {
     var explains: SlotTable<ExplainOperation>
     var inspections: SlotTable<InspectOperation>
     var locks: LockTable
+    var transactions: TransactionState
     var clears: SlotTable<ClearOperation>
     /// Answers to what clears have asked for, until the end of the step.
     var clearAnswers: [ClearAnswer] = []
@@ -98,6 +99,8 @@ package struct Node: ~Copyable {
         let buckets = GossipedTable(try BucketTable(document: recovered.buckets))
         let access = AccessState(try AccessTable(document: recovered.access, leastMode: options.leastAccess))
         let ringChange = try RingChangeState(document: recovered.ring, ring: ring)
+        guard let open = try? recovered.transactions.map({ try TransactionRecord.read(key: $0.key, value: $0.value) })
+        else { throw TransactionRecordError() }
         var me = me
         me.note(leased: recovered.counterFloor)
         self.options = options
@@ -135,7 +138,9 @@ package struct Node: ~Copyable {
         self.trees = TreeState(options: options.trees, shape: shape, salt: MerkleSalt(cluster: options.cluster))
         self.requestLog = RequestLog(
             entriesMax: options.requestLogMax, age: options.requestLogAge, ageLeast: options.resendMost * 2)
+        self.transactions = TransactionState(life: StableHash.xxh3(life, seed: me.node.rawValue), at: now.instant)
         self.recoverTrees(recovered)
+        self.recoverTransactions(open)
     }
 
     /// Whether puts can be coordinated: dots are leased. The ring may still be unknown to a node that is joining.
@@ -149,6 +154,7 @@ package struct Node: ~Copyable {
         @inline(__always) get {
             self.puts.count - self.writes.answered + self.writes.silent + self.gets.count + self.forwards.count
                 + self.diskWork.count + self.healing.heals.count + self.lists.count + self.locks.count
+                + self.transactions.count
         }
     }
 
@@ -195,6 +201,9 @@ package struct Node: ~Copyable {
             self.traces.incoming = nil
         case .release(let id): self.release(id)
         case .renew(let id): self.renew(id)
+        case .transaction(let address, let request): self.onTransactionRequest(request, .client(address))
+        case .shortfall(.split): self.counters.transactionsSplit += 1
+        case .shortfall(.notAtomic): self.counters.transactionsNotAtomic += 1
         case .peer(let node, let message): self.onPeer(node, message, random: &random)
         case .storage(let reply): self.onStorage(reply)
         case .room(let room):
@@ -204,35 +213,10 @@ package struct Node: ~Copyable {
             self.disk.isFull = isFull
         case .tick:
             self.onTick(random: &random)
-        case .peerUp(let node, let address):
-            if self.peers.connected.contains(node) {
-                self.keepFromResending(to: node)
-            } else {
-                self.peers.connected.append(node)
-            }
-            self.peers.quiet.forget(node)
-            self.greetWithClocks(node)
-            if !self.locks.releasesOwed.isEmpty { self.sendReleasesOwed(to: node) }
-            self.ringChange.witnesses[node] = nil
-            self.withMembership { membership, now, out in
-                membership.onPeerUp(node, address: address, at: now, random: &random, into: &out)
-            }
-            self.greetWithBuckets(node)
-            self.greetWithAccess(node)
-            self.tellRing(to: node, wantsRest: true)
-            self.interruptTombstones(by: node)
+        case .peerUp(let node, let address): self.onPeerUp(node, address, random: &random)
         case .peerRefused(let address):
             self.withMembership { membership, _, _ in membership.onRefused(by: address) }
-        case .peerDown(let node):
-            self.peers.connected.removeAll { $0 == node }
-            self.peers.unheard.removeAll { $0 == node }
-            self.ringChange.witnesses[node] = nil
-            self.ringChange.versions[node] = nil
-            self.withMembership { membership, now, out in
-                membership.onPeerDown(node, at: now, random: &random, into: &out)
-            }
-            self.giveUpOn(node)
-            self.interruptTombstones(by: node)
+        case .peerDown(let node): self.onPeerDown(node, random: &random)
         case .notify(let span): self.notify(for: span)
         case .rest:
             self.checkpointTrees()
@@ -243,8 +227,11 @@ package struct Node: ~Copyable {
             self.continueAccess()
             self.withMembership { membership, _, out in membership.stop(into: &out) }
         }
-        if !self.locks.writes.isEmpty { self.endLockedWrites() }
-        if !self.clearAnswers.isEmpty { self.continueClears() }
+        repeat {
+            if self.transactions.hasWork { self.settleTransactions() }
+            if !self.locks.writes.isEmpty { self.endLockedWrites() }
+            if !self.clearAnswers.isEmpty { self.continueClears() }
+        } while self.transactions.hasWork
         if self.draining { self.noticeDrained() }
         if !self.traces.isEmpty { self.traces.mark(&self.effects, from: first) }
     }
@@ -252,7 +239,7 @@ package struct Node: ~Copyable {
     private mutating func noticeDrained() {
         let waiting =
             self.puts.count - self.writes.answered + self.gets.count + self.forwards.count + self.lists.count
-            + self.locks.count + self.clears.count
+            + self.locks.count + self.clears.count + self.transactions.count
         guard !self.drained, waiting == 0 else { return }
         self.drained = true
         self.event(.drained)
@@ -296,6 +283,7 @@ package struct Node: ~Copyable {
         case .inspect(let tag, let name): self.inspect(name, for: node, tag)
         case .inspected(let tag, let inspection): self.onInspected(from: node, tag, inspection)
         case .lock(let message): self.onLockMessage(from: node, message)
+        case .transaction(let id, let message): self.onTransaction(from: node, id, message)
         case .clocks(let wall, let hybrid): self.onClocks(of: node, wall: wall, hybrid: hybrid)
         case .tombstones(let message): self.onTombstones(from: node, message)
         case .membership(let message):
@@ -325,8 +313,10 @@ package struct Node: ~Copyable {
         case .get: self.onOwnRead(tag, reply.outcome)
         case .replica: self.onDiskWork(tag, reply.outcome)
         case .lock: self.onLockedRead(tag, reply.outcome)
-        case .forward, .heal, .delivery, .exchange, .served, .inspection, .explain, .list, .clear, nil: break
+        case .forward, .heal, .delivery, .exchange, .served, .inspection, .explain, .list, .clear, .transaction, nil:
+            break
         }
+        if !self.transactions.awaited.isEmpty { self.noteStored(tag) }
     }
 
     private mutating func onTick(random: inout SeededRandom) {
@@ -351,6 +341,7 @@ package struct Node: ~Copyable {
         self.gossipAccess(random: &random)
         self.continueAccess()
         self.continueRing(random: &random)
+        self.continueTransactions(random: &random)
         self.collectExpired()
         self.noticeExpired()
         self.continueTombstones()
@@ -378,7 +369,11 @@ package struct Node: ~Copyable {
 
     /// Asks the disk.
     @inline(__always)
-    mutating func store(_ request: StorageRequest) { self.effects.append(.store(request)) }
+    mutating func store(_ request: StorageRequest) {
+        if self.transactions.prepared.isEmpty || !self.waitsForTransaction(request) {
+            self.effects.append(.store(request))
+        }
+    }
 
     /// Tells the operator.
     mutating func event(_ event: NodeEvent) { self.effects.append(.event(event)) }

@@ -27,6 +27,10 @@ package enum NodeInput: Sendable {
     case release(RequestID)
     /// Whoever was answered such a get needs its object for longer; wanted several times within `NodeOptions.lockLease`.
     case renew(RequestID)
+    /// The executor asks about a transaction; `release` ends one.
+    indirect case transaction(ReplyAddress, TransactionRequest)
+    /// The executor has run commands as less than one transaction, which is counted.
+    case shortfall(TransactionShortfall)
     /// A peer says something.
     case peer(NodeID, PeerMessage)
     /// A connection to a peer was opened and its handshake accepted.
@@ -110,6 +114,8 @@ package enum NodeEvent: Hashable, Sendable {
     case user(UserName, isEnabled: Bool)
     /// Values under these keys have come to their end; told by one of their owners.
     case expired([ObjectName])
+    /// These tombstones may be removed from now on, and then nothing shows that their keys were ever written.
+    case collecting([TombstoneMark])
     /// A write of a client of this node was acknowledged. Reported for lists and sorted sets, and after `NodeInput.notify` for all.
     indirect case changed(Change)
     /// A request took longer than `NodeOptions.slowThreshold`.

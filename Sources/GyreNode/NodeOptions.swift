@@ -180,6 +180,16 @@ package struct NodeCounters: Sendable, Equatable {
     package var objectsRemoved: UInt64 = 0
     /// Hints that their owner has on its own disk and that are gone here.
     package var hintsDelivered: UInt64 = 0
+    /// Transactions coordinated here that were committed.
+    package var transactionsCommitted: UInt64 = 0
+    /// Transactions that this node has decided by a recovery.
+    package var transactionsRecovered: UInt64 = 0
+    /// Transactions that were too large, and ran in parts.
+    package var transactionsSplit: UInt64 = 0
+    /// Transactions that ran key by key.
+    package var transactionsNotAtomic: UInt64 = 0
+    /// Open transactions that plain reads and writes have stopped waiting for.
+    package var transactionsBypassed: UInt64 = 0
 
     /// All zero.
     package init() {}
@@ -202,6 +212,11 @@ package struct NodeCounters: Sendable, Equatable {
             ("replica_reads", self.replicaReads), ("replica_writes", self.replicaWrites),
             ("stand_ins", self.fallbacks),
             ("timeouts", self.timeouts), ("tombstones_collected", self.tombstonesCollected),
+            ("transactions_bypassed", self.transactionsBypassed),
+            ("transactions_committed", self.transactionsCommitted),
+            ("transactions_not_atomic", self.transactionsNotAtomic),
+            ("transactions_recovered", self.transactionsRecovered),
+            ("transactions_split", self.transactionsSplit),
             ("unavailable", self.unavailable),
             ("versions_collected", self.versionsCollected), ("writes_stored", self.writesStored),
             ("writes_unknown", self.writesUnknown),

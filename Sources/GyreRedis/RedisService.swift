@@ -35,6 +35,7 @@ package final class RedisService {
     /// Names this process among the clients of all nodes.
     let clientNumber: UInt64
     private let timeout: TimeSpan
+    let watches = Watches()
     private(set) lazy var scripts = ScriptStore(self)
     private(set) lazy var blocked = BlockedClients(self)
     private(set) lazy var subscriptions = Subscriptions(self)
@@ -87,6 +88,9 @@ package final class RedisService {
         if case .members(let kind) = change.kind, kind.isQueue { self.blocked.onFilled(change.name) }
         self.notifications.send(change)
     }
+
+    /// These tombstones are about to be removed.
+    package func onCollecting(_ marks: [TombstoneMark]) { self.watches.onCollecting(marks) }
 
     /// Keys have expired.
     package func onExpired(_ names: [ObjectName]) {

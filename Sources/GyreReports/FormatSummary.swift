@@ -11,6 +11,8 @@ struct FormatSummary {
     private let late: [MemberRecord]
     /// The oldest program that opens every data directory; nil when none does that is older than the newest that runs.
     private let oldest: (version: String, format: FormatVersion)?
+    /// Whether the disks go to a newer format by themselves when the last node is upgraded.
+    private let isFinal: Bool
 
     /// Nil without members.
     init?(_ rows: [StatusSummary.Row]) {
@@ -19,6 +21,7 @@ struct FormatSummary {
             let least = members.map(\.format).min(), let disk = members.map(\.diskFormat).max()
         else { return nil }
         self.readByAll = least
+        self.isFinal = least < .transactions && newest.format >= .transactions
         self.older = members.filter { Self.isOlder($0.softwareVersion, $0.format, than: newest) }
         self.late = members.filter { $0.format < newest.format }
         let needed = max(disk, .unsaid)
@@ -39,7 +42,8 @@ struct FormatSummary {
             .joined(separator: ", ")
         if !self.late.isEmpty { text += ": new features wait for \(self.older.count == 1 ? "it" : "them")" }
         guard let (version, format) = self.oldest else { return "\(text); there is no way back to an older version" }
-        return "\(text); you can go back to \(version)" + (format > .unsaid ? " (format \(format))" : "")
+        text += "; you can go back to \(version)" + (format > .unsaid ? " (format \(format))" : "")
+        return self.isFinal ? "\(text), but there is no way back once the last node is upgraded" : text
     }
 
     /// For programs, with or without an upgrade.

@@ -123,6 +123,7 @@ package struct StatusSummary: Sendable {
             else { continue }
             problems.append("another process uses the identity of \(row.record.name): stop it")
         }
+        problems += Self.openTransactions(rows)
         problems += Self.wrongClocks(rows)
         problems += Self.scantDisks(rows)
         problems += Self.endingCertificates(rows)
@@ -158,6 +159,7 @@ package struct StatusSummary: Sendable {
             ("cluster", self.first.map { .text($0.cluster) } ?? .null), ("ring", self.ring),
             ("format", FormatSummary(self.rows)?.json ?? .null), ("deleted", self.deletion.json),
             ("open", self.openness.map { .text($0) } ?? .null),
+            ("transactions", self.transactions.map(JSONText.text) ?? JSONText.null),
         ])
     }
 

@@ -47,6 +47,7 @@ extension NodeShell {
         case .user(let name, let isEnabled):
             self.log.notice("user changed", metadata: ["user": "\(name)", "enabled": "\(isEnabled)"])
             self.refreshAccess()
+        case .collecting(let marks): self.redis.onCollecting(marks)
         case .expired(let names): self.redis.onExpired(names)
         case .changed(let change): self.redis.onChange(change)
         case .slow(let slow):

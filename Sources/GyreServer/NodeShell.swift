@@ -247,6 +247,10 @@ final class NodeShell {
     /// For how long the key that was locked under `id` may still be written.
     func leaseLeft(of id: RequestID) -> TimeSpan { self.node.leaseLeft(of: id, at: self.now.instant) }
 
+    var lastFlush: Instant? { self.node.lastFlush }
+
+    func commitsAtomically(_ names: [ObjectName]) -> Bool { self.node.commitsAtomically(names) }
+
     /// Lets the node take one input in and carries its effects out. Safe to call from within an effect: the input waits.
     func deliver(_ input: consuming NodeInput) {
         guard !self.isStepping else {

@@ -112,6 +112,22 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case gatherByValue
     /// The commands of a transaction run without locks, though keys are watched.
     case watchWithoutLocks
+    /// The keys of a transaction are written one by one.
+    case commitKeyByKey
+    /// A read of several keys stands although a transaction has written them meanwhile.
+    case readWithoutProbe
+    /// A holder says yes although it has not prepared.
+    case voteWithoutEntry
+    /// A holder forgets at a start what it has prepared.
+    case forgetEntry
+    /// A decider forgets at a start what it has promised and accepted.
+    case forgetDecision
+    /// A coordinator commits although no other decider has accepted that.
+    case commitWithoutDecision
+    /// A recovery overlooks what other deciders have accepted or learned.
+    case recoverToAbort
+    /// A decision is forgotten before all holders have the outcome.
+    case forgetBeforeDone
     /// A write that was handed to an owner is handed to it again over their next connection.
     case forwardAgain
     /// A clear takes what was written after it had begun.
@@ -186,6 +202,10 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case popped
     /// Transactions of several keys had a serial order.
     case serialized
+    /// A reader has found the sum of the bank after transfers.
+    case audited
+    /// A transaction was left to a recovery.
+    case recovered
     /// A write missed its quorum after it had begun.
     case writeUnknown
     /// An operation was refused because too few replicas could be reached.

@@ -75,6 +75,8 @@ struct SimulationPlan: Sendable {
     /// Whether tombstones are collected, and how soon; a few at a time, so that rounds go on wherever others began.
     var collects = true
     var deletion = DeletionOptions()
+    /// What the nodes read in runs with users or Redis clients.
+    var format = FormatVersion.newest
     /// How many dots a node leases at once: few, so that leases are renewed within a run.
     var leaseBlock: UInt64 = 64
 

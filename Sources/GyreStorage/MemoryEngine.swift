@@ -18,6 +18,7 @@ package struct MemoryEngine: Sendable {
     private var presence: ByteBuffer?
     private var bucketLeaves: ByteBuffer?
     private var access: ByteBuffer?
+    private var transactions: [ByteBuffer: ByteBuffer] = [:]
     private var totals = StoreTotals()
 
     /// What was asked since the last `sync`, one entry a batch, and the newest staged record of each place in them; nil
@@ -43,6 +44,7 @@ package struct MemoryEngine: Sendable {
         var presence: ByteBuffer?
         var bucketLeaves: ByteBuffer?
         var access: ByteBuffer?
+        var transactions: [(key: ByteBuffer, value: ByteBuffer?)] = []
         var writes: UInt64 = 0
     }
 
@@ -102,6 +104,9 @@ package struct MemoryEngine: Sendable {
         state.presence = self.presence
         state.bucketLeaves = self.bucketLeaves
         state.access = self.access
+        state.transactions = self.transactions.sorted {
+            $0.key.readableBytesView.lexicographicallyPrecedes($1.key.readableBytesView)
+        }
         return state
     }
 
@@ -178,6 +183,10 @@ package struct MemoryEngine: Sendable {
             return self.change(RecordPlace(name), &changes) {
                 RecordRules.collect($0, expiredBefore: moment, datedSince: since, name: name)
             }
+        case .transactions(_, let records):
+            changes.transactions += records
+            changes.writes += UInt64(records.count)
+            return .kept
         case .checkpoint(_, let trees):
             changes.trees = trees
             changes.writes += 1
@@ -360,6 +369,7 @@ package struct MemoryEngine: Sendable {
             if let presence = batch.presence { self.presence = presence }
             if let leaves = batch.bucketLeaves { self.bucketLeaves = leaves }
             if let access = batch.access { self.access = access }
+            for (key, value) in batch.transactions { self.transactions[key] = value }
             self.totals = batch.totalsAfter
             self.figures.committedWrites += batch.writes
         }

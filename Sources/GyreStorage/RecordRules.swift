@@ -49,6 +49,32 @@ package enum RecordRules {
             .updated(body, record.digest, context: context, change: RecordChange(held, after: record)), write: record)
     }
 
+    /// The record that an update makes of one that was read, which is empty for none; nil where the update is refused.
+    package static func updated(_ read: ByteBuffer, _ update: Update, name: ObjectName) -> ByteBuffer? {
+        guard case .updated(let record, _, _, _) = self.update(self.held(read, name), update, name: name).outcome else {
+            return nil
+        }
+        return record
+    }
+
+    /// Whether a replica that has shown `read` can merge `record`, which may be a tail.
+    package static func fits(_ record: ByteBuffer, onto read: ByteBuffer, name: ObjectName) -> Bool {
+        if case .merged = self.merge(self.held(read, name), record, name: name, heals: false).outcome {
+            true
+        } else {
+            false
+        }
+    }
+
+    private static func held(_ read: ByteBuffer, _ name: ObjectName) -> HeldRecord {
+        guard read.readableBytes > 0 else { return .absent }
+        guard let summary = try? Siblings.peek(read) else { return .corrupt }
+        return .held(
+            ObjectRecord(
+                body: read, digest: RecordDigest(of: read, name: name), versionCount: summary.versionCount,
+                hasExpiry: summary.hasExpiry))
+    }
+
     /// The same without the short way for the usual put.
     package static func updateDecoded(_ held: HeldRecord, _ update: Update, name: ObjectName) -> RecordDecision {
         var siblings: Siblings

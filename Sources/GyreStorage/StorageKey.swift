@@ -18,6 +18,8 @@ package enum StorageTable: UInt8, Sendable {
     case values = 0x05
     /// One record a run of entries of a journal, which its object no longer has itself.
     case journals = 0x06
+    /// Up to two records a transaction that is not forgotten yet: its entry and its decision.
+    case transactions = 0x07
 }
 
 /// Where a record lies in the store: table, token (8 bytes, big-endian), bucket length (1 byte), bucket, key.
@@ -94,6 +96,14 @@ package enum StorageKey {
         buffer.writeInteger(UInt16(clamping: name.key.readableBytes))
         self.writeRest(name, into: &buffer)
         buffer.writeInteger(UInt32(clamping: end))
+        return buffer.finish()
+    }
+
+    /// Where a record of a transaction is kept: table, then the key that the node gives it.
+    package static func transaction(_ key: ByteBuffer) -> ByteBuffer {
+        var buffer = ByteWriter()
+        buffer.writeInteger(StorageTable.transactions.rawValue)
+        buffer.writeImmutableBuffer(key)
         return buffer.finish()
     }
 

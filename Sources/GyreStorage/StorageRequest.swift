@@ -69,6 +69,8 @@ package enum StorageRequest: Sendable {
     case lease(StorageTag, ceiling: UInt64)
     /// Replaces a small document kept beside the objects, such as the membership. Reply: `kept`.
     case keep(StorageTag, document: Document, ByteBuffer)
+    /// Writes records of transactions, or with nil removes them, in order and as one step. Reply: `kept`.
+    case transactions(StorageTag, [(key: ByteBuffer, value: ByteBuffer?)])
     /// Asks for figures. Reply: `figures`.
     case figures(StorageTag)
     /// Keeps the checkpoints of hash trees, at most one a partition, until the next change of an object. Reply: `kept`.
@@ -115,7 +117,8 @@ package enum StorageRequest: Sendable {
         switch self {
         case .read(let tag, _, _), .update(let tag, _, _), .merge(let tag, _, _, _), .heal(let tag, _, _),
             .lease(let tag, _), .keep(let tag, _, _), .figures(let tag), .hint(let tag, _), .list(let tag, _),
-            .collect(let tag, _, _, _), .checkpoint(let tag, _), .remove(let tag, _), .endings(let tag, _):
+            .collect(let tag, _, _, _), .checkpoint(let tag, _), .remove(let tag, _), .endings(let tag, _),
+            .transactions(let tag, _):
             tag
         }
     }
@@ -124,7 +127,7 @@ package enum StorageRequest: Sendable {
     package var isRead: Bool {
         switch self {
         case .read, .figures: true
-        case .update, .merge, .heal, .lease, .keep, .collect, .checkpoint, .remove, .endings: false
+        case .update, .merge, .heal, .lease, .keep, .collect, .checkpoint, .remove, .endings, .transactions: false
         case .hint(_, let request): request.isRead
         case .list(_, let range): !range.isOrdered
         }
@@ -137,7 +140,7 @@ package enum StorageRequest: Sendable {
         case .merge(_, _, _, let isPatient): isPatient
         case .list(_, let range): range.isOrdered || range.shape != .heads
         case .remove, .collect, .endings: true
-        case .read, .update, .heal, .lease, .keep, .figures, .checkpoint, .hint: false
+        case .read, .update, .heal, .lease, .keep, .figures, .checkpoint, .hint, .transactions: false
         }
     }
 
@@ -145,7 +148,7 @@ package enum StorageRequest: Sendable {
     package var seesDiskOnly: Bool {
         switch self {
         case .list, .remove, .endings: true
-        case .read, .update, .merge, .heal, .lease, .keep, .figures, .checkpoint, .hint, .collect: false
+        case .read, .update, .merge, .heal, .lease, .keep, .figures, .checkpoint, .hint, .collect, .transactions: false
         }
     }
 
@@ -222,6 +225,8 @@ package enum StorageRefusal: Hashable, Sendable {
     case behind(JournalMark)
     /// The dot of the put is covered by the context held: somebody forged a context. Another coordinator can do it.
     case dotCovered
+    /// An open transaction appends to the record, which has to stay as it is until then.
+    case prepared
     /// One more sibling would exceed the limit for new client data.
     case tooManySiblings(limit: Int)
     /// Several siblings would make the record longer than `limit` bytes.
@@ -328,6 +333,8 @@ package struct RecoveredState: Sendable {
     package var holdsObjects = false
     /// Checkpoints of hash trees, when no object was changed after them.
     package var trees: [ByteBuffer] = []
+    /// The records of transactions, sorted by key.
+    package var transactions: [(key: ByteBuffer, value: ByteBuffer)] = []
 
     /// Reads the document `author`; nil for anything that is none.
     package static func author(from body: ByteBuffer) -> NodeID? {

@@ -52,7 +52,7 @@ struct StringTests {
     @Test(arguments: [
         "GET k", "GET none", "GET list", "MGET k none list", "SET k w", "SET list w", "SET k w EX 50",
         "SET none w PXAT 9000000000000",
-        "SETEX k 50 w", "PSETEX list 50000 w", "SETEX k 0 w", "MSET k 1 list 2 k 3",
+        "SETEX k 50 w", "PSETEX list 50000 w", "SETEX k 0 w", "MSET list 2 list 3",
     ])
     func plainRequestsDoWhatTheirHandlersDo(command: String) throws {
         let cluster = try RedisCluster()

@@ -7,9 +7,9 @@ import Testing
 
 @Suite("Transactions")
 struct TransactionTests {
-    /// The keys that commands write: those that go out together, and `|` where a write waits for the one before.
+    /// The keys that commands write where no commit is atomic: those that go out together, and `|` where a write waits for the one before.
     private static func stages(of commands: [String], after before: String = "") throws -> String {
-        let cluster = try RedisCluster()
+        let cluster = try RedisCluster(isUpgraded: false)
         try cluster.ask(cluster.connect(), before.split(separator: "|").map(String.init))
         _ = cluster.takeRequests()
         try cluster.ask(cluster.connect(), commands)
@@ -51,6 +51,13 @@ struct TransactionTests {
         #expect(try Self.stages(of: ["MULTI"] + commands.split(separator: "|").map(String.init) + ["EXEC"]) == expected)
     }
 
+    @Test func thatRunKeyByKeyPushNothingAfterAFailedWrite() throws {
+        try converse(
+            "MULTI | SETRANGE job 9000000 x | RPUSH queue job | EXEC | LLEN queue -> +OK +QUEUED +QUEUED *2 -TOOLARGE above the limit of 8388608 "
+                + "-UNAVAILABLE an earlier write of this transaction failed; this command was not run :0",
+            in: RedisCluster(isUpgraded: false))
+    }
+
     @Test func failWithoutEffectOnlyWhereNoWriteWasDone() {
         let (refused, timeout) = (ExecutionError.failed(.overloaded), ExecutionError.failed(.timeout))
         #expect(ExecutionError.ofWrites([refused], hasWritten: false) == refused)
@@ -59,8 +66,8 @@ struct TransactionTests {
         #expect(ExecutionError.ofWrites([], hasWritten: true) == nil)
     }
 
-    @Test func askForAllLocksAtOnce() throws {
-        let cluster = try RedisCluster(nodes: 3)
+    @Test func askForAllLeasesAtOnce() throws {
+        let cluster = try RedisCluster(nodes: 3, isUpgraded: false)
         _ = cluster.takeRequests()
         try converse("MSETNX " + (0..<50).map { "k\($0) v" }.joined(separator: " ") + " -> :1", in: cluster)
         #expect(Set(cluster.takeRequests().map(\.at)).count == 2)

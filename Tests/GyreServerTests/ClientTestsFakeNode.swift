@@ -34,6 +34,7 @@ final class FakeNode: Sendable {
         var connectionCount = 0
         var openCount = 0
         var refusal: String?
+        var version: UInt16
     }
 
     /// Requests seen, status requests left out.
@@ -45,9 +46,11 @@ final class FakeNode: Sendable {
     /// Buffers read, the handshake included.
     var readCount: Int { self.state.withLockedValue { $0.readCount } }
 
-    init(node: UInt64, port: Int = 0, refusal: String? = nil, script: @escaping Script) async throws {
+    init(node: UInt64, port: Int = 0, refusal: String? = nil, version: UInt16 = 1, script: @escaping Script)
+        async throws
+    {
         let id = NodeID(rawValue: node)
-        let state = NIOLockedValueBox(State(script: script, refusal: refusal))
+        let state = NIOLockedValueBox(State(script: script, refusal: refusal, version: version))
         let listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelInitializer { channel in
@@ -105,7 +108,8 @@ private final class FakeConnection: ChannelInboundHandler {
                 return context.close(promise: nil)
             }
             self.decoder.completeHandshake()
-            let welcome = HelloReply.welcome(protocolVersion: 1, cluster: "test", node: self.node)
+            let version = self.state.withLockedValue { $0.version }
+            let welcome = HelloReply.welcome(protocolVersion: version, cluster: "test", node: self.node)
             try FrameEncoder.encode(welcome, into: &out)
         case .request(let tag, _, let request):
             let script = self.state.withLockedValue { state in

@@ -26,7 +26,7 @@ private func peer(
     cluster: String = "gyre", partitions: UInt32 = 8, replicas: UInt8 = 1, port: UInt16 = 9
 ) -> Hello {
     Hello(
-        protocolVersion: 1, cluster: cluster,
+        protocolVersion: WireLimits.protocolVersion, cluster: cluster,
         role: .peer(
             node: NodeID(rawValue: 77), address: PeerAddress(host: "127.0.0.1", port: port), partitionCount: partitions,
             replicas: replicas))
@@ -90,7 +90,7 @@ struct HandshakeTests {
             try socket.send(
                 .hello(
                     Hello(
-                        protocolVersion: 1, cluster: "gyre",
+                        protocolVersion: WireLimits.protocolVersion, cluster: "gyre",
                         role: .peer(
                             node: test.server.node, address: PeerAddress(host: "127.0.0.1", port: 9),
                             partitionCount: 8, replicas: 1))))

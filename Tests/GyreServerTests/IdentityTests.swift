@@ -91,7 +91,7 @@ struct IdentityTests {
             try peer.send(
                 .hello(
                     Hello(
-                        protocolVersion: 1, cluster: "gyre",
+                        protocolVersion: WireLimits.protocolVersion, cluster: "gyre",
                         role: .peer(
                             node: NodeID(rawValue: 77), address: PeerAddress(host: "127.0.0.1", port: 9),
                             partitionCount: 8, replicas: 1))))

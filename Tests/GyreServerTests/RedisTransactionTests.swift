@@ -64,8 +64,7 @@ struct RedisTransactionTests {
             try socket.send("RPUSH", "queue", "job")
             try socket.send("EXEC")
             for _ in 0..<3 { _ = try socket.receive() }
-            let refusal = "UNAVAILABLE an earlier write of this transaction failed; this command was not run"
-            #expect(try socket.receive() == .array([.error("TOOLARGE above the limit of 8388608"), .error(refusal)]))
+            #expect(try socket.receive() == .error("TOOLARGE above the limit of 8388608"))
             #expect(try socket.ask("LLEN", "queue") == .integer(0))
         }
     }

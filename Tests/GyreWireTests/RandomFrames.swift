@@ -12,7 +12,7 @@ struct RandomFrames {
     init(seed: UInt64) { self.random = SeededRandom(seed: seed) }
 
     mutating func frame() -> Frame {
-        switch self.random.below(23) {
+        switch self.random.below(24) {
         case 0: .request(tag: self.random.next(), timeoutMilliseconds: self.word32(), self.request())
         case 1: .response(tag: self.random.next(), self.response())
         case 2: .peer(.replicate(tag: self.random.next(), name: self.name(), record: self.bytes(max: 300)))
@@ -42,6 +42,7 @@ struct RandomFrames {
         case 19: .peer(self.lockMessage())
         case 20: .peer(.tombstones(self.tombstones()))
         case 21: .peer(.access(self.access()))
+        case 22: .peer(self.pick((try? TransactionFormatTests.messages()) ?? []).message)
         default: .helloReply(self.helloReply())
         }
     }

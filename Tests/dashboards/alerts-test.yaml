@@ -61,3 +61,13 @@ tests:
       - expr: ALERTS
         eval_time: 150m
         exp_samples: []
+
+  - name: a transaction stays undecided
+    interval: 1m
+    input_series:
+      - { series: 'gyre_transactions_bypassed_total{instance="n1"}', values: 0 0 1x5 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="GyreTransactionStuck", alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="GyreTransactionStuck"}', value: 1 }

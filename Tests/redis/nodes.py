@@ -5,11 +5,18 @@ import re
 import signal
 import socket
 import subprocess
+import tempfile
 import time
+import traceback
+from concurrent.futures import ThreadPoolExecutor
 
 
 class Error(str):
     """An error reply."""
+
+
+def is_error(reply, code):
+    return isinstance(reply, Error) and reply.startswith(code)
 
 
 def encoded(words):
@@ -82,6 +89,11 @@ class Node:
         return Client(self.ports["resp"])
 
 
+def together(*jobs):
+    with ThreadPoolExecutor(len(jobs)) as pool:
+        return [future.result() for future in [pool.submit(job) for job in jobs]]
+
+
 def until(condition, what, seconds=60):
     end = time.monotonic() + seconds
     while not condition():
@@ -112,3 +124,20 @@ def settle(gyre, nodes):
         return said.stdout.startswith(f"healthy: {len(nodes)} node")
 
     until(lambda: all(map(is_healthy, nodes)), "the cluster is healthy")
+
+
+def run_tests(gyre, count, tests, names):
+    """Runs the tests with these names, or all, on one cluster. Says whether any has failed."""
+    tests = [test for test in tests if test.__name__ in names] or tests
+    failed = 0
+    with tempfile.TemporaryDirectory() as home, cluster(gyre, home, count) as nodes:
+        for test in tests:
+            began = time.monotonic()
+            try:
+                test(nodes)
+                print(f"ok: {test.__name__} ({time.monotonic() - began:.1f} s)")
+            except (AssertionError, OSError, TypeError, ValueError):
+                failed += 1
+                print(f"FAILED: {test.__name__}\n{traceback.format_exc()[-600:]}")
+    print(f"{len(tests) - failed} passed, {failed} failed")
+    return failed > 0

@@ -8,25 +8,13 @@ import socket
 import struct
 import subprocess
 import sys
-import tempfile
 import time
-import traceback
-from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection
 
-from nodes import Error, cluster, settle, until
+from nodes import Error, is_error, run_tests, settle, together, until
 
 GYRE = sys.argv[1]
 SET_ALL = "for i=1,tonumber(ARGV[2]) do redis.call('set',ARGV[1]..i,i) end"
-
-
-def together(*jobs):
-    with ThreadPoolExecutor(len(jobs)) as pool:
-        return [future.result() for future in [pool.submit(job) for job in jobs]]
-
-
-def is_error(reply, code):
-    return isinstance(reply, Error) and reply.startswith(code)
 
 
 def watch_protects_beside_any_command(nodes):
@@ -55,7 +43,7 @@ def what_cannot_be_isolated_is_refused(nodes):
     for other in (["KEYS", "*"], ["FLUSHDB"], ["SCAN", 0], ["DBSIZE"], ["RANDOMKEY"], ["GYRE.PUT", "redis", "iso", 2]):
         client("WATCH", "iso")
         assert is_error(client.multi(["SET", "iso", 1], other), "EXECABORT"), other
-    assert is_error(client("WATCH", *range(4097)), "ERR at most 4096")
+    assert is_error(client("WATCH", *range(16_385)), "ERR at most 16384")
     assert client.multi(["SET", "iso", 1]) is None, "a refused WATCH protects nothing"
     assert client.pipeline([["WATCH", "iso"], ["SET", "iso", 0]]) == ["OK", "OK"]
     assert client.multi(["SELECT", 1], ["SET", "iso", 1]) is None
@@ -233,19 +221,7 @@ def main():
         a_limit_stops_a_script_without_effect, a_script_is_known_once_it_was_sent, a_node_that_is_behind_loses_no_increment,
         a_script_keeps_its_place_in_a_pipeline, other_protocols_follow_the_same_rules, a_node_alone_answers_nothing_from_its_copy,
     ]  # fmt: skip
-    tests = [test for test in tests if test.__name__ in sys.argv[2:]] or tests
-    failed = 0
-    with tempfile.TemporaryDirectory() as home, cluster(GYRE, home, 4) as nodes:
-        for test in tests:
-            began = time.monotonic()
-            try:
-                test(nodes)
-                print(f"ok: {test.__name__} ({time.monotonic() - began:.1f} s)")
-            except (AssertionError, OSError, TypeError):
-                failed += 1
-                print(f"FAILED: {test.__name__}\n{traceback.format_exc()[-600:]}")
-    print(f"{len(tests) - failed} passed, {failed} failed")
-    return failed > 0
+    return run_tests(GYRE, 4, tests, sys.argv[2:])
 
 
 if __name__ == "__main__":

@@ -5,13 +5,13 @@ format6.py check NEW    serves a copy with another program, which shows the same
 """
 
 import json
-import pathlib
 import socket
 import subprocess
 import sys
 import tempfile
+import time
 
-from store import HERE, serving
+from store import HERE, disk_format, serving
 
 ARCHIVE = f"{HERE}/format6.tar.xz"
 TEXT = "0123456789" * 10
@@ -22,8 +22,8 @@ SHOW = (
 )
 
 
-def live(program, home, first, end):
-    """Finds the changes before `first`, and makes those up to `end`."""
+def live(program, home, first, end, least_format=0):
+    """Finds the changes before `first`, and makes those up to `end`. Ends when the directory has that format."""
     with serving(program, f"{home}/n1", "n1", "--listen=127.0.0.1:0", "--replicas=1") as (_, words):
         host, port = words["resp"].split(":")
         with socket.create_connection((host, int(port)), timeout=20) as connection, connection.makefile("r") as answers:
@@ -39,7 +39,10 @@ def live(program, home, first, end):
                 for change in changes.split("|"):
                     connection.sendall(f"{change}\r\n".encode())
                     assert (line := answers.readline()).startswith(":"), line
-    return json.loads(pathlib.Path(home, "n1/identity.json").read_text())["format_version"]
+        deadline = time.monotonic() + 10
+        while disk_format(f"{home}/n1") < least_format and time.monotonic() < deadline:
+            time.sleep(0.05)
+    return disk_format(f"{home}/n1")
 
 
 with tempfile.TemporaryDirectory(prefix="gyre-store-") as home:
@@ -48,6 +51,6 @@ with tempfile.TemporaryDirectory(prefix="gyre-store-") as home:
         subprocess.run(["tar", "--create", "--xz", "--file", ARCHIVE, "--owner=0", "--group=0", "--directory", home, "n1"], check=True)
     else:
         subprocess.run(["tar", "--extract", "--file", ARCHIVE, "--directory", home], check=True)
-        formats = [live(sys.argv[2], home, first, end) for first, end in ((200, 200), (200, 300), (300, 301), (301, 301))]
-        assert formats == [1, 7, 7, 7], f"reading leaves the way back open, and writing does not: {formats}"
+        formats = [live(sys.argv[2], home, first, end, 10) for first, end in ((200, 200), (200, 300), (300, 301), (301, 301))]
+        assert formats == [10] * 4, f"the only member raises its format by itself, also without a write: {formats}"
         print(f"a store of 0135c06: {len(formats)} passed, 0 failed")

@@ -1,4 +1,4 @@
-"""Upgrades a cluster under load, node by node, back and forth once, and counts what clients notice.
+"""Upgrades a cluster under load, node by node, takes each node back once before the last is upgraded, and counts what clients notice.
 
 rolling.py OLD NEW: the two programs. Clients may try a request that fails once more, at another node; nothing else may go wrong.
 Run by Tests/long/50-rolling-upgrade.
@@ -12,6 +12,7 @@ import http.client
 import itertools
 import json
 import os
+import random
 import shutil
 import signal
 import socket
@@ -21,11 +22,15 @@ import tempfile
 import threading
 import time
 
+from store import disk_format
+
 OLD, NEW = (os.path.abspath(path) for path in sys.argv[1:3])
 HOME = tempfile.mkdtemp(prefix="gyre-rolling-")
 REQUEST_SECONDS_MAX = 10
 READY_SECONDS_MAX = 60
+TRANSACTIONS_FORMAT = 10
 stopping = threading.Event()
+upgraded = threading.Event()
 
 
 class Node:
@@ -80,14 +85,18 @@ def wait_until_healthy(program):
         time.sleep(0.2)
 
 
+def wait_until_status_warns(wanted):
+    """Until status says that transactions are not atomic, or no longer says so."""
+    deadline = time.monotonic() + READY_SECONDS_MAX
+    while not (status := gyre(NEW, "status").stdout) or ("not atomic" in status) != wanted:
+        assert time.monotonic() < deadline, f"status {'lacks' if wanted else 'still says'} 'not atomic':\n{status}"
+        time.sleep(0.2)
+
+
 # Clients
 
 
 class Failed(Exception):
-    pass
-
-
-class Stale(Failed):
     pass
 
 
@@ -153,13 +162,20 @@ class Redis(Client):
         self.streams = {}
 
     def ask(self, node, *words):
+        return self.pipeline(node, words)
+
+    def pipeline(self, node, *commands):
+        """The last answer."""
         try:
             stream = self.streams.get(node) or self.connect(node)
-            request = b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in (str(word).encode() for word in words))
-            stream.write(b"*%d\r\n%s" % (len(words), request))
+            for words in commands:
+                request = b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in (str(word).encode() for word in words))
+                stream.write(b"*%d\r\n%s" % (len(words), request))
             stream.flush()
-            return self.answer(stream)
-        except OSError:
+            answers = [self.answer(stream) for _ in commands]
+            return answers[-1]
+        except (OSError, Failed):
+            # Answers may be left unread.
             self.streams.pop(node, None)
             raise
 
@@ -176,6 +192,8 @@ class Redis(Client):
         kind, rest = line[:1], line[1:-2].decode()
         if kind == b"-":
             raise Failed(rest)
+        if kind == b"*":
+            return [self.answer(stream) for _ in range(int(rest))]
         if kind != b"$":
             return int(rest) if kind == b":" else rest
         return None if rest == "-1" else stream.read(int(rest) + 2)[:-2].decode()
@@ -203,6 +221,58 @@ class Redis(Client):
             self.expect(answer, self.kept[key], f"GET {key}")
 
 
+class Pairs(Redis):
+    """Writes two keys together. Atomic or not, both are there once that is acknowledged."""
+
+    SCRIPT = "redis.call('set', KEYS[1], ARGV[1]) redis.call('set', KEYS[2], ARGV[1])"
+
+    def step(self, key, value):
+        twin = f"{key}-twin"
+        ways = [
+            [["MSET", key, value, twin, value]],
+            [["MULTI"], ["SET", key, value], ["SET", twin, value], ["EXEC"]],
+            [["EVAL", self.SCRIPT, 2, key, twin, value]],
+        ]
+        commands = random.choice(ways) if old_has_scripts or upgraded.is_set() else ways[0]
+        self.write(key, value, lambda node: self.pipeline(node, *commands))
+        self.check(key)
+
+    def check(self, key):
+        _, answer = self.attempt(lambda node: self.ask(node, "MGET", key, f"{key}-twin"))
+        self.expect(answer, [self.kept[key]] * 2, f"MGET of {key} and its twin")
+
+
+class Bank(Redis):
+    """Moves amounts between accounts of its own, which begin empty. Whether a transfer is done never, once or twice, the sum is 0."""
+
+    # Without an atomic commit sorted sets are written one after the other, so a kill finds a gap far more often than between strings.
+    SCRIPT = "for i, key in ipairs(KEYS) do redis.call('zincrby', key, ARGV[i], 'balance') end"
+
+    def __init__(self, name):
+        super().__init__(name)
+        self.accounts = [f"{name}-{number}" for number in range(8)]
+
+    def run(self):
+        upgraded.wait()
+        super().run()
+
+    def step(self, key, value):
+        accounts = random.sample(self.accounts, random.randint(2, len(self.accounts)))
+        amounts = [random.randint(1, 10_000) for _ in accounts[1:]]
+        amounts.append(-sum(amounts))
+        ways = [
+            [["MULTI"], *(["ZINCRBY", *pair, "balance"] for pair in zip(accounts, amounts, strict=True)), ["EXEC"]],
+            [["EVAL", self.SCRIPT, len(accounts), *accounts, *amounts]],
+        ]
+        self.write("sum", 0, lambda node: self.pipeline(node, *random.choice(ways)))
+        self.check("sum")
+
+    def check(self, key):
+        reads = [["ZSCORE", account, "balance"] for account in self.accounts]
+        _, balances = self.attempt(lambda node: self.pipeline(node, ["MULTI"], *reads, ["EXEC"]))
+        self.expect(sum(int(balance or 0) for balance in balances), 0, f"the sum of {balances}")
+
+
 class HTTP(Client):
     """Reads a context at one node and writes with it at the next, as behind a balancer."""
 
@@ -221,22 +291,13 @@ class HTTP(Client):
             answer = connection.getresponse()
             text = answer.read().decode()
         if answer.status == 400 and "X-Riak-Vclock" in text:
-            raise Stale(text)
+            raise Wrong(f"{node.name} refuses the context that another node gave: {text}")
         if answer.status not in (200, 204, 300, 404):
             raise Failed(f"{answer.status} {text}")
         return answer, text
 
-    def put(self, node, key, value):
-        try:
-            return self.ask(node, "PUT", key, value, self.contexts.get(key))
-        except Stale:
-            # A context from when all nodes were new, at one that has gone back: the answer says to read the key again.
-            self.figures["contexts read again"] += 1
-            self.contexts[key] = self.ask(node, "GET", key)[0].headers["X-Riak-Vclock"]
-            return self.ask(node, "PUT", key, value, self.contexts[key])
-
     def step(self, key, value):
-        self.write(key, value, lambda node: self.put(node, key, value))
+        self.write(key, value, lambda node: self.ask(node, "PUT", key, value, self.contexts.get(key)))
         self.check(key)
 
     def check(self, key):
@@ -282,29 +343,62 @@ def move(name, program, number=signal.SIGTERM):
     assert ("go back" in status) == (0 < len(late) < len(nodes)), f"with {late} on the old program, status says\n{status}"
     waits_for = json.loads(gyre(NEW, "status", "--json").stdout)["format"]["waits_for"]
     assert waits_for == (late if len(late) < len(nodes) else []), f"status says that {waits_for} run the old program"
+    if len(late) < len(nodes):
+        wait_until_status_warns(bool(late))
+    if not late:
+        upgraded.set()
     time.sleep(3)
+    formats = [disk_format(node.data) for node in nodes]
+    assert all((one < TRANSACTIONS_FORMAT) == bool(late) for one in formats), f"with {late} on the old program, the disks have {formats}"
+
+
+def has_scripts(node):
+    """Nodes of 8569ea5 have neither scripts nor MULTI."""
+    try:
+        return Redis("probe").ask(node, "EVAL", "return 1", 0) == 1
+    except Failed:
+        return False
+
+
+def expect_no_way_back(node):
+    node.end(signal.SIGTERM)
+    flags = [f"--{name}={address}" for name, address in node.addresses.items()]
+    command = [OLD, "serve", "--name", node.name, "--data", node.data, *flags]
+    said = subprocess.run(command, check=False, capture_output=True, text=True, timeout=READY_SECONDS_MAX)
+    assert said.returncode > 0 and f"format {disk_format(node.data)}" in said.stderr, f"the old program says: {said}"
+    node.start(NEW)
+    assert wait_until_healthy(NEW)["format"]["can_go_back_to"] is None, "status offers a way back"
 
 
 nodes = [Node(name) for name in ("n1", "n2", "n3")]
-clients = [Redis("redis"), Redis("redis2"), HTTP("http"), HTTP("http2"), Shell("shell")]
+clients = [Redis("redis"), Redis("redis2"), HTTP("http"), HTTP("http2"), Shell("shell"), Pairs("pairs"), Pairs("pairs2")]
+# So many that a kill meets some of them in the middle of a transfer.
+clients += [Bank(f"bank{number}") for number in range(12)]
 try:
     for node in nodes:
         node.start(OLD)
     wait_until_healthy(OLD)
+    old_has_scripts = has_scripts(nodes[0])
     threads = [threading.Thread(target=client.run, daemon=True) for client in clients]
     for thread in threads:
         thread.start()
     time.sleep(3)
-    for name in ("n1", "n2", "n3"):
-        move(name, NEW)
-    assert not any(client.figures["contexts read again"] for client in clients), "a node gave a context that another refuses"
-    for name, number in (("n3", signal.SIGTERM), ("n1", signal.SIGKILL), ("n2", signal.SIGTERM)):
-        move(name, OLD, number)
+    # The way back is open only while some member runs the old program.
+    move("n1", NEW)
+    move("n2", NEW)
+    move("n1", OLD, signal.SIGKILL)
+    move("n3", NEW)
+    move("n2", OLD)
+    move("n3", OLD)
     for name, number in (("n2", signal.SIGKILL), ("n3", signal.SIGTERM), ("n1", signal.SIGTERM)):
         move(name, NEW, number)
+    for name in ("n1", "n2"):
+        move(name, NEW, signal.SIGKILL)
     stopping.set()
     for thread in threads:
         thread.join()
+    expect_no_way_back(nodes[2])
+    assert all(client.kept for client in clients), "a client has written nothing"
     for client in clients:
         for key in client.kept:
             for _ in nodes:

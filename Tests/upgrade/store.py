@@ -44,6 +44,12 @@ def serving(program, data, name="n1", *flags):
         process.wait()
 
 
+def disk_format(data):
+    """The format that a program must read to open the directory."""
+    with open(f"{data}/identity.json") as file:
+        return json.load(file)["format_version"]
+
+
 def gyre(program, node, *words, codes=(0,)):
     said = subprocess.run([program, *words, "--node", node, "--timeout=10s"], check=False, capture_output=True, text=True, timeout=60)
     if said.returncode not in codes:
@@ -75,11 +81,13 @@ def served_alone(program, archive, names):
     """The answers of a node that has the directory and nobody else."""
     with tempfile.TemporaryDirectory(prefix="gyre-store-") as home:
         subprocess.run(["tar", "--extract", "--file", archive, "--directory", home], check=True)
+        before = disk_format(f"{home}/n1")
         with serving(program, f"{home}/n1", "n1", "--listen=127.0.0.1:0", "--reads=1", "--writes=1") as (_, words):
             node = words["listen"]
             found = answers(program, node, names)
             gyre(program, node, "put", "--blind", "new", "value")
             assert gyre(program, node, "get", "--raw", "new") == "value", "what is written is not there"
+        assert disk_format(f"{home}/n1") == before, "the way back is closed, though the other members have the old program"
         return found
 
 

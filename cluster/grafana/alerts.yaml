@@ -87,3 +87,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reads more blocks than it needs"
           description: More than one in twenty Bloom filter answers is wrong.
+
+      - alert: GyreTransactionStuck
+        expr: increase(gyre_transactions_bypassed_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has a transaction that stays undecided"
+          description: Plain reads and writes have stopped waiting for it. gyre status names the nodes to start.

@@ -27,6 +27,7 @@ final class ScrapeGauges: Sendable {
                 switch counter.name {
                 case "storage_tombstones": Self.set(&state, "gyre_tombstones", Double(counter.value))
                 case "tombstones_wait_for": Self.set(&state, "gyre_tombstones_wait_for", Double(counter.value))
+                case StatusReport.transactionsOpen: Self.set(&state, "gyre_transactions_open", Double(counter.value))
                 default: break
                 }
             }

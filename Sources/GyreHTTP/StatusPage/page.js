@@ -67,7 +67,7 @@ async function pollStatus() {
     list.replaceChildren();
     for (const problem of status.problems) add(list, "li", problem);
     list.hidden = wrong === 0;
-    $("open").textContent = status.open || "";
+    $("open").textContent = [status.transactions, status.open].filter(Boolean).join("; ");
     showNodes();
     showHints();
     const hash = status.ring ? status.ring.hash : null;

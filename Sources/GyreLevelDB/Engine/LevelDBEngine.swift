@@ -355,6 +355,7 @@ package final class LevelDBEngine: Sendable {
         state.hasEndings = (try? self.body(.endings, database, "the index of endings")) != nil
         state.holdsObjects = counters.objectCounts != ObjectCounts()
         state.trees = self.trees(database)
+        state.transactions = try database.transactions()
         state.buckets = try self.body(.buckets, database, "the bucket properties")
         state.access = try self.body(.access, database, "the users")
         state.ring = try self.body(.ring, database, "the ring")

@@ -235,7 +235,7 @@ package final class StorageThreads: Sendable {
             return .listed(try self.engine.list(range))
         case .figures:
             return .figures(self.engine.figures)
-        case .update, .merge, .heal, .lease, .keep, .collect, .checkpoint, .remove, .endings:
+        case .update, .merge, .heal, .lease, .keep, .collect, .checkpoint, .transactions, .remove, .endings:
             preconditionFailure("a write among the reads: `Mailbox.append` sorts by `isRead`")
         }
     }

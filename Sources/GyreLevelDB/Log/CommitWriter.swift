@@ -197,6 +197,9 @@ package struct CommitWriter: ~Copyable {
             return try self.change(RecordPlace(name)) {
                 RecordRules.collect($0, expiredBefore: moment, datedSince: since, name: name)
             }
+        case .transactions(_, let records):
+            self.keep(transactions: records)
+            return .kept
         case .checkpoint(_, let trees):
             self.keep(trees)
             return .kept

@@ -39,6 +39,8 @@ extension AdminRequest {
         case .status: .status
         case .moment, .bucketShow, .ring(.report): .login
         case .locate(let name), .explain(let name): .bucket(.read, name.bucket)
+        // Each of its `parts` has a need of its own.
+        case .transact: .login
         case .bucketList: .everywhere(.list)
         case .bucketSet(let name, _): .bucket(.admin, name.bytes)
         // Its answers count keys, and which ones are gone tells what was there.

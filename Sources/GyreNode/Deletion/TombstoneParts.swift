@@ -15,6 +15,9 @@ extension Node {
         switch message {
         case .list(let round, let view, let from, let countMax):
             self.listTombstones(round, view, from: from, countMax: Int(countMax), for: node)
+        case .finishFor(let round, let marks):
+            self.event(.collecting(marks))
+            self.onTombstones(from: node, .finish(round: round))
         case .finish(let round):
             guard self.tombstones.part?.number == round, self.tombstones.part?.leader == node else { return }
             self.beginEnding()
@@ -80,8 +83,11 @@ extension Node {
 
     /// The tags of all that may still send or store a record that was read or sent before now.
     private var workUnderWay: [UInt64] {
-        self.puts.tags + self.gets.tags + self.handoff.deliveries.tags + self.healing.heals.tags
-            + self.healing.exchanges.tags + self.healing.served.tags + self.diskWork.tags
+        [
+            self.puts.tags, self.gets.tags, self.locks.allTags, self.handoff.deliveries.tags, self.healing.heals.tags,
+            self.healing.exchanges.tags, self.healing.served.tags, self.diskWork.tags,
+            self.transactions.underWay.sorted(),
+        ].flatMap(\.self)
     }
 
     private func isUnderWay(_ tag: UInt64) -> Bool {
@@ -93,7 +99,9 @@ extension Node {
         case .exchange: self.healing.exchanges.index(of: tag) != nil
         case .served: self.healing.served.index(of: tag) != nil
         case .replica: self.diskWork.index(of: tag) != nil
-        case .forward, .inspection, .explain, .list, .lock, .clear, nil: false
+        case .transaction: self.transactions.underWay.contains(tag)
+        case .lock: self.locks.index(of: tag) != nil
+        case .forward, .inspection, .explain, .list, .clear, nil: false
         }
     }
 

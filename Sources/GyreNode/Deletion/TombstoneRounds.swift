@@ -78,7 +78,7 @@ extension Node {
             self.tombstones.round?.last = min(round.last, last)
         case .quiet where !round.isListing: break
         case .refused: return self.endTombstoneRound(after: self.options.deletion.retryInterval)
-        case .list, .listed, .finish, .marker, .quiet, .drop: return
+        case .list, .listed, .finish, .finishFor, .marker, .quiet, .drop: return
         }
         self.tombstones.round?.waiting.removeAll { $0 == node }
         guard self.tombstones.round?.waiting.isEmpty ?? false else { return }
@@ -88,13 +88,15 @@ extension Node {
     /// All lists are here: only what all owners have alike goes on.
     private mutating func compareTombstones() {
         guard var round = self.tombstones.round else { return }
+        var all: [TombstoneMark] = []
         for (node, marks) in round.lists.sorted(by: { $0.key < $1.key }) {
-            for mark in marks where mark.token <= round.last {
+            for mark in marks where mark.token <= round.last && all.count < TombstoneMark.countMax {
                 let owners = self.ring.owners(of: self.ring.partition(of: mark.token))
                 // The first owner's list names each tombstone once.
                 guard owners.first == node,
                     owners.dropFirst().allSatisfy({ round.lists[$0].map { $0.holds(mark) } ?? false })
                 else { continue }
+                all.append(mark)
                 for owner in owners { round.drops[owner, default: []].append(mark) }
             }
         }
@@ -106,7 +108,7 @@ extension Node {
         round.isListing = false
         round.waiting = round.members
         self.tombstones.round = round
-        guard round.drops.isEmpty else { return self.tellCollectors(.finish(round: round.number)) }
+        guard round.drops.isEmpty else { return self.tellCollectors(.finishFor(round: round.number, marks: all)) }
         let isWhole = round.from.rawValue == 0 && round.last.rawValue == .max
         self.passTombstones(upTo: round.last)
         self.endTombstoneRound(

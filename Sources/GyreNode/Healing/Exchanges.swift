@@ -309,7 +309,7 @@ extension Node {
         if case .merged(_, let clash, let change) = outcome {
             self.noteChange(change, of: name)
             if clash { self.event(.dotClash(name.token)) }
-        } else {
+        } else if case .refused(let refusal) = outcome, refusal != .prepared {
             self.beginHeal(name)
         }
         guard let index = self.healing.exchanges.index(of: tag) else { return }

@@ -11,7 +11,7 @@ extension Node {
         from node: NodeID, _ tag: UInt64, _ step: UInt32, _ partition: Int, _ question: ExchangeQuestion
     ) {
         if self.otherRing != nil, let step = question.ringStep { self.visit(step) }
-        self.answer(question, of: partition, .node(node, tag: tag, step: step))
+        self.admit(question, of: partition, .node(node, tag: tag, step: step))
     }
 
     /// A client wants to know what this node holds.
@@ -25,19 +25,30 @@ extension Node {
             return self.answer(target, .failed(.notMember))
         }
         switch question {
-        case .root, .leaves, .keys, .records, .objects: self.answer(question, of: partition, .client(target))
+        case .root, .leaves, .keys, .records, .objects: self.admit(question, of: partition, .client(target))
         case .merge, .suspect: self.answer(target, .failed(.badRequest("only nodes change what others hold")))
         }
     }
 
-    private mutating func answer(_ asker: ExchangeAsker, _ answer: ExchangeAnswer) {
+    /// The first question about a partition waits for the transactions in it.
+    private mutating func admit(_ question: ExchangeQuestion, of partition: Int, _ asker: ExchangeAsker) {
+        let shape = self.trees.forest.shape
+        switch question {
+        case .root where partition < shape.partitionCount, .objects(_, _, nil) where partition < shape.partitionCount:
+            self.answerAfterTransactions(
+                .exchange(question, partition: partition, asker), about: shape.tokens(of: partition))
+        default: self.answer(question, of: partition, asker)
+        }
+    }
+
+    mutating func answer(_ asker: ExchangeAsker, _ answer: ExchangeAnswer) {
         switch asker {
         case .node(let node, let tag, let step): self.send(node, .exchanged(tag: tag, step: step, answer))
         case .client(let target): self.answer(target, .compared(answer))
         }
     }
 
-    private mutating func answer(_ question: ExchangeQuestion, of partition: Int, _ asker: ExchangeAsker) {
+    mutating func answer(_ question: ExchangeQuestion, of partition: Int, _ asker: ExchangeAsker) {
         let forest = self.trees.forest
         switch question {
         case .root(let root):
@@ -162,6 +173,7 @@ extension Node {
             hasChanged = change != nil
             self.noteChange(change, of: name)
             if clash { self.event(.dotClash(name.token)) }
+        case .refused(.prepared): hasFailed = true
         case .refused(.corrupt):
             hasFailed = true
             self.beginHeal(name)

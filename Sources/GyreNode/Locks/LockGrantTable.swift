@@ -11,6 +11,8 @@ struct LockGrantTable {
         /// The holder's own number.
         let tag: UInt64
         var until: Instant
+        /// The transaction that it belongs to, which ends it; no time does.
+        var part: Participation?
     }
 
     /// What becomes of a grant at first.
@@ -26,6 +28,20 @@ struct LockGrantTable {
 
     /// Whether nobody locks anything.
     var isEmpty: Bool { self.lines.isEmpty }
+
+    /// How many objects are locked.
+    var count: Int { self.lines.count }
+
+    /// The transaction that locks an object.
+    func holder(of name: ObjectName) -> Participation? { self.lines[name]?.first?.part }
+
+    /// Whether somebody stands in line for it.
+    func isWanted(_ name: ObjectName) -> Bool { self.lines[name]?.count ?? 0 > 1 }
+
+    /// Whether it is free, or only a prepared transaction comes first. That one waits for no lock, so anybody may wait for it.
+    func isSoonFree(_ name: ObjectName) -> Bool {
+        self.lines[name].map { $0.count == 1 && $0[0].part?.phase ?? .locking != .locking } ?? true
+    }
 
     /// Puts a grant in line; one that comes twice is answered twice, and if it still waits, told for whom.
     mutating func ask(_ grant: LockGrant, for name: ObjectName) -> (Answer, stillBehind: NodeID?) {
@@ -81,7 +97,7 @@ struct LockGrantTable {
         for name in self.lines.filter({ $0.value.contains { $0.holder == holder } }).keys {
             self.lines[name] = self.lines[name]?.map { grant in
                 var grant = grant
-                if grant.holder == holder { grant.until = min(grant.until, moment) }
+                if grant.holder == holder, grant.part == nil { grant.until = min(grant.until, moment) }
                 return grant
             }
         }

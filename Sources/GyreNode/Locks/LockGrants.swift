@@ -35,6 +35,9 @@ extension Node {
     /// for seconds. A holder whose connection is lost gives way soon.
     mutating func admit(_ grant: LockGrantTable.LockGrant, for name: ObjectName) -> LockGrantTable.Answer {
         let (answer, holder) = self.locks.grants.ask(grant, for: name)
+        if holder != nil, let part = self.locks.grants.holder(of: name) {
+            return part.isOverdue(at: self.now.instant) ? .refused : answer
+        }
         guard let holder, holder != self.me, self.peers.connected.contains(holder),
             self.peers.quiet.look(at: holder, self.now.instant) >= LockOperation.lineInterval * 2
         else { return answer }
@@ -60,7 +63,9 @@ extension Node {
     }
 
     private mutating func grant(_ grant: LockGrantTable.LockGrant) {
-        if grant.holder == self.me {
+        if let part = grant.part {
+            self.onGranted(part)
+        } else if grant.holder == self.me {
             self.onLockAnswer(from: self.me, grant.tag, .granted)
         } else {
             self.send(grant.holder, .lock(.granted(tag: grant.tag)))

@@ -22,6 +22,7 @@ struct LockTable: ~Copyable {
     }
 
     var count: Int { self.operations.count }
+    var allTags: [UInt64] { self.operations.tags }
 
     /// Keeps `operation` under its request, and returns where it lies.
     mutating func place(_ operation: LockOperation) -> Int {
@@ -122,6 +123,10 @@ struct LockOperation {
     let trace: TraceContext?
     /// Further callers that sent the same request meanwhile.
     var followers: [ReplyTarget] = []
+    /// The transaction whose locks it reads under, if it takes none itself.
+    var transaction: Coordination?
+    /// Owners that lack something of what was read.
+    var stale: [NodeID] = []
 }
 
 extension LockOperation {
@@ -186,6 +191,20 @@ extension LockOperation {
             (all, doDiffer) = (one.encoded, true)
         }
         return (all ?? ByteBuffer(), doDiffer)
+    }
+
+    /// The owners that have shown something else than `record`, with what they have; empty for nothing.
+    func differing(from record: ByteBuffer) -> [(node: NodeID, held: ByteBuffer)] {
+        zip(self.readers, self.answers).compactMap { node, answer in
+            guard self.owner(replacedBy: node) == nil else { return nil }
+            // A digest that is still here is that of the first answer.
+            let shown = if case .digest = answer { self.answers[0] } else { answer }
+            switch shown {
+            case .record(let held): return held == record ? nil : (node, held)
+            case .absent: return record.readableBytes == 0 ? nil : (node, ByteBuffer())
+            default: return nil
+            }
+        }
     }
 
     /// The owner that `node` stands in for; nil for an owner.

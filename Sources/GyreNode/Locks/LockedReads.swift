@@ -98,6 +98,8 @@ extension Node {
 
     /// All is known: the client is told, or the put is done.
     private mutating func concludeLock(_ index: Int) {
+        let transaction = self.locks[index].transaction
+        if let transaction, !self.keepReaders(index, in: transaction) { return self.endLock(index, .failed(.exists)) }
         if let failure = self.locks[index].shortage {
             self.counters.unavailable += 1
             return self.endLock(index, .failed(failure))
@@ -107,24 +109,31 @@ extension Node {
             return self.endLock(index, .failed(.corrupt))
         }
         let (name, wish, target) = (self.locks[index].name, self.locks[index].wish, self.locks[index].target)
-        guard wish.isMet(by: record) else {
+        let stale =
+            doDiffer || self.locks[index].answers.contains(.absent) ? self.locks[index].differing(from: record) : []
+        // A holder that cannot be repaired by a tail could prepare no later one.
+        let canRepair =
+            transaction == nil || wish.headOnly || wish.after == nil || !Siblings.isTail(record)
+            || stale.allSatisfy { RecordRules.fits(record, onto: $0.held, name: name) }
+        guard wish.isMet(by: record), canRepair else {
             self.locks[index].wish.after = nil
+            if let transaction { self.locks[index].readers.removeAll { transaction.holder($0) == nil } }
             // All have just answered, and a long journal takes its time.
             self.locks[index].rounds += 3
             return self.readLocked(index)
-        }
-        if doDiffer, Siblings.isTail(record) {
-            // The last entry may still be on its way to an owner from another node, and the next one would overtake it.
-            for (node, answer) in zip(self.locks[index].readers, self.locks[index].answers)
-            where answer != .record(record) && self.locks[index].owner(replacedBy: node) == nil {
-                self.repair(name, at: node, with: record)
-            }
         }
         let response = self.found(record, name, wish, self.now.wall)
         self.locks[index].phase = .locked
         self.locks[index].answers = []
         self.locks[index].read = (record, self.now.wall)
         if case .found(let shown) = response { self.locks[index].latest = Siblings.latestTime(of: shown) }
+        self.locks[index].stale = stale.map(\.node)
+        // The last entry of a journal may still be on its way to an owner from another node, and the next one would overtake it.
+        if !stale.isEmpty, transaction != nil || Siblings.isTail(record) { self.repairStale(index) }
+        if let transaction {
+            self.noteRead(index, in: transaction)
+            return self.endLock(index, response)
+        }
         guard case .put(var put) = self.locks[index].put else { return self.answer(target, response) }
         guard case .notFound(let context) = response else {
             return self.endLock(index, response == .failed(.corrupt) ? response : .failed(.exists))
@@ -132,6 +141,14 @@ extension Node {
         put.ifAbsent = false
         put.seen = .given(context)
         self.writeLocked(index, .put(put), target)
+    }
+
+    /// Sends what was read to the owners that lack some of it.
+    mutating func repairStale(_ index: Int) {
+        for node in self.locks[index].stale {
+            self.repair(self.locks[index].name, at: node, with: self.locks[index].read.record)
+        }
+        self.locks[index].stale = []
     }
 
     /// Whoever locks the object must be heard, and so must R replicas; other owners are asked in case they know more.
@@ -145,7 +162,11 @@ extension Node {
         }
         let isNeeded = self.locks[index].shortage != nil
         for (place, node) in self.locks[index].readers.enumerated() where self.locks[index].answers[place] == nil {
-            if !isNeeded || self.peers.quiet.silence(of: node, at: self.now.instant) >= QuietPeers.most {
+            if let transaction = self.locks[index].transaction {
+                if self.passesBy(node, reading: index, in: transaction) {
+                    self.locks[index].answers[place] = .overloaded
+                }
+            } else if !isNeeded || self.peers.quiet.silence(of: node, at: self.now.instant) >= QuietPeers.most {
                 self.locks[index].answers[place] = .overloaded
             }
         }

@@ -12,9 +12,9 @@ import NIOCore
 /// difference who coordinates, who can reach whom, and which owner was away.
 extension Node {
     /// How long an object is waited for at most.
-    private static let waitMost = TimeSpan.seconds(3)
+    static let waitMost = TimeSpan.seconds(3)
     /// How soon owners are looked for again when too few can be reached.
-    private static let lookInterval = TimeSpan.milliseconds(50)
+    static let lookInterval = TimeSpan.milliseconds(50)
 
     /// Begins a request that reads and then writes as one step, or the write that belongs to such a read; false for any other.
     mutating func locksFirst(_ request: ClientRequest, _ target: ReplyTarget, timeout: TimeSpan) -> Bool {
@@ -22,7 +22,11 @@ extension Node {
         switch request {
         case .get(let get):
             guard let id = get.lock else { return false }
-            self.beginLock(id, get, put: nil, target, timeout: timeout)
+            if !self.transactions.requests.isEmpty, let own = self.transactions.requests[id] {
+                self.read(get, in: own, target)
+            } else {
+                self.beginLock(id, get, put: nil, target, timeout: timeout)
+            }
         case .write(let write):
             if !self.locks.tags.isEmpty, let tag = self.locks.tags[write.id], let index = self.locks.index(of: tag),
                 self.locks[index].put == nil
@@ -90,7 +94,10 @@ extension Node {
             suffices = replicas.suffices(chosen, overlap: overlap)
         }
         // Owners that everybody takes for dead decide nothing. What they still do, if they are not, is merged later.
-        guard suffices || isLonely && !chosen.isEmpty, self.chooseReaders(index, among: readers) else {
+        let mayBeFew =
+            !suffices && isLonely && !chosen.isEmpty
+            && (replicas.suffices(chosen, overlap: 0) || self.allowsFallbacks(in: self.locks[index].name.bucket))
+        guard suffices || mayBeFew, self.chooseReaders(index, among: readers) else {
             if isLonely { return self.failLock(index, got: readers.count) }
             // A cut that breaks connections is no better than a silent one.
             for node in replicas.owners where !self.isReachable(node) && self.membership.isAlive(node) {
@@ -113,7 +120,7 @@ extension Node {
     }
 
     /// The place of an owner in the order that all nodes agree on, whatever they know of the ring.
-    private static func rank(_ node: NodeID, _ token: Token) -> UInt64 {
+    static func rank(_ node: NodeID, _ token: Token) -> UInt64 {
         StableHash.xxh3(node.rawValue, seed: token.rawValue)
     }
 
@@ -223,8 +230,11 @@ extension Node {
 
     /// A client is done with what was locked for its request. A write that is under way ends it by itself.
     mutating func release(_ id: RequestID) {
+        if let own = self.transactions.requests.removeValue(forKey: id) { return self.release(own) }
         guard let tag = self.locks.tags[id], let index = self.locks.index(of: tag) else { return }
         if case .writing = self.locks[index].phase { return }
+        // No write makes the owners equal, and a `WATCH` that reads fewer of them would fail again and again.
+        if self.now.instant < self.locks[index].writeBy { self.repairStale(index) }
         self.endLock(index, nil)
     }
 

@@ -43,6 +43,7 @@ extension Node {
         case .moment(let date): self.tellMoment(after: date, target, timeout: timeout)
         case .clear(let clear): self.startClear(clear, target, timeout: timeout)
         case .access(let request): self.onAccess(request, target, timeout: timeout)
+        case .transact: self.answer(target, .failed(.badRequest("a transaction is run by the node that a client asks")))
         case .login:
             // Who somebody is, the connection knows and not the node.
             self.answer(target, .failed(.badRequest("a login is for the connection that it comes over")))
@@ -131,8 +132,13 @@ extension Node {
         let mayCoordinate = replicas.readPlaces
         let places =
             Array(replicas.primaries.intersection(mayCoordinate)) + Array(replicas.replaced.intersection(mayCoordinate))
-        let candidates = places.map { replicas.node(at: $0) }
+        var candidates = places.map { replicas.node(at: $0) }
             .filter { $0 != self.me && $0 != refuser && self.isReachable($0) }
+        if case .lock(let tag) = target, let index = self.locks.index(of: tag) {
+            // At any other owner it might wait for a transaction that waits for its lock.
+            let owners = self.locks[index].owners
+            candidates = candidates.filter(owners.contains) + candidates.filter { !owners.contains($0) }
+        }
         let now = self.now.instant
         guard let owner = candidates.first(where: { !self.peers.quiet.contains($0) }) ?? candidates.first else {
             self.counters.unavailable += 1
@@ -269,6 +275,12 @@ extension Node {
             return .badRequest("r, w, pr and pw must be 1 to n=\(self.options.quorum.replicas)")
         }
         guard case .write(let write) = request else { return nil }
+        return self.refusal(of: write)
+    }
+
+    /// Why a write cannot be done as it is, if so.
+    mutating func refusal(of write: WriteRequest) -> Failure? {
+        let request = ClientRequest.write(write)
         if case .put = write {
             if request.valueBytes > self.options.valueBytesMax, case .put(let put) = write {
                 guard Collection.Kind(put.metadata) != nil, self.mayWrite(.journals) else {

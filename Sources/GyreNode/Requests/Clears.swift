@@ -28,7 +28,8 @@ extension Node {
 
     /// What this node has written until now; what it writes later is dated later.
     private mutating func ownMoment() -> Moment {
-        Moment(
+        self.transactions.flushedAt = self.now.instant
+        return Moment(
             unissued: VersionVector([Dot(node: self.dots.author, counter: self.dots.unissued)]),
             date: self.clocks.cluster.date(at: self.now))
     }

@@ -12,6 +12,7 @@ import NIOCore
 extension Node {
     /// Starts a write on the own disk. A fallback's own copy is a hint.
     mutating func beginWrite(_ request: ClientRequest, _ write: WriteRequest, _ admission: Admission) {
+        if !self.transactions.parts.isEmpty, self.waitsForTransaction(write, admission) { return }
         let place = admission.ownPlace
         let hintTarget = admission.replicas.target(at: place)
         let (id, name) = (write.id, write.name)
@@ -66,26 +67,30 @@ extension Node {
         switch write {
         case .put(let put):
             guard let dot = self.dots.issue(as: target.map { self.fallbackAuthor(for: $0) }) else { return nil }
-            let standard = self.buckets.table.properties(of: put.name.bucket)?.timeToLiveMilliseconds
-            let expiry = (put.timeToLiveMilliseconds ?? standard).map { span in
-                let (end, overflow) = self.now.wall.milliseconds.addingReportingOverflow(span)
-                return WallTime(milliseconds: overflow ? .max : end)
-            }
-            let beginsJournal =
-                put.value.readableBytes > self.options.wholeBytesMax && put.metadata.fields.isEmpty
-                && Collection.Kind(put.metadata) != nil && self.mayWrite(.journals)
-            let version = Version(
-                dot: dot, time: put.time ?? self.clocks.cluster.date(at: self.now), expiry: expiry,
-                metadata: beginsJournal ? put.metadata.appending(to: .start) : put.metadata,
-                value: put.value)
-            return .put(
-                version, seen: Counter.superseded(by: put.metadata, seen: put.seen), ifAbsent: put.ifAbsent,
-                now: self.now.wall,
-                collecting: self.clocks.watch.isSteady(at: self.now) ? self.collectedBefore(self.now) : nil,
-                isDated: put.time != nil)
-        case .delete(let delete):
-            return .delete(seen: delete.seen)
+            return self.update(for: put, dot)
+        case .delete(let delete): return .delete(seen: delete.seen)
         }
+    }
+
+    /// What a put does to a record, under that dot.
+    mutating func update(for put: PutRequest, _ dot: Dot) -> Update {
+        let standard = self.buckets.table.properties(of: put.name.bucket)?.timeToLiveMilliseconds
+        let expiry = (put.timeToLiveMilliseconds ?? standard).map { span in
+            let (end, overflow) = self.now.wall.milliseconds.addingReportingOverflow(span)
+            return WallTime(milliseconds: overflow ? .max : end)
+        }
+        let beginsJournal =
+            put.value.readableBytes > self.options.wholeBytesMax && put.metadata.fields.isEmpty
+            && Collection.Kind(put.metadata) != nil && self.mayWrite(.journals)
+        let version = Version(
+            dot: dot, time: put.time ?? self.clocks.cluster.date(at: self.now), expiry: expiry,
+            metadata: beginsJournal ? put.metadata.appending(to: .start) : put.metadata,
+            value: put.value)
+        return .put(
+            version, seen: Counter.superseded(by: put.metadata, seen: put.seen), ifAbsent: put.ifAbsent,
+            now: self.now.wall,
+            collecting: self.clocks.watch.isSteady(at: self.now) ? self.collectedBefore(self.now) : nil,
+            isDated: put.time != nil)
     }
 
     /// The own disk has answered a coordinated write.
@@ -213,6 +218,7 @@ extension Node {
         let failure: Failure
         switch refusal {
         case .exists, .behind: failure = .exists
+        case .prepared: failure = .overloaded
         case .hintsFull:
             self.counters.hintsRefused += 1
             failure = .overloaded

@@ -59,13 +59,14 @@ extension Node {
         }
     }
 
-    private mutating func replicateOutcome(_ outcome: StorageOutcome, _ name: ObjectName) -> ReplicateOutcome {
+    mutating func replicateOutcome(_ outcome: StorageOutcome, _ name: ObjectName) -> ReplicateOutcome {
         switch outcome {
         case .merged(_, let clash, let change):
             self.noteChange(change, of: name)
             self.counters.replicaWrites += 1
             if clash { self.event(.dotClash(name.token)) }
             return .durable
+        case .refused(.prepared): return .overloaded
         case .refused(.corrupt):
             self.beginHeal(name)
             return .corrupt
@@ -133,6 +134,7 @@ extension Node {
         for figure in self.transferFigures() {
             counters.append(StatusReport.Counter(name: figure.name, value: figure.value))
         }
+        counters += self.transactionFigures
         counters.sort { $0.name < $1.name }
         let members = self.membership.members.map { record in
             MemberView(record: self.shown(record), ownedSlots: UInt64(self.ring.share(of: record.node).owned))
@@ -204,6 +206,7 @@ extension Node {
         // The record that is gone may have held dots of this node that only a hint somewhere has by now. A context entry for
         // later ones would claim them, so later ones get another name, and that is on the disk before the record is.
         self.dots.renew()
+        self.refuseUnprepared()
         let note = self.diskTag(.note)
         self.store(
             .keep(
@@ -239,6 +242,7 @@ extension Node {
         self.failGets(at: node)
         self.failLists(at: node)
         self.failClears(at: node)
+        self.failTransactions(at: node)
         self.failLocks(at: node)
         self.found.removeAll(keepingCapacity: true)
         self.forwards.indices(into: &self.found) { $0.to == node }

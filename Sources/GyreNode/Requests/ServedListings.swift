@@ -22,7 +22,7 @@ extension Node {
         guard isSane, self.inFlight < self.options.inFlightMax, !self.healing.mustRebuild else {
             return self.tell(node, tag, .refused)
         }
-        self.look(question, for: node, tag, countMax: Self.pageMax, bytesMax: Self.pageBytesMax)
+        self.answerAfterTransactions(.list(question, node, tag: tag), about: question.from.first...question.last)
     }
 
     /// Whether this node has no share in some partition that is asked about.
@@ -46,8 +46,10 @@ extension Node {
         return ([question.from.first...question.last], nil)
     }
 
-    private mutating func look(_ question: ListQuestion, for node: NodeID, _ tag: UInt64, countMax: Int, bytesMax: Int)
-    {
+    mutating func look(
+        _ question: ListQuestion, for node: NodeID, _ tag: UInt64, countMax: Int = Self.pageMax,
+        bytesMax: Int = Self.pageBytesMax
+    ) {
         let (runs, next) = self.runs(for: question)
         guard !runs.isEmpty else { return self.tell(node, tag, .page([], next: nil)) }
         var range = ObjectRange(runs)

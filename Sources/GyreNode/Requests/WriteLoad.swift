@@ -49,6 +49,14 @@ extension Node {
             ("bucket tables for the disk", self.buckets.keepsInFlight, tables),
             ("tables of users for the disk", self.access.spread.keepsInFlight, users),
             ("rings for the disk", self.ringChange.keepsInFlight, rings),
+            (
+                "writes that wait for transactions", self.transactions.writesWaiting,
+                self.transactions.parts.values.reduce(0) { $0 + $1.writes.count }
+            ),
+            (
+                "prepared keys", self.transactions.prepared.count,
+                self.transactions.parts.values.reduce(0) { $0 + $1.records.count }
+            ),
             ("held objects by request", self.locks.tags.count, self.locks.count),
         ]
         return pairs.first { $0.1 != $0.2 }.map { "\($0.0) are \($0.2), and \($0.1) were counted" }

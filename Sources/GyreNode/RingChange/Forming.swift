@@ -103,7 +103,7 @@ extension Node {
     // MARK: - Clients that come early
 
     /// Whether this node takes part in founding a cluster that is not founded yet.
-    private var isForming: Bool {
+    var isForming: Bool {
         self.ringChange.staged.version == 0 && self.ringChange.isConfirmed && !self.isFormed && !self.draining
             && !self.isBanned && !self.ringChange.isClosed
     }

@@ -176,6 +176,7 @@ extension Node {
         if before.version != state.version || before.next != state.next { self.ringChange.sync = nil }
         self.visitKept(before, state)
         self.rebuildRings()
+        self.enableTransactions()
     }
 
     /// Tells a peer what is known and on the disk.
@@ -262,7 +263,7 @@ extension Node {
         self.puts.indices(into: &older) { $0.generation < generation }
         self.gets.indices(into: &older) { $0.generation < generation }
         self.handoff.deliveries.indices(into: &older) { $0.generation < generation }
-        return older.isEmpty
+        return older.isEmpty && self.transactions.coordinated.values.allSatisfy { $0.generation == generation }
     }
 
     // MARK: - Wishes

@@ -36,6 +36,7 @@ enum DiskWork {
     case access(AccessWork)
     case ring(RingWork)
     case deletion(DeletionWork)
+    indirect case transaction(TransactionWork)
 }
 
 /// Hints.
@@ -150,6 +151,7 @@ extension Node {
         case .trees(let work): self.onTreeWork(work, outcome)
         case .buckets(let work): self.onBucketsKept(work)
         case .access(let work): self.onAccessKept(work)
+        case .transaction(let work): self.onTransactionWork(work, outcome)
         case .ring(let work): self.onRingWork(work, outcome)
         case .deletion(let work): self.onDeletionWork(work, outcome)
         }

@@ -23,7 +23,7 @@ final class Batch: Work {
     let parts: [Part]
     /// The keys that are read first, and locked unless it is read-only.
     let names: [ObjectName]
-    private let watch: Watch?
+    let watch: Watch?
     private let isReadOnly: Bool
     private let service: RedisService
     private let scripts: [Script]
@@ -37,7 +37,10 @@ final class Batch: Work {
     private var done: ((Result<[Reply], Refusal>) -> Void)?
 
     /// The one reply of a batch that has not taken effect, or not for certain.
-    struct Refusal: Error { let reply: Reply }
+    struct Refusal: Error {
+        let reply: Reply
+        var cause: ExecutionError?
+    }
 
     init(_ parts: [Part], watch: Watch? = nil, isReadOnly: Bool = false, _ service: RedisService) {
         var names = watch?.names ?? []
@@ -65,6 +68,13 @@ final class Batch: Work {
         return KeyAccess(self.isReadOnly ? .read : .update, isAboutNames ? self.names : [])
     }
 
+    private var mode: Executor.Mode {
+        guard !self.hasScript else { return self.isReadOnly ? [.readOnly, .exclusive] : .exclusive }
+        for case .command(let command, let arguments, _) in self.parts
+        where !command.flags(for: arguments).contains(.headOnly) { return .exclusive }
+        return [.exclusive, .headOnly]
+    }
+
     /// Makes its scripts known to the node, as an `EVALSHA` behind them takes for granted.
     func rememberScripts() {
         for script in self.scripts { self.service.scripts.remember(script.text) }
@@ -77,7 +87,7 @@ final class Batch: Work {
 
     /// `done` is called once, with a reply for each part.
     func run(done: @escaping (Result<[Reply], Refusal>) -> Void) {
-        let (service, mode) = (self.service, self.isReadOnly ? Executor.Mode([.readOnly, .exclusive]) : .exclusive)
+        let (service, mode) = (self.service, self.mode)
         guard self.hasScript else {
             self.done = done
             return service.executor.run(self, on: self.names, mode)
@@ -107,7 +117,8 @@ final class Batch: Work {
 
     func apply(to transaction: inout Transaction) -> Progress {
         if self.replies.isEmpty, let watch = self.watch, watch.isChanged(transaction.keys) {
-            return self.abandon(.nullArray)
+            self.refusal = .nullArray
+            return .done
         }
         while self.replies.count < self.parts.count {
             switch self.parts[self.replies.count] {
@@ -150,11 +161,12 @@ final class Batch: Work {
         }
     }
 
-    func restart() { (self.replies, self.scriptsRun, self.reservation.bytes) = ([], 0, 0) }
+    func restart() { (self.replies, self.refusal, self.scriptsRun, self.reservation.bytes) = ([], nil, 0, 0) }
 
     func finish(_ error: ExecutionError?) {
         self.reservation.bytes = 0
         let replies = self.replies.takeAll()
-        self.done.take()?(error.map { .failure(Refusal(reply: self.refusal ?? Reply($0))) } ?? .success(replies))
+        let refusal = error == nil || error == .abandoned ? self.refusal : error.map(Reply.init)
+        self.done.take()?(refusal.map { .failure(Refusal(reply: $0, cause: error)) } ?? .success(replies))
     }
 }

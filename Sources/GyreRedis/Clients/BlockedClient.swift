@@ -114,7 +114,7 @@ final class BlockedClient: Work {
             if reply != .null, reply != .nullArray { self.reply = reply }
         }
         self.service.blocked.note(names[0], length: Self.length(of: &transaction.key))
-        return self.reply?.isError == true && !names.isOneKey ? .abandoned : .done
+        return self.reply?.isError == true && !names.isOneKey && transaction.isChangedByCommand ? .abandoned : .done
     }
 
     /// How many members a list or a sorted set has; 0 for anything else.
@@ -134,6 +134,9 @@ final class BlockedClient: Work {
         self.service.blocked.forgetOtherNodes(on: name)
         return true
     }
+
+    /// What it has noted of a pop is not true any more.
+    func restart() { self.service.blocked.note(self.sources[self.source], length: 1) }
 
     func finish(_ error: ExecutionError?) {
         let name = self.sources[self.source]

@@ -184,9 +184,6 @@ package final class Client {
             var transaction = Transaction(at: self.service.host.clusterTime)
             return self.reply(self.bounded(command.apply(arguments, on: [], in: &transaction)))
         }
-        guard !isWrite || names.count <= Executor.locksMax else {
-            throw ReplyError("ERR a command locks at most \(Executor.locksMax) keys")
-        }
         let (access, watch) = (
             KeyAccess(!isWrite ? .read : names.isOneKey ? .queued : .update, names), self.state.watch
         )

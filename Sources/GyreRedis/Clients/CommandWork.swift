@@ -30,20 +30,22 @@ final class CommandWork: Work {
         (self.watch, self.memory, self.done) = (watch, memory, done)
     }
 
-    /// `done` is called once.
+    /// `done` is called once. With `locks` a read takes them at once.
     static func run(
-        _ command: Command, _ arguments: Arguments, _ names: [ObjectName], watch: Watch? = nil, _ service: RedisService,
+        _ command: Command, _ arguments: Arguments, _ names: [ObjectName], watch: Watch? = nil, locks: Bool = false,
+        _ service: RedisService,
         done: @escaping (Outcome) -> Void
     ) {
         let work = CommandWork(command, arguments, names, watch, service.memory, done)
-        service.executor.run(work, on: names, work.mode)
+        service.executor.run(work, on: names, locks ? work.mode.subtracting(.readOnly).union(.exclusive) : work.mode)
     }
 
     func apply(to transaction: inout Transaction) -> Progress {
         let isRead = self.mode.contains(.readOnly)
         if isRead { self.watch?.observe(transaction.keys) }
         // A command that hands a long value back is not done where there is no memory for that.
-        let value = transaction.keys[0].kind == nil ? transaction.keys[0].bytes : 0
+        transaction.bind(self.names)
+        let value = transaction.key.kind == nil ? transaction.key.bytes : 0
         let before = isRead || self.memory.hasRoom(for: value) ? nil : transaction
         self.reply = self.command.apply(self.arguments, on: self.names, in: &transaction)
         if isRead || value > Reservation.freeBytes {
@@ -56,7 +58,8 @@ final class CommandWork: Work {
             }
         }
         // It may have changed one key before it failed at another.
-        return self.reply.isError && self.mode.contains(.exclusive) ? .abandoned : .done
+        return self.reply.isError && self.mode.contains(.exclusive) && transaction.isChangedByCommand
+            ? .abandoned : .done
     }
 
     func finish(_ error: ExecutionError?) {

@@ -5,6 +5,10 @@ import GyreData
 /// A command that hands something to consumers, such as a push, is in a later stage than all earlier writes of other keys. Everything else is in the
 /// earliest stage that keeps the order of its own key. A stage begins when the one before is over.
 final class ExecStages {
+    /// After so many commands a new stage begins, so that the node has room for them.
+    private static let commandsMax = 512
+
+    private var count = 0
     /// The commands of each stage that has not begun. Those of the first begin at once.
     private var stages: [[PendingCommand]] = [[]]
     private var stageOfKey: [UInt64: Int] = [:]
@@ -29,7 +33,9 @@ final class ExecStages {
     /// Gives a command its stage; true where it may begin now.
     func add(_ command: PendingCommand) -> Bool {
         let access = command.access
-        var stage = access.token.map { max(self.floor, self.stageOfKey[$0] ?? 0) } ?? self.stages.count - 1
+        self.count += 1
+        if self.count.isMultiple(of: Self.commandsMax) { self.floor = self.stages.count }
+        var stage = max(self.floor, access.token.map { self.stageOfKey[$0] ?? 0 } ?? self.stages.count - 1)
         if self.feedsConsumers {
             let isOwn = access.token != nil && access.token == self.lastWrite.token
             stage = max(stage, 1 + (isOwn ? self.lastOtherWrite : self.lastWrite.stage))

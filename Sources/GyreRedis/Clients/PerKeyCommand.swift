@@ -3,7 +3,8 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// `MGET`, `MSET`, `DEL` or `EXISTS` outside a transaction: one command for each key, side by side and not isolated, whose replies are joined.
+/// `MGET`, `MSET`, `DEL` or `EXISTS` by itself. A read, and a write that cannot be one transaction, is one command for each key, side by side, whose
+/// replies are joined.
 final class PerKeyCommand {
     fileprivate let command: Command
     fileprivate let arguments: Arguments
@@ -37,6 +38,34 @@ final class PerKeyCommand {
     fileprivate var listsValues: Bool { self.command.flags.isDisjoint(with: [.write, .headOnly]) }
 
     fileprivate func run(done: @escaping (Reply) -> Void) {
+        let service = self.client.service
+        guard self.command.flags.contains(.write) else { return self.read(done: done) }
+        guard self.parts.count > 1, service.executor.isTransaction(self.parts.map { self.names[$0] }) else {
+            return self.runEach(done: done)
+        }
+        CommandWork.run(self.command, self.arguments, self.names, service) { outcome in
+            guard outcome == .failure(.tooLarge) else { return done(outcome.reply) }
+            service.host.count(.split)
+            self.runEach(done: done)
+        }
+    }
+
+    private func read(done: @escaping (Reply) -> Void) {
+        let (service, since) = (self.client.service, self.client.service.host.instant)
+        self.runEach { reply in
+            guard !reply.isError else { return done(reply) }
+            self.reservation.bytes = reply.bytesExpected
+            service.executor.confirm(self.names, since: since) { mayStand in
+                self.release()
+                guard !mayStand else { return done(reply) }
+                CommandWork.run(self.command, self.arguments, self.names, watch: self.watch, locks: true, service) {
+                    done($0.reply)
+                }
+            }
+        }
+    }
+
+    private func runEach(done: @escaping (Reply) -> Void) {
         self.replies = Array(repeating: .null, count: self.parts.count)
         Fanout.run(self.parts.count, bringingValues: self.listsValues) { part, fanout in
             self.run(self.parts[part]) { outcome in

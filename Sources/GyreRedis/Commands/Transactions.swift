@@ -6,7 +6,7 @@ package import NIOCore
 
 /// `MULTI` and what belongs to it.
 ///
-/// A transaction with watched keys is isolated or refused. One about a single key, or with a script, is isolated too. In any other each command runs by itself.
+/// An `EXEC` is one transaction. Where it cannot be, one with watched keys is refused, and any other runs in parts.
 enum Transactions {
     private static let flags: Command.Flags = [.noScript, .anytime, .fast]
 
@@ -93,50 +93,10 @@ extension Command {
     }
 }
 
-/// What was there under the keys that a client watches. Filled in by the reads that `WATCH` causes, while its client goes on.
-final class Watch {
-    private(set) var names: Set<ObjectName> = []
-    /// The stamp of each key that was read, nil inside for nothing there.
-    private var stamps: [ObjectName: Dot?] = [:]
-    /// Whether a `WATCH` was refused, or the client was shown another value than the watched one. `EXEC` must not run then.
-    var isBroken = false
-    /// What it takes in memory.
-    private(set) var keptBytes = 0
-
-    /// Adds keys, and returns those that are new.
-    fileprivate func add(_ keys: [ByteBuffer], in bucket: ByteBuffer) throws -> [ObjectName] {
-        let wasBroken = self.isBroken
-        self.isBroken = true
-        let new = Set(try keys.map { try Database.name(bucket, $0) }).subtracting(self.names).sorted()
-        guard self.names.count + new.count <= Script.keysMax else {
-            throw ReplyError("ERR at most \(Script.keysMax) keys can be watched")
-        }
-        self.names.formUnion(new)
-        self.keptBytes += new.reduce(0) { $0 + $1.key.readableBytes + Reservation.itemBytes }
-        self.isBroken = wasBroken
-        return new
-    }
-
-    /// `WATCH` or a later read has found these keys. All must find the same: reads of a pipeline run side by side, and reads without a lock may go
-    /// back in time, so the watched value can be there at `EXEC` although the client has read another one.
-    func observe(_ keys: [KeyState]) {
-        for key in keys where self.names.contains(key.name) {
-            if let earlier = self.stamps.updateValue(key.stamp, forKey: key.name), earlier != key.stamp {
-                self.isBroken = true
-            }
-        }
-    }
-
-    /// Whether one of the watched keys, which are all among `keys`, is not known to be as it was.
-    func isChanged(_ keys: [KeyState]) -> Bool {
-        self.isBroken || keys.contains { self.names.contains($0.name) && self.stamps[$0.name] != .some($0.stamp) }
-    }
-}
-
 extension Client {
     /// Its watch, which begins now if it has none.
     var watch: Watch {
-        let watch = self.state.watch ?? Watch()
+        let watch = self.state.watch ?? Watch(self.service.watches)
         self.state.watch = watch
         return watch
     }
@@ -159,6 +119,7 @@ extension Client {
     fileprivate func isolate(_ commands: [(command: Command, arguments: Arguments)], _ watch: Watch?) throws -> Batch? {
         guard !commands.contains(where: { $0.command.flags(for: $0.arguments).contains(.notIsolated) }) else {
             precondition(watch == nil, "a command that cannot be isolated was queued after WATCH")
+            if commands.count > 1 { self.service.host.count(.notAtomic) }
             return nil
         }
         var state = self.state
@@ -176,14 +137,18 @@ extension Client {
             } catch { return .refused(Reply(thrown: error)) }
         }
         let batch = Batch(parts, watch: watch, self.service)
-        guard watch != nil else {
-            // Scripts take locks in any case, and together they write each key once.
-            return batch.names.count == 1 || batch.hasScript && batch.names.count <= Executor.locksMax ? batch : nil
+        guard watch == nil else {
+            guard batch.names.count > TransactionLimits.keysMax else { return batch }
+            throw ReplyError("EXECABORT a transaction after WATCH locks at most \(TransactionLimits.keysMax) keys")
         }
-        guard batch.names.count <= Executor.locksMax else {
-            throw ReplyError("EXECABORT a transaction after WATCH locks at most \(Executor.locksMax) keys")
-        }
-        return batch
+        // Scripts take locks in any case, and together they write each key once.
+        if batch.names.count == 1 || batch.hasScript && batch.names.count <= Executor.leasesMax { return batch }
+        guard !batch.names.isEmpty else { return nil }
+        // Such a command is split by itself.
+        for case .command(_, _, let names) in parts where names.count > TransactionLimits.keysMax { return nil }
+        if self.service.host.commitsAtomically(batch.names) { return batch }
+        self.service.host.count(.notAtomic)
+        return nil
     }
 
     /// Gives isolated commands their place in the pipeline. Those of an `EXEC` reply in an array.
@@ -199,7 +164,7 @@ extension Client {
         self.schedule(
             pending,
             .job { done in
-                batch.run { result in
+                SplitExec.run(batch, self.service) { result in
                     switch result {
                     case .failure(let refusal): done(refusal.reply)
                     case .success(let replies) where hasLater && self.isConnected:
@@ -265,10 +230,10 @@ extension Client {
         stages.isBusy = true
         defer { stages.isBusy = false }
         while let commands = stages.next() {
-            let refusal = Reply.error(
-                "UNAVAILABLE an earlier write of this transaction failed; this command was not run")
             let hasFailed = stages.hasFailed
-            for command in commands { if hasFailed { self.complete(command, refusal) } else { self.resume(command) } }
+            for command in commands {
+                if hasFailed { self.complete(command, .earlierWriteFailed) } else { self.resume(command) }
+            }
         }
     }
 }

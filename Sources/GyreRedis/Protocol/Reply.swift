@@ -170,7 +170,16 @@ extension Reply {
             self = .error("UNKNOWN a part may have been written; cause: \(text)")
         case .notRun:
             self = .error("UNAVAILABLE an earlier write to this key got no answer; this command was not run, try again")
-        case .lockLost: self = .error("UNAVAILABLE a lock could not be renewed; nothing was changed")
+        case .lockLost: self = .error("UNAVAILABLE too few owners kept the keys locked; nothing was changed")
+        case .busy: self = .error("UNAVAILABLE another transaction keeps a key locked; nothing was changed")
+        case .tooLarge:
+            self = .error(
+                "TOOLARGE a transaction or script has at most \(TransactionLimits.keysMax) keys and writes at most \(TransactionLimits.bytesMax >> 20) MiB; nothing was changed"
+            )
+        case .notAtomic:
+            self = .error(
+                "UNAVAILABLE at most \(Executor.leasesMax) keys can be locked until all nodes are upgraded and up; nothing was changed"
+            )
         case .abandoned: self.init(Failure.unexpectedReply)
         }
     }

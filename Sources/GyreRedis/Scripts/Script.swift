@@ -10,9 +10,6 @@ package struct Script: Sendable {
         case hash(String)
     }
 
-    /// The most keys that a script names, and that a client watches.
-    static let keysMax = Executor.locksMax / 2
-
     let text: Text
     /// `KEYS`.
     package let keys: [ByteBuffer]
@@ -30,7 +27,9 @@ package struct Script: Sendable {
         guard count <= arguments.count - 3 else {
             throw ReplyError("ERR Number of keys can't be greater than number of args")
         }
-        guard count <= Self.keysMax else { throw ReplyError("ERR a script has at most \(Self.keysMax) keys in KEYS") }
+        guard count <= TransactionLimits.keysMax else {
+            throw ReplyError("ERR a script has at most \(TransactionLimits.keysMax) keys in KEYS")
+        }
         self.text = isHash ? .hash(String(buffer: arguments[1])) : .body(arguments[1])
         self.keys = (3..<3 + Int(count)).map { arguments[$0] }
         self.arguments = arguments.from(3 + Int(count))
@@ -46,8 +45,6 @@ package struct Script: Sendable {
 package struct ScriptSession: Sendable {
     /// The memory of a script, and the most that it publishes.
     package static let bytesMax = 64 << 20
-    /// The most keys that it uses without having named them. BullMQ deletes six for each job of a queue.
-    private static let othersMax = 65_536
     private static let unknown = "ERR Unknown Redis command called from script"
     private static let notAllowed = "ERR This Redis command is not allowed from script"
 
@@ -57,7 +54,6 @@ package struct ScriptSession: Sendable {
     package var transaction = Transaction(at: WallTime(milliseconds: 0))
     private let read: @Sendable ([ObjectName]) -> Result<[KeyState], Failure>
     private let subscribers: @Sendable (_ channel: ByteBuffer) -> Int
-    private var others = 0
     private var publishedBytes = 0
     /// The error of a limit that Redis does not have, or of the store. No script expects it, so none goes on after it.
     private var stop: String?
@@ -98,6 +94,14 @@ package struct ScriptSession: Sendable {
             ReplyError("ERR the script took too long or too much memory and was stopped; it has changed nothing"))
     }
 
+    /// The keys that a command would have to read first.
+    package func missingKeys(of arguments: Arguments) -> [ObjectName] {
+        guard let command = arguments.keyword(0).flatMap(CommandTable.find), command.accepts(arguments.count),
+            let names = try? command.names(arguments, in: self.script.bucket)
+        else { return [] }
+        return Set(names.filter { !self.transaction.contains($0) }).sorted()
+    }
+
     private mutating func run(_ arguments: Arguments) throws -> Reply {
         guard let command = arguments.keyword(0).flatMap(CommandTable.find) else { return .error(Self.unknown) }
         guard command.accepts(arguments.count) else {
@@ -112,12 +116,7 @@ package struct ScriptSession: Sendable {
         // Its user's permissions were checked for one database.
         guard names.allSatisfy({ $0.bucket == self.script.bucket }) else { return .error(Self.notAllowed) }
         if !names.allSatisfy({ self.transaction.contains($0) }) {
-            let missing = Set(names.filter { !self.transaction.contains($0) }).sorted()
-            self.others += missing.count
-            guard self.others <= Self.othersMax else {
-                throw ReplyError(limit: "ERR a script uses at most \(Self.othersMax) keys that are not in KEYS")
-            }
-            switch self.read(missing) {
+            switch self.read(self.missingKeys(of: arguments)) {
             case .success(let keys): for key in keys { self.transaction.add(key) }
             case .failure(let failure): throw ReplyError(limit: Reply.text(of: failure))
             }

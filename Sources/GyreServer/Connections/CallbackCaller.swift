@@ -30,6 +30,11 @@ final class CallbackCaller {
         self.shell.deliver(.client(address, request, timeout: timeout))
     }
 
+    /// The same about a transaction.
+    func ask(_ request: TransactionRequest, then: @escaping (ClientResponse) -> Void) {
+        self.shell.deliver(.transaction(ReplyAddress(connection: self.id, request: self.waiting.insert(then)), request))
+    }
+
     /// The node has answered.
     func reply(_ response: ClientResponse, to request: UInt64) { self.waiting.take(request)?(response) }
 

@@ -223,9 +223,30 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         guard hasRoom else {
             return self.reply(.failed(.overloaded), to: address.request)
         }
+        if let commit = request.commit { return self.onCommit(commit, address.request) }
         let isPlain = !self.shell.watchesAccess || self.shell.audit == nil && self.access.allows(request.accessNeed)
         guard isPlain else { return self.deliverIfAllowed(address, request, timeout: timeout) }
         self.shell.deliver(.client(address, request, timeout: timeout))
+    }
+
+    private func onCommit(_ commit: ClientCommit, _ request: UInt64) {
+        var parts = self.shell.watchesAccess ? commit.parts : []
+        // The audit log must not show the other keys of a refused transaction as written.
+        if self.shell.access.mode == .on,
+            let denied = parts.first(where: { self.access.objection(to: $0.accessNeed) != nil })
+        {
+            parts.insert(denied, at: 0)
+        }
+        for part in parts {
+            guard case .refused(let reason) = self.shell.admission(of: part, from: self.access, self.origin) else {
+                continue
+            }
+            return self.reply(self.refusal(reason), to: request)
+        }
+        self.shell.redis.executor.commit(commit) { response in
+            // A connection that has closed has given back the bytes of its requests.
+            if case .client = self.phase { self.reply(response, to: request) }
+        }
     }
 
     // MARK: - Who asks

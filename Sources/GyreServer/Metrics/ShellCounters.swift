@@ -72,7 +72,7 @@ enum PeerKind: Int, CaseIterable {
         switch message {
         case .membership, .buckets, .access, .clocks: .gossip
         case .replicate, .replicated, .fetch, .fetched, .forward, .forwarded, .hint, .fetchHint, .lock, .fetchTail,
-            .behind:
+            .behind, .transaction:
             .data
         case .exchange, .exchanged: .exchange
         case .traced(_, let question): PeerKind.of(question)

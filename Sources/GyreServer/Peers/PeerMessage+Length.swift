@@ -9,8 +9,12 @@ extension PeerMessage {
             .forwarded(_, .found(let record)):
             record.readableBytes < WaitingValues.bytesLeast
         case .forward(_, _, let request): request.valueBytes < WaitingValues.bytesLeast
+        case .transaction(_, .prepare(_, _, let records)):
+            records.reduce(0) { $0 + $1.bytes } < WaitingValues.bytesLeast
         case .traced(_, let message): message.isShort
-        case .replicated, .fetch, .fetchTail, .fetchHint, .behind, .fetched, .forwarded, .lock, .membership: true
+        case .replicated, .fetch, .fetchTail, .fetchHint, .behind, .fetched, .forwarded, .lock, .membership,
+            .transaction:
+            true
         default: false
         }
     }

@@ -18,6 +18,12 @@ extension NodeShell: RedisHost {
         self.calls.ask(request, timeout: timeout, then: then)
     }
 
+    func ask(_ request: TransactionRequest, then: @escaping (Failure?) -> Void) {
+        self.calls.ask(request) { then(.of($0)) }
+    }
+
+    func count(_ shortfall: TransactionShortfall) { self.deliver(.shortfall(shortfall)) }
+
     func release(_ lock: RequestID) { self.deliver(.release(lock)) }
     func renew(_ lock: RequestID) { self.deliver(.renew(lock)) }
     func reportChanges(for span: TimeSpan) { self.deliver(.notify(span)) }

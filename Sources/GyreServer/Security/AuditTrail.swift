@@ -67,7 +67,9 @@ extension AdminRequest {
         case .locate(let name), .explain(let name): name.bucket
         case .bucketShow(let name), .bucketSet(let name, _): name.bytes
         case .clear(let clear): clear.bucket
-        case .status, .repair, .repairCounts, .repairCancel, .bucketList, .ring, .compare, .moment, .access, .login: nil
+        case .status, .repair, .repairCounts, .repairCancel, .bucketList, .ring, .compare, .moment, .access, .login,
+            .transact:
+            nil
         }
     }
 
@@ -78,7 +80,7 @@ extension AdminRequest {
             .access(.setMode), .access(.change):
             true
         case .status, .locate, .explain, .repairCounts, .bucketList, .bucketShow, .ring(.report), .compare, .moment,
-            .access(.mode), .access(.users), .access(.user), .login:
+            .access(.mode), .access(.users), .access(.user), .login, .transact:
             false
         }
     }
@@ -108,6 +110,7 @@ extension AdminRequest {
         case .access(.user): "user show"
         case .access(.change(_, _, let isNew)): isNew ? "user add" : "user change"
         case .login: "login"
+        case .transact: "transaction"
         }
     }
 }

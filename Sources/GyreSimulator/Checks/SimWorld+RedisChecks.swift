@@ -6,6 +6,7 @@ import NIOCore
 extension SimWorld {
     func checkRedis() throws(Violation) {
         try self.checkSerializable()
+        try self.checkBank()
         for key in RedisHistory.counters { try self.checkCount(of: key, self.latest(key)?.value, "INV 19") }
         var lostElements = 0
         for key in RedisHistory.collections {
@@ -34,7 +35,7 @@ extension SimWorld {
     /// The keys of Redis clients that all owners must agree on.
     var redisNames: [ObjectName] { self.plan.speaksRedis ? RedisHistory.collections.compactMap(RedisHistory.name) : [] }
 
-    private func latest(_ key: String) -> Version? {
+    func latest(_ key: String) -> Version? {
         guard let name = RedisHistory.name(key) else { return nil }
         var merged = Siblings()
         for machine in self.members { merged.merge(machine.disk.siblings(name)) }
@@ -42,7 +43,7 @@ extension SimWorld {
     }
 
     /// Every acknowledged increment is in the sum, and none is there twice.
-    private func checkCount(of key: String, _ value: ByteBuffer?, _ promise: String) throws(Violation) {
+    func checkCount(of key: String, _ value: ByteBuffer?, _ promise: String) throws(Violation) {
         guard let count = self.redis.counts[key] else { return }
         let sum = Int(value.flatMap(Counter.number) ?? 0)
         guard sum >= count.acknowledged, sum <= count.possible else {

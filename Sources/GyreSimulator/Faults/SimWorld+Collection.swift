@@ -7,7 +7,7 @@ import GyreStorage
 extension SimWorld {
     /// Says in the name of others what they have not said yet, once a node has heard that it shall end what is under way.
     func forgeAnswers(to message: PeerMessage, from leader: Int, at index: Int) throws(Violation) {
-        guard let bug = self.options.plantedBug, case .tombstones(.finish(let round)) = message else { return }
+        guard let bug = self.options.plantedBug, case .tombstones(.finishFor(let round, _)) = message else { return }
         let others = self.members.map(\.index).filter { $0 != index }
         switch bug {
         case .collectWithoutMarkers:

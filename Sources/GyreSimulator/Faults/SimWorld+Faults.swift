@@ -18,6 +18,11 @@ extension SimWorld {
     /// A fault strikes, and the next of its family is scheduled.
     func onFault(_ fault: FaultClass) throws(Violation) {
         guard self.isServing else { return }
+        try self.strike(fault)
+        self.queue.schedule(.fault(fault), after: self.drawFaultInterval())
+    }
+
+    func strike(_ fault: FaultClass) throws(Violation) {
         self.hash.record(StableHash.xxh3(fault.rawValue))
         switch fault {
         case .network: self.breakNetwork()
@@ -32,7 +37,6 @@ extension SimWorld {
         case .disk: try self.damageDisk()
         case .membership: try self.changeMembership()
         }
-        self.queue.schedule(.fault(fault), after: self.drawFaultInterval())
     }
 
     /// Rots a record, or takes the whole disk of one node: of one node only in a run, and once.

@@ -13,12 +13,13 @@ extension SimWorld {
         if case .replicate(let tag, _, _) = message, tag == 0 { self.marks[.readRepaired, default: 0] += 1 }
         if case .exchange(_, _, _, let question) = message { self.noteExchange(question) }
         if case .forward = message { self.marks[.forwarded, default: 0] += 1 }
+        if case .transaction(_, .recover) = message { self.mark(.recovered) }
+        guard let message = self.forged(message, from: index, to: intended) else { return }
         let target = self.misdirected(message, from: index, to: intended)
         let connection = self.connections.number(at: index, to: target)
         guard connection != 0 else { return }
         var bytes = ByteBuffer()
-        let message = self.misquoted(message)
-        do { try FrameEncoder.encode(message, into: &bytes) } catch {
+        do { try FrameEncoder.encode(self.misquoted(message), into: &bytes) } catch {
             throw Violation("wire", "node \(index) made a message that cannot be encoded: \(error)")
         }
         self.hash.record(UInt64(index) << 32 | UInt64(target))

@@ -2,17 +2,20 @@ package import GyreBase
 import GyreData
 package import GyreMessages
 import GyreRedis
+import GyreStorage
 package import NIOCore
 
 /// Simulated nodes that Redis clients talk to, in virtual time and without faults but those that are asked for: for tests of commands.
 package final class RedisCluster {
     private let world: SimWorld
 
-    /// Starts the nodes. With three or more, N is 3, and R and W are 2.
-    package init(nodes: Int = 1, seed: UInt64 = 1) throws {
+    /// Starts the nodes. With three or more, N is 3, and R and W are 2. With `isUpgraded` off, they are of the version before atomic commits.
+    package init(nodes: Int = 1, seed: UInt64 = 1, isUpgraded: Bool = true, collects: Bool = false) throws {
         var plan = SimulationPlan(nodeCount: nodes)
         (plan.replicas, plan.reads, plan.writes) = nodes < 3 ? (1, 1, 1) : (3, 2, 2)
         plan.speaksRedis = true
+        if !isUpgraded { plan.format = .subscriptionCounts }
+        if collects { plan.collect(every: .milliseconds(100)) }
         self.world = SimWorld(
             options: try SimulationOptions(seed: seed, nodes: nodes, faults: []), plan: plan, keys: [],
             bucketRandom: SeededRandom(seed: seed))
@@ -47,7 +50,9 @@ package final class RedisCluster {
     }
 
     /// Lets time pass.
-    package func wait(_ span: TimeSpan) throws { try self.world.run(until: self.now.advanced(by: span)) }
+    package func wait(_ span: TimeSpan, until isDone: () -> Bool = { false }) throws {
+        try self.world.run(until: self.now.advanced(by: span), isDone: isDone)
+    }
 
     /// The virtual time.
     package var now: Instant { self.world.queue.now }
@@ -69,6 +74,33 @@ package final class RedisCluster {
 
     /// Ends a node at once.
     package func kill(_ node: Int) throws { try self.world.stop(node, losingPower: false) }
+    /// Cuts the power of a node after so many messages and answers of its disk; false, without a cut, if it has fewer within `span`.
+    package func cutPower(of node: Int, afterSteps steps: Int, within span: TimeSpan) throws -> Bool {
+        let machine = self.world.nodes[node]
+        let last = machine.steps + UInt64(steps)
+        try self.world.run(until: self.now.advanced(by: span)) { machine.steps >= last }
+        guard machine.steps >= last else { return false }
+        try self.world.stop(node, losingPower: true)
+        return true
+    }
+
+    /// Drops all messages between these nodes and the others; none for no nodes.
+    package func isolate(_ side: [Int]) {
+        for a in self.world.nodes.indices {
+            for b in self.world.nodes.indices {
+                self.world.links.setCut(side.contains(a) != side.contains(b), from: a, to: b)
+            }
+        }
+    }
+
+    /// Lets every message take exactly so long.
+    package func setLatency(_ span: TimeSpan) {
+        (self.world.links.rates.latencyLeast, self.world.links.rates.latencySpread) = (span, .zero)
+    }
+
+    /// How many records of transactions the disk of a node has.
+    package func transactionRecords(of node: Int) -> Int { self.world.nodes[node].disk.recovered.transactions.count }
+
     /// Starts it again.
     package func start(_ node: Int) throws { try self.world.start(node) }
 }

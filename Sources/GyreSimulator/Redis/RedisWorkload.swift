@@ -44,6 +44,7 @@ struct RedisHistory {
     var blindPops = 0
     var transactions = 0
     var committed: [Committed] = []
+    var bank = Bank()
 
     static func name(_ key: String) -> ObjectName? {
         try? ObjectName(bucket: ByteBuffer(string: "redis"), key: ByteBuffer(string: key))
@@ -52,9 +53,9 @@ struct RedisHistory {
 
 extension Reply {
     /// Whether it says that its command had no effect.
-    fileprivate var isRefusal: Bool { ["UNAVAILABLE", "NOTMEMBER", "OVERLOADED"].contains(self.code) }
-    fileprivate var items: [Reply]? { if case .array(let all) = self { all } else { nil } }
-    fileprivate var number: Int { if case .bulk(let text) = self { Int(String(buffer: text)) ?? 0 } else { 0 } }
+    var isRefusal: Bool { ["UNAVAILABLE", "NOTMEMBER", "OVERLOADED"].contains(self.code) }
+    var items: [Reply]? { if case .array(let all) = self { all } else { nil } }
+    var number: Int { if case .bulk(let text) = self { Int(String(buffer: text)) ?? 0 } else { 0 } }
 }
 
 extension SimWorld {
@@ -67,6 +68,7 @@ extension SimWorld {
         for _ in 0..<(self.redis.random.chance(1, in: 5) ? 3 : 1) {
             let machine = self.nodes[Int(self.redis.random.below(UInt64(self.plan.machineCount)))]
             guard let host = machine.life?.redis else { continue }
+            if self.options.plantedBug?.isOfBank ?? self.redis.random.chance(1, in: 2) { self.useBank(at: host) }
             switch kind {
             case 0..<3: self.increment(RedisHistory.counters[key % 3], at: host)
             case 3..<5: self.transact(on: [key % 3, (key % 3 + 1 + key / 15) % 3], at: host)
@@ -101,7 +103,7 @@ extension SimWorld {
         host.connect().send(commands) { self.noteIncrement(of: key, $0[commands.count - 1]) }
     }
 
-    private func noteIncrement(of key: String, _ reply: Reply) {
+    func noteIncrement(of key: String, _ reply: Reply) {
         if reply.code == nil { self.redis.counts[key]?.acknowledged += 1 }
         if reply.isRefusal { self.redis.counts[key]?.possible -= 1 }
     }
@@ -202,5 +204,15 @@ extension SimWorld {
 
 extension PlantedBug {
     /// Whether it shows only where there are Redis clients.
-    var isOfRedis: Bool { [.countByValue, .countOnOwnRecord, .gatherByValue, .watchWithoutLocks].contains(self) }
+    var isOfRedis: Bool {
+        [.countByValue, .countOnOwnRecord, .gatherByValue, .watchWithoutLocks].contains(self) || self.isOfBank
+    }
+
+    /// Whether it breaks the atomic commit.
+    var isOfBank: Bool {
+        [
+            .commitKeyByKey, .readWithoutProbe, .voteWithoutEntry, .forgetEntry, .forgetDecision,
+            .commitWithoutDecision, .recoverToAbort, .forgetBeforeDone,
+        ].contains(self)
+    }
 }

@@ -47,16 +47,18 @@ package final class SimConnection {
         self.wake()
     }
 
-    /// The same; `then` gets one reply for each, unless the node ends first. The connection is closed afterwards.
-    func send(_ commands: [String], then: @escaping ([Reply]) throws(Violation) -> Void) {
-        self.awaited = (
-            commands.count,
-            { replies throws(Violation) in
-                self.close()
-                try then(replies)
-            }
-        )
+    /// The same; `then` gets one reply for each, unless the node ends first.
+    func ask(_ commands: [String], then: @escaping ([Reply]) throws(Violation) -> Void) {
+        (self.replies, self.awaited) = ([], (commands.count, then))
         self.send(commands)
+    }
+
+    /// The same, and the connection is closed afterwards.
+    func send(_ commands: [String], then: @escaping ([Reply]) throws(Violation) -> Void) {
+        self.ask(commands) { replies throws(Violation) in
+            self.close()
+            try then(replies)
+        }
     }
 
     /// The bytes that have come since the last call, with a space for each end of a line.

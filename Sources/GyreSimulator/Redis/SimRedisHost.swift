@@ -52,6 +52,7 @@ final class SimRedisHost: RedisHost {
     private var clocks: Now { self.machine.clocks(at: self.world.queue.now) }
 
     var instant: Instant { self.clocks.instant }
+    var lastFlush: Instant? { self.machine.life?.node.lastFlush }
     var clusterTime: WallTime { self.machine.life?.node.clusterTime(at: self.clocks) ?? self.clocks.wall }
 
     func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void) {
@@ -78,6 +79,19 @@ final class SimRedisHost: RedisHost {
         self.feed(.client(ReplyAddress(connection: Self.connection, request: self.requests), request, timeout: timeout))
     }
 
+    func ask(_ request: TransactionRequest, then: @escaping (Failure?) -> Void) {
+        if case .confirm = request, self.world.options.plantedBug == .readWithoutProbe { return then(nil) }
+        self.requests += 1
+        self.waiting[self.requests] = { then(.of($0)) }
+        self.feed(.transaction(ReplyAddress(connection: Self.connection, request: self.requests), request))
+    }
+
+    func commitsAtomically(_ names: [ObjectName]) -> Bool {
+        if [.commitKeyByKey, .watchWithoutLocks].contains(self.world.options.plantedBug) { return false }
+        return names.contains(where: Bank.has) || self.machine.life?.node.commitsAtomically(names) ?? false
+    }
+
+    func count(_ shortfall: TransactionShortfall) { self.feed(.shortfall(shortfall)) }
     func release(_ lock: RequestID) { self.feed(.release(lock)) }
     func renew(_ lock: RequestID) { self.feed(.renew(lock)) }
 
@@ -127,7 +141,7 @@ final class SimRedisHost: RedisHost {
     }
     func objection(toScript body: ByteBuffer) -> String? { nil }
 
-    /// There is no Lua here. A script is commands with `;` between them, on keys that it names, and replies with all their replies. `SLEEP n` takes so
+    /// There is no Lua here. A script is commands with `;` between them, and replies with all their replies. `SLEEP n` takes so
     /// many milliseconds.
     func run(
         _ script: Script, _ body: ByteBuffer, in execution: Execution,
@@ -136,22 +150,35 @@ final class SimRedisHost: RedisHost {
         let counts = Dictionary(
             script.arguments.map { ($0, self.service.subscribers(of: $0)) }, uniquingKeysWith: { first, _ in first })
         var session = ScriptSession(script) { _ in
-            .failure(.badRequest("a key that is not named"))
+            .failure(.overloaded)
         } subscribers: {
             counts[$0] ?? 0
         }
         var (replies, span) = ([Reply](), TimeSpan.microseconds(50))
+        var lines = String(buffer: body).split(separator: ";").map { $0.split(separator: " ") }[...]
         session.transaction = execution.transaction
-        for words in String(buffer: body).split(separator: ";").map({ $0.split(separator: " ") }) {
-            if words.first == "SLEEP" {
-                span = .milliseconds(words.last.flatMap { Int64($0) } ?? 0)
-            } else if let reply = session.call(Arguments(words.map { ByteBuffer(substring: $0) })) {
-                replies.append(reply)
+        // Nothing can wait here, so a key that is not named is read before the command that uses it.
+        func runOn(mayRead: Bool) {
+            while let words = lines.first {
+                let arguments = Arguments(words.map { ByteBuffer(substring: $0) })
+                let missing = mayRead ? session.missingKeys(of: arguments) : []
+                guard missing.isEmpty else {
+                    return execution.read(missing) { result in
+                        let keys = try? result.get()
+                        for key in keys ?? [] { session.transaction.add(key) }
+                        self.later { runOn(mayRead: keys != nil) }
+                    }
+                }
+                lines.removeFirst()
+                if words.first == "SLEEP" {
+                    span = .milliseconds(words.last.flatMap { Int64($0) } ?? 0)
+                } else if let reply = session.call(arguments) {
+                    replies.append(reply)
+                }
             }
+            execution.transaction = session.transaction
+            self.later(span) { then(session.result(ByteBuffer(), wasStopped: false).map { _ in .array(replies) }) }
         }
-        execution.transaction = session.transaction
-        self.later(span) { [session, replies] in
-            then(session.result(ByteBuffer(), wasStopped: false).map { _ in .array(replies) })
-        }
+        runOn(mayRead: true)
     }
 }

@@ -1,5 +1,6 @@
 import GyreBase
 import GyreCausality
+import GyreMessages
 import GyreStorage
 import NIOCore
 
@@ -75,6 +76,10 @@ struct SimDisk: Sendable {
     var recovered: RecoveredState {
         var state = self.engine.recovered
         if self.bug == .reissueDot { state.counterFloor = 1 }
+        if self.bug == .forgetEntry || self.bug == .forgetDecision {
+            let kind: TransactionRecord.Kind = self.bug == .forgetEntry ? .entry : .decision
+            state.transactions.removeAll { $0.key.readableBytesView.last == kind.rawValue }
+        }
         return state
     }
 

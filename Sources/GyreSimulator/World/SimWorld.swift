@@ -269,7 +269,8 @@ final class SimWorld {
             node: machine.id, name: "n\(index + 1)", address: machine.address, labels: labels)
         // Other runs go without the later formats, as clusters do that are not upgraded.
         record.note(
-            format: self.plan.managesUsers || self.plan.speaksRedis ? .newest : .collection, disk: machine.diskFormat)
+            format: self.plan.managesUsers || self.plan.speaksRedis ? self.plan.format : .collection,
+            disk: machine.diskFormat)
         do {
             let quorum = try Quorum(
                 replicas: self.plan.replicas, reads: self.plan.reads, writes: self.plan.writes)
@@ -308,6 +309,7 @@ final class SimWorld {
         let machine = self.nodes[index]
         guard let life = machine.life else { return }
         self.lockedByFewBefore += life.node.counters.lockedByFew
+        self.redis.bank.bypassedBefore += life.node.counters.transactionsBypassed
         machine.life = nil
         let (written, kept) = machine.disk.stop(losingPower: losingPower)
         if losingPower {
@@ -420,6 +422,7 @@ final class SimWorld {
         case .refilled: self.mark(.diskRefilled)
         case .clock(_, _, let ahead): if ahead != nil { self.mark(.clockNamed) }
         case .changed(let change): self.nodes[index].life?.redis?.service.onChange(change)
+        case .collecting(let marks): self.nodes[index].life?.redis?.service.onCollecting(marks)
         case .expired(let names): self.nodes[index].life?.redis?.service.onExpired(names)
         case .member, .normal, .left, .drained, .slow, .diskFull, .accessMode, .user: break
         }

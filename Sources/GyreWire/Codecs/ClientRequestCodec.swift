@@ -26,6 +26,7 @@ extension ClientRequest {
         static let access: UInt8 = 13
         static let login: UInt8 = 14
         static let getJournal: UInt8 = 15
+        static let transact: UInt8 = 0x21
     }
 
     /// Appends the kind, then what belongs to it.
@@ -91,6 +92,9 @@ extension ClientRequest {
         case .access(let request):
             buffer.writeInteger(Kind.access)
             try request.encode(into: &buffer)
+        case .transact(let commit):
+            buffer.writeInteger(Kind.transact)
+            try commit.encode(into: &buffer)
         case .login(let name, let secret):
             buffer.writeInteger(Kind.login)
             name.encode(into: &buffer)
@@ -132,6 +136,7 @@ extension ClientRequest {
             self = .admin(.moment(after: date))
         case Kind.clear: self = .admin(.clear(try ClearRequest(decoding: &buffer)))
         case Kind.access: self = .admin(.access(try AccessRequest(decoding: &buffer)))
+        case Kind.transact: self = .admin(.transact(try ClientCommit(decoding: &buffer)))
         case Kind.login:
             let name = try UserName(decoding: &buffer)
             self = .admin(.login(name, secret: try buffer.readCounted(bytesMax: WireLimits.secretBytesMax)))

@@ -30,6 +30,7 @@ extension PeerMessage {
         case .listed: .listed
         case .traced: .traced
         case .lock: .lock
+        case .transaction: .transaction
         case .clocks: .clocks
         case .tombstones: .tombstones
         case .access: .access
@@ -93,6 +94,9 @@ extension PeerMessage {
             buffer.writeCounted(channel)
             buffer.writeCounted(message)
         case .lock(let message): message.encode(into: &buffer)
+        case .transaction(let id, let message):
+            id.encode(into: &buffer)
+            message.encode(into: &buffer)
         case .tombstones(let message): try message.encode(into: &buffer)
         case .clocks(let wall, let hybrid):
             buffer.writeInteger(wall.milliseconds)
@@ -109,7 +113,9 @@ extension PeerMessage {
             .exchanged(let tag, _, _), .inspect(let tag, _), .inspected(let tag, _), .list(let tag, _),
             .listed(let tag, _):
             tag
-        case .membership, .repair, .buckets, .access, .ring, .published, .lock, .tombstones, .clocks, .traced: nil
+        case .membership, .repair, .buckets, .access, .ring, .published, .lock, .tombstones, .clocks, .traced,
+            .transaction:
+            nil
         }
     }
 
@@ -133,6 +139,8 @@ extension PeerMessage {
         case .published:
             let channel = try buffer.readCounted(bytesMax: WireLimits.frameBytesMax)
             self = .published(channel: channel, message: try buffer.readCounted(bytesMax: WireLimits.frameBytesMax))
+        case .transaction:
+            self = try .transaction(TransactionID(decoding: &buffer), TransactionMessage(decoding: &buffer))
         case .lock: self = .lock(try LockMessage(decoding: &buffer))
         case .tombstones: self = .tombstones(try TombstoneMessage(decoding: &buffer))
         case .clocks:
@@ -195,7 +203,7 @@ extension PeerMessage {
         case .list: return .list(tag: tag, try ListQuestion(decoding: &buffer))
         case .listed: return .listed(tag: tag, try ListAnswer(decoding: &buffer))
         case .hello, .helloReply, .clientRequest, .clientResponse, .membership, .repair, .buckets, .ring, .traced,
-            .lock, .clocks, .tombstones, .access, .published:
+            .lock, .clocks, .tombstones, .access, .published, .transaction:
             throw .invalid(field: "peer message")
         }
     }

@@ -12,6 +12,7 @@ extension TombstoneMessage {
         static let quiet: UInt8 = 5
         static let drop: UInt8 = 6
         static let refused: UInt8 = 7
+        static let finishFor: UInt8 = 8
     }
 
     private var kind: UInt8 {
@@ -19,6 +20,7 @@ extension TombstoneMessage {
         case .list: Kind.list
         case .listed: Kind.listed
         case .finish: Kind.finish
+        case .finishFor: Kind.finishFor
         case .marker: Kind.marker
         case .quiet: Kind.quiet
         case .drop: Kind.drop
@@ -38,7 +40,7 @@ extension TombstoneMessage {
         case .listed(_, let marks, let last):
             try Self.encode(marks, into: &buffer)
             buffer.writeInteger(last.rawValue)
-        case .drop(_, let marks): try Self.encode(marks, into: &buffer)
+        case .drop(_, let marks), .finishFor(_, let marks): try Self.encode(marks, into: &buffer)
         case .finish, .marker, .quiet, .refused: break
         }
     }
@@ -64,6 +66,7 @@ extension TombstoneMessage {
             let marks = try Self.marks(&buffer)
             self = .listed(round: round, marks: marks, last: Token(rawValue: try buffer.readFixed()))
         case Kind.finish: self = .finish(round: round)
+        case Kind.finishFor: self = .finishFor(round: round, marks: try Self.marks(&buffer))
         case Kind.marker: self = .marker(round: round)
         case Kind.quiet: self = .quiet(round: round)
         case Kind.drop: self = .drop(round: round, marks: try Self.marks(&buffer))

@@ -62,6 +62,8 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case fetchTail = 0x3C
     /// `PeerMessage.behind`.
     case behind = 0x3D
+    /// `PeerMessage.transaction`; only where the handshake agreed on protocol version 10.
+    case transaction = 0x3E
 
     /// Whether the frame belongs to the handshake, and to nothing after it.
     package var isHandshake: Bool { self == .hello || self == .helloReply }
@@ -71,7 +73,7 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
         switch self {
         case .hello, .helloReply: WireLimits.handshakeFrameBytesMax
         case .replicate, .fetched, .forwarded, .hint, .exchange, .exchanged, .inspected, .traced, .clientResponse,
-            .access, .forward:
+            .access, .forward, .transaction:
             WireLimits.recordFrameBytesMax
         case .clientRequest: WireLimits.requestFrameBytesMax
         default: WireLimits.frameBytesMax

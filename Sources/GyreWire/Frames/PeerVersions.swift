@@ -15,6 +15,9 @@ extension PeerMessage {
             return .fetch(tag: tag, name: name, whole: false)
         case .lock where version < WireLimits.lockVersion, .clocks where version < WireLimits.lockVersion:
             return nil
+        case .transaction where version < FormatVersion.transactions.rawValue: return nil
+        case .tombstones(.finishFor(let round, _)) where version < FormatVersion.transactions.rawValue:
+            return Self.tombstones(.finish(round: round)).spoken(in: version)
         case .lock(.renew) where version < FormatVersion.renewals.rawValue: return nil
         case .tombstones where version < WireLimits.deletionVersion,
             .published where version < WireLimits.messageVersion:

@@ -66,7 +66,7 @@ extension StatusSummary {
             return table.lines
         }
         let whole = table(Self.columns, isShort: false)
-        let versions = [self.versions, self.deletions, self.openness].compactMap { $0 }
+        let versions = [self.versions, self.transactions, self.deletions, self.openness].compactMap { $0 }
         guard let width = StandardStreams.columns else {
             return whole + versions + [self.problems.isEmpty ? "healthy" : self.problems.joined(separator: "; ")]
         }

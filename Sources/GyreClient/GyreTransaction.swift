@@ -1,0 +1,147 @@
+import GyreBase
+import GyreCausality
+import GyreData
+import GyreMessages
+import NIOConcurrencyHelpers
+import NIOCore
+
+extension GyreClient {
+    /// Reads keys of any buckets, and writes all or nothing, as if no other transaction ran meanwhile.
+    ///
+    /// `body` takes no locks. If a key that it has read has changed by its end, it runs again, so it should have no other effects. It may see
+    /// values that do not fit together, but what it returns or throws then is discarded. When it throws, nothing is written.
+    /// - Parameters:
+    ///   - attempts: how often `body` runs at most.
+    ///   - timeout: that of each read and of the commit; nil for the client's default.
+    ///   - body: reads, decides and writes.
+    /// - Returns: what `body` returned in the attempt that was committed.
+    /// - Throws: what `body` throws, or `GyreError`: `exists` after a conflict in every attempt. Look at `mayHaveHappened` before doing it again.
+    public nonisolated(nonsending) func transaction<Value>(
+        attempts: Int = 32, timeout: Duration? = nil,
+        _ body: nonisolated(nonsending) (GyreTransaction) async throws -> Value
+    ) async throws -> Value {
+        for attempt in 0..<max(1, attempts) {
+            if attempt > 0 { try await Self.backOff(after: attempt) }
+            let transaction = GyreTransaction(self, timeout: timeout)
+            let value: Value
+            do { value = try await body(transaction) } catch {
+                if try await transaction.commit(withWrites: false) { throw error }
+                continue
+            }
+            if try await transaction.commit(withWrites: true) { return value }
+        }
+        throw GyreError(
+            .exists, "in every attempt others wrote a key that the transaction had read; nothing was changed",
+            try: "read fewer keys, or allow more attempts:")
+    }
+
+    /// Waits for a random time up to 4 ms, doubling to 256 ms, so that transactions in conflict do not come back together.
+    private static func backOff(after conflicts: Int) async throws(GyreError) {
+        let most: Int = 2_000 << min(conflicts, 7)
+        do { try await Task.sleep(for: .microseconds(Int.random(in: 0...most))) } catch {
+            throw GyreError.cancelled(mayHaveHappened: false)
+        }
+    }
+}
+
+/// One attempt of `GyreClient.transaction`. Its writes stay in the client until the commit. Safe from any thread.
+public final class GyreTransaction: Sendable {
+    private struct Key: Sendable {
+        var found: GetResult?
+        var read: ClientCommit.Read?
+        var write: ClientCommit.Write?
+    }
+
+    private let client: GyreClient
+    private let timeout: Duration?
+    /// Nil once the attempt has ended.
+    private let keys = NIOLockedValueBox<[ObjectName: Key]?>([:])
+
+    fileprivate init(_ client: GyreClient, timeout: Duration?) {
+        self.client = client
+        self.timeout = timeout
+    }
+
+    /// The value of a key, with the writes of this transaction; nil when there is none. Siblings are treated as by `GyreClient.get`.
+    public func get<Value: Decodable>(
+        bucket: String, key: String, as type: Value.Type, merge: ((Value, Value) -> Value)? = nil
+    ) async throws(GyreError) -> Value? {
+        let name = try GyreClient.name(bucket, key)
+        var known = try self.update(name) { _ in }
+        if known.read == nil, known.write == nil { known = try await self.fetch(name) }
+        guard let write = known.write else { return try known.found?.value(as: type, merge: merge) }
+        guard let bytes = write.value else { return nil }
+        let value: Value = try Sibling.decode(bytes, as: type)
+        return value
+    }
+
+    /// Stores `value` at the commit in place of all siblings, encoded as by `GyreClient.put`.
+    public func put<Value: Encodable>(
+        bucket: String, key: String, value: Value, contentType: String = "", metadata: [UserMetadata] = [],
+        timeToLive: Duration? = nil
+    ) throws(GyreError) {
+        let name = try GyreClient.name(bucket, key)
+        let encoded = try EncodedValue(value)
+        let stored = try GyreClient.metadata(contentType.isEmpty ? encoded.contentType : contentType, metadata)
+        let write = ClientCommit.Write(
+            name, value: encoded.bytes, metadata: stored,
+            timeToLiveMilliseconds: timeToLive.map { UInt64(max(1, $0.span.wholeMilliseconds)) })
+        try self.update(name) { $0.write = write }
+    }
+
+    /// Deletes the key at the commit.
+    public func delete(bucket: String, key: String) throws(GyreError) {
+        let name = try GyreClient.name(bucket, key)
+        try self.update(name) { $0.write = ClientCommit.Write(name, value: nil) }
+    }
+
+    private func fetch(_ name: ObjectName) async throws(GyreError) -> Key {
+        let (found, response) = try await self.client.getWithRecord(
+            name, GetOptions(reads: .quorum, timeout: self.timeout))
+        // The node compares the version of the head, which does not depend on the time.
+        guard let head = try? KeyState(response, name, at: WallTime(milliseconds: 0), isHead: true) else {
+            throw GyreClient.nonsense
+        }
+        return try self.update(name) { key in
+            // Concurrent gets of one key all show the read that is validated.
+            guard key.read == nil else { return }
+            key.found = found
+            key.read = ClientCommit.Read(name, version: head.version)
+        }
+    }
+
+    @discardableResult
+    private func update(_ name: ObjectName, _ change: (inout Key) -> Void) throws(GyreError) -> Key {
+        let result = self.keys.withLockedValue { keys -> Result<Key, GyreError> in
+            guard let count = keys?.count else { return .failure(GyreError(.badRequest, "the transaction has ended")) }
+            let known: Key? = keys?[name]
+            guard known != nil || count < TransactionLimits.keysMax else {
+                return .failure(
+                    GyreError(
+                        .tooLarge, "a transaction has at most \(count) keys", try: "split it", limit: UInt64(count)))
+            }
+            var key = known ?? Key()
+            change(&key)
+            keys?[name] = key
+            return .success(key)
+        }
+        return try result.get()
+    }
+
+    /// Ends the attempt; false after a conflict.
+    fileprivate func commit(withWrites: Bool) async throws(GyreError) -> Bool {
+        let all: [ObjectName: Key]? = self.keys.withLockedValue { $0.take() }
+        let keys: [Key] = (all ?? [:]).sorted { $0.key < $1.key }.map { $0.value }
+        let commit = ClientCommit(
+            reads: keys.compactMap { $0.read }, writes: withWrites ? keys.compactMap { $0.write } : [])
+        guard !commit.reads.isEmpty || !commit.writes.isEmpty else { return true }
+        do throws(GyreError) {
+            let response = try await self.client.call(.admin(.transact(commit)), timeout: self.timeout)
+            guard case .stored = response else { throw GyreClient.nonsense }
+            return true
+        } catch {
+            guard error.code == .exists else { throw error }
+            return false
+        }
+    }
+}

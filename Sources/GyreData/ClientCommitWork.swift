@@ -1,0 +1,88 @@
+import GyreBase
+import GyreCausality
+package import GyreMessages
+import NIOCore
+
+extension Executor {
+    /// Runs a client's commit. The reply is `stored`, `exists` for a conflict, or another failure.
+    package func commit(_ commit: ClientCommit, then: @escaping (ClientResponse) -> Void) {
+        if let failure = ClientCommitWork.objection(to: commit) { return then(.failed(failure)) }
+        self.run(ClientCommitWork(commit, then: then), on: commit.names, [.exclusive, .atomic, .headOnly])
+    }
+}
+
+/// Validates the reads of an optimistic transaction under locks, and does its writes.
+private final class ClientCommitWork: Work {
+    private let commit: ClientCommit
+    private let reply: (ClientResponse) -> Void
+    private var hasConflict = false
+
+    init(_ commit: ClientCommit, then reply: @escaping (ClientResponse) -> Void) {
+        self.commit = commit
+        self.reply = reply
+    }
+
+    /// What is refused before any key is locked.
+    static func objection(to commit: ClientCommit) -> Failure? {
+        let count = Set(commit.names).count
+        guard count > 0 else { return .badRequest("a transaction needs a key") }
+        guard count <= TransactionLimits.keysMax else { return .tooLarge(limit: UInt64(TransactionLimits.keysMax)) }
+        for write in commit.writes {
+            guard let value = write.value else { continue }
+            guard value.readableBytes <= KeyState.valueBytesMax else {
+                return .tooLarge(limit: UInt64(KeyState.valueBytesMax))
+            }
+            let hasControls = write.metadata.fields.contains { $0.name.readableBytesView.first == 0 }
+            guard !hasControls, Collection.Kind(write.metadata) == nil else {
+                return .badRequest("the content type or a field of the metadata is reserved for the store")
+            }
+        }
+        return nil
+    }
+
+    func apply(to transaction: inout Transaction) -> Progress {
+        for read in self.commit.reads {
+            transaction.bind([read.name])
+            self.hasConflict = transaction.key.isChanged(since: read.version)
+            if self.hasConflict { return .done }
+        }
+        for write in self.commit.writes {
+            transaction.bind([write.name])
+            guard let value = write.value else {
+                transaction.key.remove()
+                transaction.notify(.generic, "del")
+                continue
+            }
+            let now = transaction.key.now
+            let expiry = write.timeToLiveMilliseconds.map { now + min($0, UInt64.max - now) }
+            do { try transaction.key.put(value, expiry: expiry, metadata: write.metadata) } catch { return .abandoned }
+            transaction.notify(.string, "set")
+            if expiry != nil { transaction.notify(.generic, "expire") }
+        }
+        return .done
+    }
+
+    func restart() { self.hasConflict = false }
+
+    func finish(_ error: ExecutionError?) {
+        if self.hasConflict { return self.reply(.failed(.exists)) }
+        if let error { return self.reply(.failed(Self.failure(for: error))) }
+        self.reply(.stored(context: VersionVector(), acks: 0, needed: 0))
+    }
+
+    /// A client sends the commit again after `overloaded`, so only errors without effect become that.
+    private static func failure(for error: ExecutionError) -> Failure {
+        switch error {
+        case .failed(let failure): failure
+        case .partial: .timeout
+        case .notRun, .lockLost, .busy: .overloaded
+        case .tooLarge: .tooLarge(limit: UInt64(TransactionLimits.bytesMax))
+        case .key(.corrupt): .corrupt
+        case .key, .abandoned: .badRequest("a key of the transaction cannot be written; nothing was changed")
+        case .notAtomic:
+            .badRequest(
+                "the transaction cannot be atomic while nodes run an older version or are down (see gyre status); nothing was changed"
+            )
+        }
+    }
+}

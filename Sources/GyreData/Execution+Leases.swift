@@ -1,0 +1,52 @@
+import GyreBase
+import GyreMessages
+
+/// Writing keys that are locked each by itself.
+extension Execution {
+    /// The node itself refuses the write of a lock that has run out.
+    func commitOnlyKey() {
+        let began = self.executor.store.instant
+        let isPut = self.transaction.keys[0].isChanged && self.transaction.keys[0].exists
+        self.executor.cache.write(self.transaction.keys[0], self.locks[0].id) { error in
+            // A put that is done unlocks its key.
+            if isPut, error == nil { self.locks = [] }
+            let isSlow = error != nil && self.executor.store.instant.since(began) >= Self.slowFailure
+            let refused = isSlow ? self.queue?.waiting.takeAll() ?? [] : []
+            self.end(error)
+            for job in refused { job.work.finish(.notRun) }
+        }
+    }
+
+    func commitInStages() {
+        let stages = self.transaction.stages
+        if stages.joined().contains(where: { self.transaction.keys[$0].isTooLarge() }) {
+            return self.end(.key(.collectionTooLarge))
+        }
+        // Also those of keys that were only read: all must have been locked at one moment.
+        let least = stages.isEmpty ? .zero : Self.renewInterval
+        guard self.locks.allSatisfy({ self.executor.store.leaseLeft(of: $0.id) > least }) else { return self.retry() }
+        self.write(stages[...], hasWritten: false)
+    }
+
+    private func write(_ stages: ArraySlice<[Int]>, hasWritten: Bool) {
+        guard let stage = stages.first else { return self.end(nil) }
+        self.isCommitting = true
+        var (errors, hasWritten) = ([ExecutionError](), hasWritten)
+        Fanout.run(stage.count) { part, fanout in
+            let key = self.transaction.keys[stage[part]]
+            self.executor.cache.write(key, key.lock ?? self.executor.nextID()) { error in
+                self.forwardAt = self.executor.store.instant
+                if let error {
+                    errors.append(error)
+                    fanout.stop()
+                } else {
+                    hasWritten = true
+                }
+                fanout.end()
+            }
+        } finish: {
+            guard errors.isEmpty else { return self.end(.ofWrites(errors, hasWritten: hasWritten)) }
+            self.write(stages.dropFirst(), hasWritten: true)
+        }
+    }
+}

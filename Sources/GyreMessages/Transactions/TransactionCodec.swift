@@ -1,0 +1,268 @@
+package import GyreBase
+import GyreCausality
+package import NIOCore
+
+extension TransactionID {
+    /// Appends coordinator and number, 8 bytes each.
+    package func encode(into writer: inout ByteWriter) {
+        writer.writeInteger(self.coordinator.rawValue)
+        writer.writeInteger(self.number)
+    }
+
+    /// Reads what `encode` wrote.
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        self.init(coordinator: try reader.node(), number: try reader.readFixed())
+    }
+}
+
+extension TransactionMessage {
+    private enum Kind: UInt8 {
+        // On the wire; never renumber.
+        case lock = 1
+        case locked, refused, renew, release, check, prepare, yes, recover, promised, accept, accepted, outcome, done
+        case forget, probe, probed
+    }
+
+    private var kind: Kind {
+        switch self {
+        case .lock: .lock
+        case .locked: .locked
+        case .refused: .refused
+        case .renew: .renew
+        case .release: .release
+        case .check: .check
+        case .prepare: .prepare
+        case .yes: .yes
+        case .recover: .recover
+        case .promised: .promised
+        case .accept: .accept
+        case .accepted: .accepted
+        case .outcome: .outcome
+        case .done: .done
+        case .forget: .forget
+        case .probe: .probe
+        case .probed: .probed
+        }
+    }
+
+    /// Appends the kind, then the parts in the order of the declaration.
+    package func encode(into writer: inout ByteWriter) {
+        writer.writeInteger(self.kind.rawValue)
+        switch self {
+        case .refused, .renew, .release, .yes, .done, .forget: break
+        case .lock(let round, let keep, let names, let waits):
+            writer.writeInteger(round)
+            writer.writeInteger(keep)
+            writer.list(names) { $1.encode(into: &$0) }
+            writer.writeInteger(waits ? 1 : 0 as UInt8)
+        case .locked(let round, let count, let grant, let dot):
+            writer.writeInteger(round)
+            writer.writeInteger(count)
+            writer.writeInteger(grant)
+            writer.writeInteger(dot?.counter ?? 0)
+            if let dot { writer.writeInteger(dot.node.rawValue) }
+        case .check(let number), .probed(let number): writer.writeInteger(number)
+        case .prepare(let grant, let parties, let records):
+            writer.writeInteger(grant)
+            writer.put(parties)
+            writer.put(records)
+        case .recover(let parties, let ballot):
+            writer.put(parties)
+            writer.put(ballot)
+        case .promised(let ballot, let accepted):
+            writer.put(ballot)
+            writer.put(accepted)
+        case .accept(let parties, let proposal):
+            writer.put(parties)
+            writer.put(proposal)
+        case .accepted(let ballot): writer.put(ballot)
+        case .outcome(let outcome): writer.writeInteger(outcome.rawValue)
+        case .probe(let slots): writer.list(slots) { $0.writeInteger($1) }
+        }
+    }
+
+    /// Reads what `encode` wrote.
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        switch Kind(rawValue: try reader.readFixed()) {
+        case nil: throw .invalid(field: "transaction message")
+        case .lock:
+            self = try .lock(
+                round: reader.readFixed(), keep: reader.readFixed(), names: reader.names(), waits: reader.flag())
+        case .locked:
+            self = try .locked(
+                round: reader.readFixed(), count: reader.readFixed(), grant: reader.readFixed(), dot: reader.dot())
+        case .refused: self = .refused
+        case .renew: self = .renew
+        case .release: self = .release
+        case .check: self = try .check(grant: reader.readFixed())
+        case .prepare: self = try .prepare(grant: reader.readFixed(), reader.parties(), reader.records())
+        case .yes: self = .yes
+        case .recover: self = try .recover(reader.parties(), reader.ballot())
+        case .promised: self = try .promised(reader.ballot(), accepted: reader.proposal())
+        case .accept:
+            let parties = try reader.parties()
+            guard let proposal = try reader.proposal() else { throw .invalid(field: "proposal") }
+            self = .accept(parties, proposal)
+        case .accepted: self = try .accepted(reader.ballot())
+        case .outcome:
+            guard let outcome = try reader.outcome() else { throw .invalid(field: "outcome") }
+            self = .outcome(outcome)
+        case .done: self = .done
+        case .forget: self = .forget
+        case .probe: self = try .probe(reader.list { reader throws(DecodeError) in try reader.readFixed() })
+        case .probed: self = try .probed(microseconds: reader.readFixed())
+        }
+    }
+}
+
+extension TransactionRecord {
+    /// Which of the two records of a transaction it is.
+    package enum Kind: UInt8 {
+        // On disk; never renumber.
+        case entry = 1
+        case decision = 2
+
+        /// Where the record lies within its table: the transaction, then the kind.
+        package func key(of id: TransactionID) -> ByteBuffer {
+            var writer = ByteWriter(capacity: 17)
+            id.encode(into: &writer)
+            writer.writeInteger(self.rawValue)
+            return writer.finish()
+        }
+    }
+
+    private static let version: UInt8 = 1
+
+    /// Its kind.
+    package var kind: Kind { if case .entry = self { .entry } else { .decision } }
+
+    /// The version, the parts in the order of the declaration, and a hash of these bytes whose seed is the transaction's number.
+    package func value(of id: TransactionID) -> ByteBuffer {
+        var writer = ByteWriter(capacity: 256)
+        writer.writeInteger(Self.version)
+        switch self {
+        case .entry(let parties, let names, let records):
+            writer.put(parties)
+            writer.list(names) { $1.encode(into: &$0) }
+            writer.put(records)
+        case .decision(let parties, let promised, let accepted, let outcome):
+            writer.put(parties)
+            writer.put(promised)
+            writer.put(accepted)
+            writer.writeInteger(outcome?.rawValue ?? 0)
+        }
+        var value = writer.finish()
+        value.writeInteger(StableHash.xxh3(value, seed: id.number))
+        return value
+    }
+
+    /// Reads what `Kind.key` and `value` wrote.
+    package static func read(key: ByteBuffer, value: ByteBuffer) throws(DecodeError) -> (
+        id: TransactionID, record: TransactionRecord
+    ) {
+        var (key, reader) = (ByteReader(key), ByteReader(value))
+        let id = try TransactionID(decoding: &key)
+        guard try reader.readFixed(as: UInt8.self) == Self.version else { throw .invalid(field: "record version") }
+        let record: TransactionRecord
+        switch Kind(rawValue: try key.readFixed()) {
+        case .entry: record = try .entry(reader.parties(), names: reader.names(), records: reader.records())
+        case .decision:
+            record = try .decision(
+                reader.parties(), promised: reader.ballot(), accepted: reader.proposal(), outcome: reader.outcome())
+        case nil: throw .invalid(field: "transaction record")
+        }
+        let hash = reader.xxh3(ofLast: value.readableBytes - reader.readableBytes, seed: id.number)
+        guard try reader.readFixed(as: UInt64.self) == hash else { throw .checksumMismatch }
+        try reader.requireEnd()
+        return (id, record)
+    }
+}
+
+extension ByteWriter {
+    fileprivate mutating func list<Item>(_ items: [Item], _ write: (inout ByteWriter, Item) -> Void) {
+        self.writeVarint(UInt64(items.count))
+        for item in items { write(&self, item) }
+    }
+
+    fileprivate mutating func put(_ parties: Parties) {
+        self.list(parties.holders) { $0.writeInteger($1.rawValue) }
+        self.list(parties.deciders) { $0.writeInteger($1.rawValue) }
+    }
+
+    fileprivate mutating func put(_ records: [NamedRecord]) {
+        self.list(records) {
+            $1.name.encode(into: &$0)
+            $0.writeCounted($1.record)
+        }
+    }
+
+    fileprivate mutating func put(_ ballot: Ballot) {
+        self.writeInteger(ballot.round)
+        self.writeInteger(ballot.nonce)
+    }
+
+    fileprivate mutating func put(_ proposal: Proposal?) {
+        self.writeInteger(proposal?.outcome.rawValue ?? 0)
+        if let proposal { self.put(proposal.ballot) }
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func list<Item>(_ read: (inout ByteReader) throws(DecodeError) -> Item) throws(DecodeError)
+        -> [Item]
+    {
+        let (count, most) = (try self.readVarint(), UInt64(TransactionLimits.keysMax))
+        guard count <= most else { throw .tooMany(count: count, countMax: most) }
+        var items: [Item] = []
+        for _ in 0..<count { items.append(try read(&self)) }
+        return items
+    }
+
+    fileprivate mutating func flag() throws(DecodeError) -> Bool {
+        let byte = try self.readFixed(as: UInt8.self)
+        guard byte <= 1 else { throw .invalid(field: "flag") }
+        return byte == 1
+    }
+
+    fileprivate mutating func node() throws(DecodeError) -> NodeID {
+        let value = try self.readFixed(as: UInt64.self)
+        guard value != 0 else { throw .invalid(field: "node") }
+        return NodeID(rawValue: value)
+    }
+
+    fileprivate mutating func dot() throws(DecodeError) -> Dot? {
+        let counter = try self.readFixed(as: UInt64.self)
+        return counter == 0 ? nil : Dot(node: try self.node(), counter: counter)
+    }
+
+    fileprivate mutating func names() throws(DecodeError) -> [ObjectName] {
+        try self.list { reader throws(DecodeError) in try ObjectName(decoding: &reader) }
+    }
+
+    fileprivate mutating func records() throws(DecodeError) -> [NamedRecord] {
+        try self.list { reader throws(DecodeError) in
+            try NamedRecord(
+                name: ObjectName(decoding: &reader), record: reader.readCounted(bytesMax: TransactionLimits.bytesMax))
+        }
+    }
+
+    fileprivate mutating func parties() throws(DecodeError) -> Parties {
+        let holders = try self.list { reader throws(DecodeError) in try reader.node() }
+        return Parties(holders: holders, deciders: try self.list { reader throws(DecodeError) in try reader.node() })
+    }
+
+    fileprivate mutating func ballot() throws(DecodeError) -> Ballot {
+        try Ballot(round: self.readFixed(), nonce: self.readFixed())
+    }
+
+    fileprivate mutating func outcome() throws(DecodeError) -> TransactionOutcome? {
+        let byte = try self.readFixed(as: UInt8.self)
+        guard byte <= TransactionOutcome.abort.rawValue else { throw .invalid(field: "outcome") }
+        return TransactionOutcome(rawValue: byte)
+    }
+
+    fileprivate mutating func proposal() throws(DecodeError) -> Proposal? {
+        guard let outcome = try self.outcome() else { return nil }
+        return Proposal(outcome, try self.ballot())
+    }
+}

@@ -1,0 +1,36 @@
+import GyreBase
+import GyreMembership
+
+/// Connections to peers that open and close.
+extension Node {
+    mutating func onPeerUp(_ node: NodeID, _ address: PeerAddress, random: inout SeededRandom) {
+        if self.peers.connected.contains(node) {
+            self.keepFromResending(to: node)
+        } else {
+            self.peers.connected.append(node)
+        }
+        self.peers.quiet.forget(node)
+        self.greetWithClocks(node)
+        if !self.locks.releasesOwed.isEmpty { self.sendReleasesOwed(to: node) }
+        self.ringChange.witnesses[node] = nil
+        self.withMembership { membership, now, out in
+            membership.onPeerUp(node, address: address, at: now, random: &random, into: &out)
+        }
+        self.greetWithBuckets(node)
+        self.greetWithAccess(node)
+        self.tellRing(to: node, wantsRest: true)
+        self.interruptTombstones(by: node)
+    }
+
+    mutating func onPeerDown(_ node: NodeID, random: inout SeededRandom) {
+        self.peers.connected.removeAll { $0 == node }
+        self.peers.unheard.removeAll { $0 == node }
+        self.ringChange.witnesses[node] = nil
+        self.ringChange.versions[node] = nil
+        self.withMembership { membership, now, out in
+            membership.onPeerDown(node, at: now, random: &random, into: &out)
+        }
+        self.giveUpOn(node)
+        self.interruptTombstones(by: node)
+    }
+}

@@ -1,0 +1,112 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// The coordinator's side of a commit: records, votes, the proposal, and hints for owners that took no part.
+extension Node {
+    mutating func commit(_ own: Coordination, _ writes: [WriteRequest]) {
+        do { for write in writes { try self.makeRecord(of: write, in: own) } } catch { return self.abort(own, error) }
+        guard own.isCarried(by: { own.holder($0) != nil }) else { return self.failForOwners(own) }
+        if let first = own.keys.first(where: { $0.record != nil })?.replicas {
+            own.parties = Parties(holders: own.holders.map(\.node), deciders: first.readPlaces.map(first.node))
+        }
+        own.phase = .voting
+        own.deadline = self.now.instant.advanced(by: Self.waitMost).advanced(by: own.transferTime * 2)
+        guard !own.holders.isEmpty else { return self.end(own, .transacted) }
+        for holder in own.holders {
+            let records = holder.places.compactMap { place in
+                own.keys[place].record.map { NamedRecord(name: own.keys[place].name, record: $0) }
+            }
+            let grant = holder.grant ?? 0
+            self.ask(holder, own, own.parties.map { .prepare(grant: grant, $0, records) } ?? .check(grant: grant))
+        }
+    }
+
+    /// Applies a write to what all holders have, under the dot of one of them. That one has issued no other dot for the key since it was read.
+    private mutating func makeRecord(of write: WriteRequest, in own: Coordination) throws(Failure) {
+        guard let place = own.places[write.name], let read = own.keys[place].read else {
+            throw .badRequest("a transaction writes a key that it has not read")
+        }
+        if let failure = self.refusal(of: write) { throw failure }
+        let replicas = own.keys[place].replicas
+        let needed = self.needed(by: .write(write), write.name)?.all ?? self.options.quorum.writes
+        let got = replicas.count(self.reachablePlaces(replicas))
+        guard got >= needed else { throw .unavailable(needed: UInt8(needed), got: UInt8(got)) }
+        own.keys[place].least = max(own.keys[place].least, needed)
+        var update = Update.delete(seen: write.seen)
+        if case .put(var put) = write {
+            let holders = replicas.readPlaces.compactMap { own.holder(replicas.node(at: $0)) }.filter { $0.dot != nil }
+            guard let author = holders.first(where: { $0.node == self.me }) ?? holders.first, let dot = author.dot
+            else { throw .diskFull }
+            if !own.authors.contains(author.node) { own.authors.append(author.node) }
+            put.time = put.time ?? HybridTime(afterReading: read.latest, at: self.now.wall)
+            put.metadata = Counter.carrying(read.record, in: put.metadata, seen: put.seen, at: read.at)
+            update = self.update(for: put, dot)
+        }
+        // Fails where the author's lock has ended, and a later dot of it was read.
+        guard let record = RecordRules.updated(read.record, update, name: write.name) else { throw .exists }
+        own.keys[place].record = record
+        own.bytes += record.readableBytes
+        guard own.bytes <= TransactionLimits.bytesMax else {
+            throw .tooLarge(limit: UInt64(TransactionLimits.bytesMax))
+        }
+    }
+
+    mutating func onYes(_ own: Coordination, from node: NodeID) {
+        guard [.voting, .deciding, .committed].contains(own.phase), let holder = own.holder(node), !holder.hasVoted
+        else { return }
+        (holder.hasVoted, holder.question) = (true, nil)
+        if own.phase == .committed { return self.hintMissing(own) }
+        if own.phase == .deciding, let parties = own.parties, parties.deciders.contains(node) {
+            self.tell(node, own.id, .accept(parties, .first))
+        }
+        guard own.phase == .voting, own.isCarried(by: { own.holder($0)?.hasVoted ?? false }) else { return }
+        guard let parties = own.parties else {
+            self.letGo(own)
+            return self.end(own, .transacted)
+        }
+        (own.phase, own.deadline) = (.deciding, self.now.instant.advanced(by: Self.waitMost))
+        self.proposeCommit(of: own.id, parties, to: parties.deciders.filter { own.holder($0)?.hasVoted ?? false })
+    }
+
+    mutating func onDecided(_ own: Coordination, _ outcome: TransactionOutcome) {
+        switch (own.phase, outcome) {
+        case (.voting, .abort): self.abort(own, .exists)
+        case (.deciding, .abort):
+            // It may be that of a recovery which came after a commit was forgotten.
+            self.end(own, .failed(.unknown(needed: UInt8(self.options.quorum.majority), got: 0)))
+        case (.deciding, .commit):
+            self.counters.transactionsCommitted += 1
+            (own.phase, own.lookAt) = (.committed, self.now.instant)
+            own.deadline = self.now.instant.advanced(by: self.options.lateWriteTimeout).advanced(by: own.transferTime)
+            self.reply(own, .transacted)
+            self.hintMissing(own)
+        default: break
+        }
+    }
+
+    /// Keeps the next piece of the records for owners that have not prepared them, once no vote is waited for.
+    mutating func hintMissing(_ own: Coordination) {
+        let areAllIn = own.holders.allSatisfy(\.hasVoted)
+        if areAllIn, own.passed.isEmpty { return self.end(own, .transacted) }
+        guard areAllIn || self.now.instant >= own.deadline, self.diskWork.count < self.options.inFlightMax / 2 else {
+            return
+        }
+        for key in own.keys.suffix(TransactionState.pieceMax) {
+            guard let record = key.record else { continue }
+            for node in key.replicas.owners where own.holder(node)?.hasVoted != true {
+                if node == self.me {
+                    self.repair(key.name, at: node, with: record)
+                } else if Siblings.isTail(record) {
+                    self.owe(key.name, to: node)
+                } else {
+                    self.keepHint(for: node, key.name, record)
+                }
+            }
+        }
+        own.keys.removeLast(min(own.keys.count, TransactionState.pieceMax))
+        if own.keys.isEmpty { self.end(own, .transacted) }
+    }
+}

@@ -1,0 +1,252 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// An owner's side of a transaction: locks, the prepared entry, and the merge of its records.
+extension Node {
+    /// The most keys that are locked here at a time.
+    private static let lockedMax = 16 * TransactionLimits.keysMax
+    /// Locks that nobody waits for end after their coordinator was silent for so long.
+    private static let idleMost = TimeSpan.seconds(10)
+
+    mutating func participate(in id: TransactionID, _ phase: Participation.Phase) -> Participation {
+        let part = Participation(id, grant: self.transactions.nextTag(), phase, at: self.now.instant)
+        self.transactions.parts[id] = part
+        if phase != .unlocked { self.transactions.underWay.insert(part.grant) }
+        return part
+    }
+
+    /// Nobody else finishes a transaction while its coordinator is at work.
+    func noteCoordinator(of part: Participation) {
+        part.heardAt = self.now.instant
+        part.recoverAt = max(part.recoverAt, self.now.instant.advanced(by: Attempt.delay))
+    }
+
+    // MARK: - Locking
+
+    mutating func onLock(_ part: Participation, _ round: UInt32, keep: Int, _ names: [ObjectName], waits: Bool) {
+        guard part.phase == .locking else {
+            if round > part.round { self.tell(part.id.coordinator, part.id, .refused) }
+            return
+        }
+        self.noteCoordinator(of: part)
+        guard round > part.round else {
+            if let answer = part.answer { return self.tell(part.id.coordinator, part.id, answer) }
+            let first = part.wanted.first.flatMap { self.locks.grants.holder(of: $0) }
+            if first?.isOverdue(at: self.now.instant) ?? false { self.refuse(part) }
+            return
+        }
+        guard !self.draining, self.now.instant >= self.locks.from, keep <= part.names.count, !part.isInLine,
+            keep + names.count <= TransactionLimits.keysMax, self.locks.grants.count < Self.lockedMax,
+            !names.contains(where: { self.isRebuilding($0.token) || self.isForeign($0.token) })
+        else { return self.refuse(part) }
+        self.releaseLocks(of: part, from: keep)
+        (part.round, part.answer, part.wanted, part.mayWait) = (round, nil, names[...], waits)
+        self.takeLocks(part)
+    }
+
+    /// Takes the wanted locks in order, as far as it can.
+    mutating func takeLocks(_ part: Participation) {
+        guard part.phase == .locking, !part.isInLine else { return }
+        while let name = part.wanted.first, part.mayWait || self.locks.grants.isSoonFree(name) {
+            part.mayWait = false
+            switch self.locks.grants.ask(part.lock, for: name).0 {
+            case .granted: part.names.append(part.wanted.removeFirst())
+            case .refused: return self.refuse(part)
+            case .waits:
+                part.isInLine = true
+                return
+            }
+        }
+        part.wanted = []
+        // The transaction's dot claims all earlier ones of this node, so its reads must find them.
+        self.awaitWrites(for: part, includingMerges: false)
+    }
+
+    /// It has come to the front of a line.
+    mutating func onGranted(_ part: Participation) {
+        guard part.isInLine else { return }
+        part.isInLine = false
+        part.names.append(part.wanted.removeFirst())
+        self.transactions.granted.append(part)
+        self.transactions.hasWork = true
+    }
+
+    /// Goes on when the disk has done the writes of its keys that were begun.
+    private mutating func awaitWrites(for part: Participation, includingMerges: Bool) {
+        let grants = self.locks.grants
+        var (puts, merges) = ([Int](), [Int]())
+        self.puts.indices(into: &puts) { $0.stored == nil && grants.holder(of: $0.name) === part }
+        if includingMerges { self.diskWork.indices(into: &merges) { $0.changed.flatMap(grants.holder) === part } }
+        for index in puts { self.wait(for: self.puts.tag(index), part) }
+        for index in merges { self.wait(for: self.diskWork.tag(index), part) }
+        self.proceed(part)
+    }
+
+    private mutating func wait(for tag: UInt64, _ part: Participation) {
+        part.pending += 1
+        self.transactions.awaited[tag, default: []].append(part)
+    }
+
+    /// The disk has answered a request, for which transactions may wait.
+    mutating func noteStored(_ tag: UInt64) {
+        for part in self.transactions.awaited.removeValue(forKey: tag) ?? [] {
+            part.pending -= 1
+            self.proceed(part)
+        }
+    }
+
+    /// Takes the next step of its phase, unless the disk has to answer first.
+    private mutating func proceed(_ part: Participation) {
+        guard part.pending == 0 else { return }
+        guard part.rest.isEmpty else { return self.askDisk(part) }
+        switch part.phase {
+        case .locking:
+            guard let dot = self.dots.issue() else { return self.refuse(part) }
+            let answer = TransactionMessage.locked(
+                round: part.round, count: UInt32(part.names.count), grant: part.grant, dot: self.disk.isFull ? nil : dot
+            )
+            part.answer = answer
+            self.tell(part.id.coordinator, part.id, answer)
+        case .checking: self.writeEntry(part)
+        case .merging: self.unlock(part)
+        case .prepared, .unlocked: break
+        }
+    }
+
+    /// Not through `store`, where these requests would wait for their own transaction.
+    private mutating func askDisk(_ part: Participation) {
+        let isCheck = part.phase == .checking
+        for one in part.rest.prefix(TransactionState.pieceMax) {
+            let tag = self.diskTag(.transaction(isCheck ? .check(part, one) : .merge(one.name)))
+            self.wait(for: tag.rawValue, part)
+            self.effects.append(
+                .store(isCheck ? .read(tag, one.name, .tail(after: .start)) : .merge(tag, one.name, record: one.record))
+            )
+        }
+        part.rest = part.rest.dropFirst(TransactionState.pieceMax)
+    }
+
+    // MARK: - Preparing
+
+    mutating func onPrepare(_ part: Participation, _ parties: Parties, _ records: [NamedRecord]) {
+        self.noteCoordinator(of: part)
+        switch part.phase {
+        case .locking: break
+        case .checking: return
+        case .prepared, .merging: return self.tellWhenDurable(part.id.coordinator, part.id, .yes)
+        case .unlocked: return self.tell(part.id.coordinator, part.id, .refused)
+        }
+        guard part.answer != nil, self.transactions.preparedBytes < self.options.recordBytesMax,
+            records.allSatisfy({ self.hasRoom(for: $0.record) && self.locks.grants.holder(of: $0.name) === part })
+        else { return self.refuse(part) }
+        (part.phase, part.parties, part.since) = (.checking, parties, self.now.instant)
+        self.keep(records, in: part)
+        part.rest = records.filter { Siblings.isTail($0.record) }[...]
+        if part.rest.isEmpty { self.proceed(part) } else { self.awaitWrites(for: part, includingMerges: true) }
+    }
+
+    /// From now on reads of these keys wait.
+    mutating func keep(_ records: [NamedRecord], in part: Participation) {
+        part.records = records
+        for one in records {
+            self.transactions.prepared[one.name] = (part, one.record)
+            self.transactions.preparedBytes += one.bytes
+            self.transactions.recent.note(one.name, open: 1, at: self.now.instant)
+        }
+    }
+
+    private mutating func writeEntry(_ part: Participation) {
+        guard let parties = part.parties else { return }
+        part.phase = .prepared
+        self.log(.entry(parties, names: part.names, records: part.records), of: part.id)
+        if parties.all == [part.id.coordinator] {
+            // Nobody else has a say, so the entry and the decision are one write.
+            part.accepted = .first
+            self.logDecision(of: part)
+        }
+        self.tellWhenDurable(part.id.coordinator, part.id, .yes)
+        if let outcome = part.outcome { self.apply(outcome, to: part) }
+    }
+
+    // MARK: - The end
+
+    mutating func apply(_ outcome: TransactionOutcome, to part: Participation) {
+        switch (part.phase, outcome) {
+        case (.prepared, .commit):
+            (part.phase, part.rest, part.isBypassed) = (.merging, part.records[...], false)
+            for one in part.records { self.observe(one.record) }
+            self.proceed(part)
+        case (.checking, .commit), (.merging, _): break
+        case (.locking, _), (.unlocked, _), (_, .abort): self.unlock(part)
+        }
+    }
+
+    /// Ends locks that are not prepared, and tells their coordinator.
+    mutating func refuse(_ part: Participation) {
+        self.unlock(part)
+        self.tell(part.id.coordinator, part.id, .refused)
+    }
+
+    /// Ends all locks that are not prepared: the dots that came with them must not be used any more.
+    mutating func refuseUnprepared() {
+        for part in self.transactions.parts.values.sorted(by: { $0.id < $1.id }) where part.phase == .locking {
+            self.refuse(part)
+        }
+    }
+
+    mutating func expireLocks(of part: Participation) {
+        let silence = self.now.instant.since(part.heardAt)
+        guard part.phase == .locking, part.id.coordinator != self.me, silence >= TransactionState.silenceMost else {
+            return
+        }
+        let isWanted = !part.writes.isEmpty || part.names.contains { self.locks.grants.isWanted($0) }
+        if isWanted || silence >= Self.idleMost { self.refuse(part) }
+    }
+
+    /// Ends its locks and its entry. The removal reaches the disk before any later entry of these keys does.
+    mutating func unlock(_ part: Participation) {
+        if part.phase == .prepared || part.phase == .merging {
+            self.logRemoval(.entry, of: part.id)
+            if part.outcome != nil { self.logDecision(of: part) }
+            self.transactions.log.ended.append(part.grant)
+        } else if part.phase != .unlocked {
+            self.transactions.underWay.remove(part.grant)
+        }
+        for one in part.records {
+            self.transactions.prepared[one.name] = nil
+            self.transactions.preparedBytes -= one.bytes
+            self.transactions.recent.note(one.name, open: -1, at: self.now.instant)
+        }
+        if part.isInLine { part.names += part.wanted.prefix(1) }
+        (part.phase, part.records, part.rest, part.wanted, part.isInLine) = (.unlocked, [], [], [], false)
+        self.resumeDiskRequests(of: part)
+        self.releaseLocks(of: part, from: 0)
+        for node in part.askers { self.tellWhenDurable(node, part.id, .done) }
+        part.askers = []
+        if part.parties == nil { self.transactions.parts[part.id] = nil }
+        self.transactions.hasWork = true
+    }
+
+    private mutating func releaseLocks(of part: Participation, from place: Int) {
+        guard place < part.names.count else { return }
+        let names = part.names[place...]
+        part.names.removeSubrange(place...)
+        for name in names { self.endGrant(part.id.number, of: part.id.coordinator, for: name) }
+        self.resumeWrites(of: part)
+    }
+}
+
+extension DiskWork {
+    /// The object whose record it may change.
+    fileprivate var changed: ObjectName? {
+        switch self {
+        case .merge(_, _, let name, _), .readRepair(let name), .heal(let name), .exchange(.merge(_, let name, _)),
+            .served(.merge(_, let name)), .deletion(.collect(let name)):
+            name
+        default: nil
+        }
+    }
+}

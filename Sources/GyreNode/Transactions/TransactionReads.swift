@@ -1,0 +1,61 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// Reading a key of a transaction from all its holders, as a `LockOperation` without grants of its own.
+extension Node {
+    /// Of a longer record the values are not kept until the commit.
+    private static let keptBytesMax = 1_024
+
+    mutating func read(_ get: GetRequest, in own: Coordination, _ target: ReplyTarget) {
+        guard own.phase == .locked, let place = own.places[get.name] else {
+            return self.answer(target, .failed(.exists))
+        }
+        var operation = LockOperation(
+            id: RequestID(client: own.id.number, sequence: self.transactions.nextTag()), name: get.name, target: target,
+            put: nil,
+            wish: ReadOptions(headOnly: get.headOnly, journal: get.journal), waits: false,
+            needs: self.needed(by: .get(get), get.name) ?? (self.options.quorum.reads, 0), began: self.now.instant,
+            deadline: self.now.instant.advanced(by: Self.waitMost), trace: nil)
+        operation.transaction = own
+        operation.readers = own.keys[place].replicas.owners.filter { own.holder($0) != nil }
+        if let mine = operation.readers.firstIndex(of: self.me) { operation.readers.swapAt(0, mine) }
+        self.readLocked(self.locks.place(operation))
+    }
+
+    /// Whether a holder's answer is waited for no longer.
+    mutating func passesBy(_ node: NodeID, reading index: Int, in own: Coordination) -> Bool {
+        let now = self.now.instant
+        guard own.holder(node) != nil, self.peers.quiet.silence(of: node, at: now) < QuietPeers.most else {
+            return true
+        }
+        guard self.locks[index].hasWaited(TransactionState.silenceMost, at: now), self.locks[index].shortage == nil,
+            self.locks[index].answers.count(where: { $0 == nil }) * 2 < self.locks[index].readers.count
+        else { return false }
+        return own.isCarried { $0 != node && own.holder($0) != nil }
+    }
+
+    /// A holder that was not read cannot vouch for the key. False where that ends the transaction.
+    mutating func keepReaders(_ index: Int, in own: Coordination) -> Bool {
+        for (node, answer) in zip(self.locks[index].readers, self.locks[index].answers) where answer?.isReading != true
+        {
+            self.passBy(node, in: own)
+        }
+        return own.phase == .locked
+    }
+
+    /// Keeps what the record of a write is made from.
+    mutating func noteRead(_ index: Int, in own: Coordination) {
+        guard let place = own.places[self.locks[index].name] else { return }
+        var record = self.locks[index].read.record
+        if record.readableBytes > Self.keptBytesMax, let siblings = try? Siblings(encoded: record) {
+            let versions = zip(siblings.versions, siblings.withoutValues().versions).map {
+                Counter.number($0.value) == nil ? $1 : $0
+            }
+            record = Siblings(context: siblings.context, sorted: versions).encoded
+        }
+        own.keys[place].read = (record, self.locks[index].read.at, self.locks[index].latest)
+    }
+}

@@ -1,0 +1,263 @@
+package import GyreBase
+import GyreCausality
+import GyreMembership
+import GyreMessages
+import GyreRing
+import GyreStorage
+import NIOCore
+
+/// Transactions within the node: when they are atomic, and how requests, messages, time and the disk reach them.
+extension Node {
+    /// How long a request waits for a cluster that is being founded.
+    private static let earlyMost = TimeSpan.seconds(9)
+
+    /// Whether a transaction on these keys is atomic or refused. If not, its keys have to be written one by one.
+    package mutating func commitsAtomically(_ names: [ObjectName]) -> Bool {
+        guard self.expectsTransactions else { return false }
+        if self.otherRing == nil, self.ring.members.allSatisfy({ self.isReachable($0.node) }) { return true }
+        for name in names where self.allowsFallbacks(in: name.bucket) {
+            let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: false)
+            guard replicas.suffices(replicas.reachablePlaces { self.membership.isAlive($0) }, overlap: 0) else {
+                return false
+            }
+        }
+        return true
+    }
+
+    /// Whether they are enabled, or will be in a moment.
+    private var expectsTransactions: Bool {
+        self.transactions.isEnabled || self.membership.me.diskFormat >= .transactions
+            || self.membership.members.allSatisfy {
+                $0.state == .removed || $0.format >= .transactions && $0.liveness != .dead
+            }
+    }
+
+    /// The own disk's format is enough: this node refuses older peers from then on, and a holder raises its own before it prepares. So a
+    /// newcomer that dies early turns nothing off.
+    mutating func enableTransactions() {
+        // Owners that this node has not met may run an older program.
+        guard !self.transactions.isEnabled, self.isFormed,
+            self.ring.members.allSatisfy({ self.membership.record(of: $0.node) != nil })
+        else { return }
+        self.transactions.isEnabled = self.mayWrite(.transactions) || self.membership.me.diskFormat >= .transactions
+    }
+
+    /// When this node last took part in fixing the moment of a flush.
+    package var lastFlush: Instant? { self.transactions.flushedAt }
+
+    // MARK: - Inputs
+
+    /// The executor asks.
+    mutating func onTransactionRequest(_ request: TransactionRequest, _ target: ReplyTarget, deadline: Instant? = nil) {
+        switch request {
+        case .begin(let id, let names):
+            self.enableTransactions()
+            let hasWaited = deadline != nil
+            let deadline = deadline ?? self.now.instant.advanced(by: Self.earlyMost)
+            if self.isNoMember && !self.isForming || self.now.instant >= deadline {
+                self.answer(target, .failed(.notMember))
+            } else if self.inFlight >= self.options.inFlightMax {
+                self.counters.overloaded += 1
+                self.answer(target, .failed(.overloaded))
+            } else if self.transactions.isEnabled {
+                self.beginTransaction(id, names, target)
+            } else if self.expectsTransactions || !hasWaited {
+                self.transactions.early.append((request, target, deadline))
+            } else {
+                self.answer(target, .failed(.exists))
+            }
+        case .extend(let id, let names):
+            if let own = self.takeUp(id, target) { self.lock(names, for: own, waits: false) }
+        case .commit(let id, let writes):
+            if let own = self.takeUp(id, target) { self.commit(own, writes) }
+        case .confirm(let names, let since): self.beginProbe(names, since: since, target)
+        }
+    }
+
+    private mutating func takeUp(_ id: RequestID, _ target: ReplyTarget) -> Coordination? {
+        guard let own = self.transactions.requests[id], own.phase == .locked else {
+            self.answer(target, .failed(.exists))
+            return nil
+        }
+        own.target = target
+        return own
+    }
+
+    /// A node says something, which may be this one.
+    mutating func onTransaction(from node: NodeID, _ id: TransactionID, _ message: TransactionMessage) {
+        let own = id.coordinator == self.me ? self.transactions.coordinated[id.number] : nil
+        let part = self.transactions.parts[id]
+        switch message {
+        case .lock(let round, let keep, let names, let waits):
+            self.onLock(part ?? self.participate(in: id, .locking), round, keep: Int(keep), names, waits: waits)
+        case .locked(let round, let count, let grant, let dot):
+            guard let own, let holder = own.holder(node) else { return self.tell(node, id, .release) }
+            self.onLocked(own, at: holder, round, count: Int(count), grant, dot)
+        case .refused: if let own { self.passBy(node, in: own) }
+        case .renew: if let part { self.noteCoordinator(of: part) }
+        case .release: if let part, part.phase == .locking { self.unlock(part) }
+        case .check(let grant): self.tell(node, id, part?.grant == grant && part?.phase == .locking ? .yes : .refused)
+        case .prepare(let grant, let parties, let records):
+            guard let part, part.grant == grant else { return self.tell(node, id, .refused) }
+            self.onPrepare(part, parties, records)
+        case .yes: if let own { self.onYes(own, from: node) }
+        case .recover(let parties, let ballot):
+            self.onRecover(part ?? self.participate(in: id, .unlocked), from: node, parties, ballot)
+        case .promised(let ballot, let accepted): if let part { self.onPromised(part, from: node, ballot, accepted) }
+        case .accept(let parties, let proposal):
+            // Without the entry this node may have forgotten an abort.
+            guard proposal.ballot > .zero || part?.phase == .prepared || part?.outcome != nil else { return }
+            self.onAccept(part ?? self.participate(in: id, .unlocked), from: node, parties, proposal)
+        case .accepted(let ballot): if let part { self.onAccepted(part, from: node, ballot) }
+        case .outcome(let outcome):
+            if let own { self.onDecided(own, outcome) }
+            if let part { self.onOutcome(part, outcome, from: node) } else { self.tellWhenDurable(node, id, .done) }
+        case .done: if let part { self.onDone(part, from: node) }
+        case .forget: if let part, part.phase != .merging { self.forget(part) }
+        case .probe(let slots):
+            self.tell(node, id, .probed(microseconds: self.transactions.recent.age(of: slots, at: self.now.instant)))
+        case .probed(let microseconds): self.onProbed(id.number, from: node, microseconds)
+        }
+    }
+
+    /// Time passes.
+    mutating func continueTransactions(random: inout SeededRandom) {
+        self.enableTransactions()
+        let (early, now) = (self.transactions.early, self.now.instant)
+        self.transactions.early = []
+        for (request, target, deadline) in early { self.onTransactionRequest(request, target, deadline: deadline) }
+        for own in self.transactions.coordinated.values.filter({ now >= $0.lookAt }).sorted(by: { $0.id < $1.id }) {
+            self.continueCoordinating(own)
+        }
+        let due = self.transactions.parts.values.filter { now >= $0.recoverAt || now.since($0.since) >= Attempt.delay }
+        for part in due.sorted(by: { $0.id < $1.id }) {
+            self.expireWaiting(for: part)
+            self.expireLocks(of: part)
+            if now >= part.recoverAt { self.recover(part, random: &random) }
+        }
+        self.expireProbes()
+        self.openGates()
+        self.writeLog()
+    }
+
+    /// `node` can no longer be reached.
+    mutating func failTransactions(at node: NodeID) {
+        for own in self.transactions.coordinated.values.sorted(by: { $0.id < $1.id }) { self.passBy(node, in: own) }
+        for part in self.transactions.parts.values.filter({ $0.id.coordinator == node }).sorted(by: { $0.id < $1.id }) {
+            if part.phase == .locking { self.unlock(part) } else { part.recoverAt = self.now.instant }
+        }
+    }
+
+    /// Does what was left for the end of the step, so that no handler runs within another.
+    mutating func settleTransactions() {
+        while self.transactions.hasWork {
+            let (inbox, granted) = (self.transactions.inbox, self.transactions.granted)
+            (self.transactions.inbox, self.transactions.granted, self.transactions.hasWork) = ([], [], false)
+            for part in granted { self.takeLocks(part) }
+            for (_, id, message) in inbox { self.onTransaction(from: self.me, id, message) }
+        }
+        self.openGates()
+        if self.transactions.log.isUrgent { self.writeLog() }
+    }
+
+    // MARK: - Messages and the disk
+
+    mutating func tell(_ node: NodeID, _ id: TransactionID, _ message: TransactionMessage) {
+        guard node == self.me else { return self.send(node, .transaction(id, message)) }
+        self.transactions.inbox.append((node, id, message))
+        self.transactions.hasWork = true
+    }
+
+    /// Says something once the disk has all that was logged until now.
+    mutating func tellWhenDurable(_ node: NodeID, _ id: TransactionID, _ message: TransactionMessage) {
+        self.transactions.log.letters.append((node, id, message))
+        if message != .done { (self.transactions.log.isUrgent, self.transactions.hasWork) = (true, true) }
+    }
+
+    mutating func log(_ record: TransactionRecord, of id: TransactionID) {
+        if !self.transactions.isEnabled {
+            self.withMembership { membership, _, out in membership.keep(.transactions, into: &out) }
+        }
+        self.transactions.log.changes.append((record.kind.key(of: id), record.value(of: id)))
+    }
+
+    mutating func logRemoval(_ kind: TransactionRecord.Kind, of id: TransactionID) {
+        self.transactions.log.changes.append((kind.key(of: id), nil))
+    }
+
+    private mutating func writeLog() {
+        guard !self.transactions.log.isEmpty else { return }
+        let log = self.transactions.log
+        self.transactions.log = TransactionLog()
+        let tag = self.diskTag(.transaction(.log(log)))
+        self.store(.transactions(tag, log.changes))
+    }
+
+    /// The disk has answered.
+    mutating func onTransactionWork(_ work: TransactionWork, _ outcome: StorageOutcome) {
+        switch work {
+        case .log(let log):
+            self.transactions.underWay.subtract(log.ended)
+            for (node, id, message) in log.letters { self.tell(node, id, message) }
+        case .check(let part, let tail):
+            guard part.phase == .checking else { return }
+            if case .record(let held, _) = outcome, RecordRules.fits(tail.record, onto: held, name: tail.name) {
+                return
+            }
+            self.refuse(part)
+        case .merge(let name): _ = self.replicateOutcome(outcome, name)
+        }
+    }
+
+    /// Takes up what an earlier life has left on the disk.
+    mutating func recoverTransactions(_ records: [(id: TransactionID, record: TransactionRecord)]) {
+        for (id, record) in records {
+            let part =
+                self.transactions.parts[id] ?? self.participate(in: id, record.kind == .entry ? .prepared : .unlocked)
+            part.recoverAt = self.now.instant
+            switch record {
+            case .entry(let parties, let names, let records):
+                (part.parties, part.names) = (parties, names)
+                for name in names { _ = self.locks.grants.ask(part.lock, for: name) }
+                self.keep(records, in: part)
+            case .decision(let parties, let promised, let accepted, let outcome):
+                (part.parties, part.promised, part.accepted) = (parties, promised, accepted)
+                (part.outcome, part.hasDecision) = (outcome, true)
+            }
+        }
+    }
+
+    /// What `gyre status` is told.
+    var transactionFigures: [StatusReport.Counter] {
+        let open = self.transactions.parts.values.filter { $0.phase == .prepared }.sorted {
+            ($0.since, $0.id) < ($1.since, $1.id)
+        }
+        var figures = [
+            StatusReport.Counter(name: StatusReport.transactionsOpen, value: UInt64(open.count)),
+            StatusReport.Counter(name: StatusReport.transactionsOff, value: self.expectsTransactions ? 0 : 1),
+        ]
+        for part in open.prefix(8) where self.now.instant.since(part.since) > .seconds(2) {
+            guard let voters = part.parties.map({ self.voters(of: $0).nodes }) else { continue }
+            let away = voters.filter { !self.answers($0) }
+            let silent = part.attempt.map { attempt in voters.filter { !attempt.answered.contains($0) } }
+            for node in (away.isEmpty ? silent ?? [part.id.coordinator] : away).prefix(Quorum.replicasMax) {
+                figures.append(
+                    StatusReport.Counter(
+                        name: "\(StatusReport.transactionWaits)\(hexadecimal(part.id.number))_\(node)",
+                        value: UInt64(self.now.instant.since(part.since).wholeMilliseconds)))
+            }
+        }
+        return figures
+    }
+
+    /// Whether `node` is connected, and has not let anybody wait in silence.
+    func answers(_ node: NodeID) -> Bool {
+        self.isReachable(node)
+            && self.peers.quiet.silence(of: node, at: self.now.instant) < TransactionState.silenceMost
+    }
+}
+
+extension ClientResponse {
+    /// The success of a `TransactionRequest`.
+    static var transacted: ClientResponse { .stored(context: VersionVector(), acks: 0, needed: 0) }
+}

@@ -1,0 +1,153 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// A plain write of a key that a transaction has locked.
+struct WaitingWrite {
+    let write: WriteRequest
+    let target: ReplyTarget
+    let deadline: Instant
+}
+
+/// A question about many keys, which waits for the transactions that were here when it came.
+struct Gate {
+    enum Question {
+        case list(ListQuestion, NodeID, tag: UInt64)
+        case exchange(ExchangeQuestion, partition: Int, ExchangeAsker)
+    }
+
+    let question: Question
+    let parts: [Participation]
+    let deadline: Instant
+}
+
+/// What waits at an owner for transactions: plain reads and writes, listings, and comparisons.
+extension Node {
+    // MARK: - Writes
+
+    /// Lets a write wait that this node would coordinate; false where it may begin.
+    mutating func waitsForTransaction(_ write: WriteRequest, _ admission: Admission) -> Bool {
+        guard let part = self.locks.grants.holder(of: write.name),
+            !self.transactions.isResuming || part.phase != .locking
+        else { return false }
+        guard part.isBypassed else {
+            part.writes.append(WaitingWrite(write: write, target: admission.target, deadline: admission.deadline))
+            self.transactions.writesWaiting += 1
+            return true
+        }
+        // A later dot of its author would claim the prepared one, and a tail needs the record beneath it.
+        guard let record = self.transactions.prepared[write.name]?.record,
+            let siblings = try? Siblings(encoded: record),
+            siblings.hasTail || siblings.versions.first?.dot.node == self.dots.author
+        else { return false }
+        self.forward(
+            .write(write), admission.target, replicas: admission.replicas, needed: UInt8(admission.needed),
+            deadline: admission.deadline)
+        return true
+    }
+
+    /// Begins the writes that need not wait any longer, before the next transaction in line reads their keys.
+    mutating func resumeWrites(of part: Participation) {
+        let writes = part.writes
+        part.writes = []
+        for one in writes {
+            let left = one.deadline.since(self.now.instant)
+            if left > .zero, !part.isBypassed, self.locks.grants.holder(of: one.write.name) === part {
+                part.writes.append(one)
+                continue
+            }
+            self.transactions.writesWaiting -= 1
+            guard left > .zero else {
+                self.counters.timeouts += 1
+                self.answer(one.target, .failed(.unavailable(needed: UInt8(self.options.quorum.writes), got: 0)))
+                continue
+            }
+            self.transactions.isResuming = true
+            self.onRequest(.write(one.write), one.target, timeout: left)
+            self.transactions.isResuming = false
+        }
+    }
+
+    // MARK: - The disk
+
+    /// Holds back a read of a prepared key, and a change of the record beneath a prepared tail; false for any other request.
+    mutating func waitsForTransaction(_ request: StorageRequest) -> Bool {
+        switch request {
+        case .read(_, let name, _):
+            guard let part = self.transactions.prepared[name]?.part, !part.isBypassed else { return false }
+            part.diskRequests.append(request)
+        case .merge(_, let name, _, _), .collect(_, let name, _, _):
+            guard let (part, record) = self.transactions.prepared[name], Siblings.isTail(record) else { return false }
+            part.diskRequests.append(request)
+        default: return false
+        }
+        return true
+    }
+
+    mutating func resumeDiskRequests(of part: Participation) {
+        let requests = part.diskRequests
+        part.diskRequests = []
+        for request in requests {
+            if request.isRead || part.phase == .unlocked {
+                self.store(request)
+            } else {
+                self.onDiskWork(request.tag.rawValue, .refused(.prepared))
+            }
+        }
+    }
+
+    /// Ends waits that are past their deadline, and all waits for a transaction whose deciders are away.
+    mutating func expireWaiting(for part: Participation) {
+        if part.phase == .prepared, part.isOverdue(at: self.now.instant),
+            let voters = part.parties.map({ self.voters(of: $0) })
+        {
+            let isBypassed = voters.nodes.count(where: { self.answers($0) }) < voters.needed
+            if isBypassed, !part.isBypassed { self.counters.transactionsBypassed += 1 }
+            part.isBypassed = isBypassed
+            if isBypassed { self.resumeDiskRequests(of: part) }
+        }
+        self.resumeWrites(of: part)
+    }
+
+    // MARK: - Ranges
+
+    /// Answers a question about these tokens when the transactions are over that have prepared one of them. A node that compares may be filling its
+    /// disk, so it waits for mere locks too.
+    mutating func answerAfterTransactions(_ question: Gate.Question, about tokens: ClosedRange<Token>) {
+        let isStrict = if case .exchange(_, _, .node) = question { true } else { false }
+        let parts = self.transactions.parts.values.filter { part in
+            isStrict
+                ? part.names.contains { tokens.contains($0.token) }
+                : !part.isBypassed && part.records.contains { tokens.contains($0.name.token) }
+        }
+        guard !parts.isEmpty else { return self.answer(question, isLate: false) }
+        guard self.inFlight < self.options.inFlightMax else { return self.answer(question, isLate: true) }
+        self.transactions.gates.append(
+            Gate(question: question, parts: parts, deadline: self.now.instant.advanced(by: QuietPeers.most)))
+    }
+
+    mutating func openGates() {
+        let gates = self.transactions.gates
+        self.transactions.gates = []
+        for gate in gates {
+            let isOpen = gate.parts.allSatisfy { $0.phase == .unlocked }
+            // One that merges is committed, and about to end.
+            if isOpen || self.now.instant >= gate.deadline && !gate.parts.contains(where: { $0.phase == .merging }) {
+                self.answer(gate.question, isLate: !isOpen)
+            } else {
+                self.transactions.gates.append(gate)
+            }
+        }
+    }
+
+    private mutating func answer(_ question: Gate.Question, isLate: Bool) {
+        switch question {
+        case .list(let question, let node, let tag): self.look(question, for: node, tag)
+        case .exchange(let question, let partition, let asker):
+            if isLate, case .node = asker { return self.answer(asker, .overloaded) }
+            self.answer(question, of: partition, asker)
+        }
+    }
+}

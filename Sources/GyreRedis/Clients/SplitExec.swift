@@ -1,0 +1,72 @@
+import GyreBase
+import GyreData
+import GyreMessages
+
+/// An `EXEC` without `WATCH` that is too large for one transaction. Libraries wrap whole pipelines in `MULTI`, so it runs as several, in order.
+final class SplitExec {
+    /// The most commands of one part, which keeps its locks short.
+    private static let commandsMax = 2_048
+    /// A part for which the node has no room is tried again after this pause, so many times.
+    private static let (pause, triesMax) = (TimeSpan.milliseconds(50), 200)
+
+    private let parts: [Batch.Part]
+    private let service: RedisService
+    private let done: (Result<[Reply], Batch.Refusal>) -> Void
+    private var replies: [Reply] = []
+    private var reservation: Reservation
+    private var size: Int
+    private var tries = 0
+
+    private init(
+        _ parts: [Batch.Part], _ service: RedisService, _ done: @escaping (Result<[Reply], Batch.Refusal>) -> Void
+    ) {
+        (self.parts, self.service, self.done) = (parts, service, done)
+        self.size = min(Self.commandsMax, parts.count / 2)
+        self.reservation = Reservation(in: service.memory)
+    }
+
+    /// Runs a batch, and where that is too large and may be split, its parts.
+    static func run(_ batch: Batch, _ service: RedisService, done: @escaping (Result<[Reply], Batch.Refusal>) -> Void) {
+        batch.run { result in
+            guard case .failure(let refusal) = result, refusal.cause == .tooLarge, batch.watch == nil,
+                batch.parts.count > 1
+            else { return done(result) }
+            service.host.count(.split)
+            service.outliving += 1
+            SplitExec(batch.parts, service, done).runNext()
+        }
+    }
+
+    private func runNext() {
+        let parts = Array(self.parts[self.replies.count...].prefix(self.size))
+        guard !parts.isEmpty else { return self.end(.success(self.replies)) }
+        Batch(parts, self.service).run { result in
+            switch result {
+            case .success(let replies):
+                self.replies += replies
+                self.reservation.bytes += replies.reduce(0) { $0 + $1.bytesExpected }
+                self.tries = 0
+            case .failure(let refusal) where refusal.cause == .tooLarge && parts.count > 1: self.size = parts.count / 2
+            case .failure(let refusal) where refusal.cause == .failed(.overloaded) && self.tries < Self.triesMax:
+                self.tries += 1
+            case .failure(let refusal):
+                guard !self.replies.isEmpty else { return self.end(result) }
+                self.replies += Array(repeating: refusal.reply, count: parts.count)
+                self.replies += Array(repeating: .earlierWriteFailed, count: self.parts.count - self.replies.count)
+            }
+            self.service.host.schedule(after: self.tries == 0 ? .zero : Self.pause, self.runNext)
+        }
+    }
+
+    private func end(_ result: Result<[Reply], Batch.Refusal>) {
+        self.service.outliving -= 1
+        self.reservation.bytes = 0
+        self.done(result)
+    }
+}
+
+extension Reply {
+    /// That of a command in an `EXEC` that is more than one transaction.
+    static let earlierWriteFailed = Reply.error(
+        "UNAVAILABLE an earlier write of this transaction failed; this command was not run")
+}

@@ -1,0 +1,76 @@
+import GyreBase
+import GyreCausality
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// What was there under the keys that a client watches. Filled in by the reads that `WATCH` causes, while its client goes on.
+final class Watch {
+    private let all: Watches
+    private(set) var names: Set<ObjectName> = []
+    fileprivate var versions: [ObjectName: KeyVersion] = [:]
+    /// Whether a `WATCH` was refused, or a key is known to have changed. `EXEC` must not run then.
+    var isBroken = false
+    /// What it takes in memory.
+    private(set) var keptBytes = 0
+
+    init(_ all: Watches) {
+        self.all = all
+        all.open[ObjectIdentifier(self)] = Watches.Entry(watch: self)
+    }
+
+    deinit { self.all.open[ObjectIdentifier(self)] = nil }
+
+    /// Adds keys, and returns those that are new.
+    func add(_ keys: [ByteBuffer], in bucket: ByteBuffer) throws -> [ObjectName] {
+        let wasBroken = self.isBroken
+        self.isBroken = true
+        let new = Set(try keys.map { try Database.name(bucket, $0) }).subtracting(self.names).sorted()
+        guard self.names.count + new.count <= TransactionLimits.keysMax else {
+            throw ReplyError("ERR at most \(TransactionLimits.keysMax) keys can be watched")
+        }
+        self.names.formUnion(new)
+        self.keptBytes += new.reduce(0) { $0 + $1.key.readableBytes + Reservation.itemBytes }
+        self.isBroken = wasBroken
+        return new
+    }
+
+    /// `WATCH` or a later read has found these keys. All must find the same: reads of a pipeline run side by side, and reads without a lock may go
+    /// back in time, so the watched value can be there at `EXEC` although the client has read another one.
+    func observe(_ keys: [KeyState]) {
+        for key in keys where self.names.contains(key.name) {
+            let earlier = self.versions[key.name] ?? key.version
+            // A value may have lost a sibling, whereas a tombstone may have been collected.
+            if key.isChanged(since: earlier) || key.stamp != nil && key.version != earlier { self.isBroken = true }
+            self.versions[key.name] = earlier
+        }
+    }
+
+    /// Whether one of the watched keys, which are all among `keys`, is not known to be as it was.
+    func isChanged(_ keys: [KeyState]) -> Bool {
+        self.isBroken
+            || keys.contains {
+                self.names.contains($0.name) && self.versions[$0.name].map($0.isChanged(since:)) ?? true
+            }
+    }
+}
+
+/// The watches of all clients of a node.
+final class Watches {
+    fileprivate struct Entry { unowned let watch: Watch }
+
+    fileprivate var open: [ObjectIdentifier: Entry] = [:]
+
+    /// These tombstones are about to go. One that a watch has not seen is the last sign that its missing key was set and deleted again.
+    func onCollecting(_ marks: [TombstoneMark]) {
+        guard !self.open.isEmpty else { return }
+        let digests = Dictionary(marks.map { ($0.token, $0.digest) }) { first, _ in first }
+        for entry in self.open.values {
+            for (name, version) in entry.watch.versions {
+                guard let digest = digests[name.token] else { continue }
+                let seen = Siblings(context: version.context, sorted: []).encoded
+                if digest != Siblings.hash(seen, seed: name.token.rawValue) { entry.watch.isBroken = true }
+            }
+        }
+    }
+}

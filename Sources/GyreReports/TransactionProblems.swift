@@ -1,0 +1,43 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+
+extension StatusSummary {
+    /// Transactions that stay undecided, each once, with the deciders that any node waits for.
+    static func openTransactions(_ rows: [Row]) -> [String] {
+        var deciders: [String: Set<String>] = [:]
+        var ages: [String: UInt64] = [:]
+        let members = MemberProblems(rows, replicas: 0)
+        for counter in rows.compactMap(\.report).flatMap(\.counters)
+        where counter.name.hasPrefix(StatusReport.transactionWaits) {
+            let parts = counter.name.dropFirst(StatusReport.transactionWaits.count).split(separator: "_")
+            guard parts.count == 2 else { continue }
+            let (id, node) = (String(parts[0]), String(parts[1]))
+            let row = rows.first { $0.record.node.description == node }
+            deciders[id, default: []].insert(row.map { members.argument(for: $0.record) } ?? node)
+            ages[id] = max(ages[id] ?? 0, counter.value)
+        }
+        return deciders.keys.sorted().map { id -> String in
+            let names = deciders[id, default: []].sorted()
+            let seconds = ages[id, default: 0] / 1_000
+            let (them, name) = names.count == 1 ? ("it", names[0]) : ("them", "NAME")
+            return
+                "transaction \(id) has been open for \(seconds)s and waits for \(names.joined(separator: ", ")): start \(them), "
+                + "or if gone for good gyre remove \(name) or gyre replace \(name) --with NEW, and the remaining nodes decide it"
+        }
+    }
+
+    /// Why transactions are not atomic yet; nil when they are. Every upgrade passes through this, so it is no problem for monitoring.
+    package var transactions: String? {
+        let counters = self.rows.compactMap(\.report).flatMap(\.counters)
+        guard counters.contains(where: { $0.name == StatusReport.transactionsOff && $0.value > 0 }) else { return nil }
+        let members = self.rows.filter { $0.state != "removed" }
+        let old = members.filter { $0.record.format < FormatVersion.transactions }
+        let down = members.filter { !$0.isUp && $0.record.diskFormat < FormatVersion.transactions }
+        var steps: [String] = []
+        if !old.isEmpty { steps.append("upgrade " + old.map(\.record.name).joined(separator: ", ")) }
+        if !down.isEmpty { steps.append("start " + down.map(\.record.name).joined(separator: ", ")) }
+        let advice = steps.isEmpty ? "the nodes are about to turn them on" : steps.joined(separator: " and ")
+        return "transactions over several keys are not atomic yet: \(advice)"
+    }
+}

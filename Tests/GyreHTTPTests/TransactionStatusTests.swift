@@ -1,0 +1,50 @@
+import GyreBase
+import GyreClient
+import GyreMembership
+import GyreMessages
+import GyreReports
+import Testing
+
+@Suite struct TransactionStatusTests {
+    /// Three nodes that all report `counters`; the other arguments are about n3.
+    private func summary(_ counters: [String: UInt64], format: FormatVersion = .transactions, isDown: Bool = false)
+        -> StatusSummary
+    {
+        let members = (UInt64(1)...3).map { number -> MemberView in
+            var record = MemberRecord(
+                node: NodeID(rawValue: number), name: "n\(number)", address: PeerAddress(host: "10.0.0.1", port: 7_400),
+                state: .normal)
+            record.note(format: number == 3 ? format : .transactions, disk: .first)
+            if number == 3, isDown { record.liveness = .dead }
+            return MemberView(record: record, ownedSlots: 64)
+        }
+        let named = counters.map { StatusReport.Counter(name: $0.key, value: $0.value) }
+        let reports = members.prefix(isDown ? 2 : 3).map { member in
+            StatusReport(
+                me: member.record.node, cluster: "gyre", members: members, partitionCount: 64, replicas: 3,
+                ringEpoch: 1,
+                ringHash: 7, keys: 0, diskBytes: 0, counters: named)
+        }
+        return StatusSummary(ClusterStatus(reports: reports))
+    }
+
+    @Test func anOpenTransactionIsOneProblemWithAllItsDeciders() {
+        let prefix = StatusReport.transactionWaits + "00000000000000ab_"
+        let summary = self.summary(["\(prefix)\(NodeID(rawValue: 2))": 5_100, "\(prefix)\(NodeID(rawValue: 3))": 5_100])
+        let text =
+            "transaction 00000000000000ab has been open for 5s and waits for n2, n3: start them, "
+            + "or if gone for good gyre remove NAME or gyre replace NAME --with NEW, and the remaining nodes decide it"
+        #expect(summary.problems == [text])
+        #expect(self.summary([StatusReport.transactionsOpen: 4]).problems.isEmpty)
+    }
+
+    @Test func aNoteNamesTheNodesThatAtomicTransactionsWaitFor() {
+        let words = "transactions over several keys are not atomic yet: "
+        let mixed = self.summary([StatusReport.transactionsOff: 1], format: .subscriptionCounts)
+        #expect(mixed.transactions == words + "upgrade n3")
+        #expect(mixed.problems.isEmpty)
+        #expect(mixed.versions?.hasSuffix(", but there is no way back once the last node is upgraded") == true)
+        #expect(self.summary([StatusReport.transactionsOff: 1], isDown: true).transactions == words + "start n3")
+        #expect(self.summary([StatusReport.transactionsOff: 0]).transactions == nil)
+    }
+}

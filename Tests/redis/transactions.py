@@ -1,0 +1,236 @@
+"""Transactions and scripts over several keys are atomic and isolated, with clients at each of three nodes.
+
+usage: transactions.py GYRE [NAME…]
+"""
+
+import collections
+import contextlib
+import random
+import re
+import signal
+import sys
+import threading
+import time
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+from nodes import Error, is_error, run_tests, settle, together, until
+
+GYRE = sys.argv[1]
+KEYS_MAX = 16_384
+MOVE = "redis.call('decrby', KEYS[1], 7) return redis.call('incrby', KEYS[2], 7)"
+
+
+@contextlib.contextmanager
+def repeating(jobs):
+    """Each (node, job) has a client that does the job again and again, at least once. Gives the list of what they return."""
+    over, results = threading.Event(), []
+
+    def repeat(node, job):
+        with contextlib.closing(node.client()) as client:
+            while True:
+                results.append(job(client))
+                if over.is_set():
+                    return
+
+    with ThreadPoolExecutor(len(jobs)) as pool:
+        futures = [pool.submit(repeat, *pair) for pair in jobs]
+        try:
+            yield results
+        finally:
+            over.set()
+        for future in futures:
+            future.result()
+
+
+def total(values):
+    assert isinstance(values, list), values
+    return sum(int(value or 0) for value in values)
+
+
+def metric(node, name):
+    with urllib.request.urlopen(f"http://127.0.0.1:{node.ports['http']}/metrics", timeout=60) as page:
+        return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", page.read().decode(), re.MULTILINE)))
+
+
+def tally(replies):
+    """Short enough for a message, also of thousands."""
+    return collections.Counter(replies) if isinstance(replies, list) else replies
+
+
+def nobody_comes_between_the_commands_of_an_exec(nodes):
+    def collect(client):
+        reply = client.multi(["GET", "hits"], ["DEL", "hits"], ["INCR", "flushes"])
+        assert isinstance(reply, list), reply
+        return reply[0]
+
+    with (
+        repeating([(node, lambda client: int(client("INCR", "hits"))) for node in nodes]) as hits,
+        repeating([(node, collect) for node in nodes]) as collected,
+    ):
+        time.sleep(1)
+    client = nodes[0].client()
+    found = total([*collected, client("GET", "hits")])
+    assert found == len(hits), f"{found} of {len(hits)} increments were collected"
+    assert client("GET", "flushes") == str(len(collected))
+
+
+def no_reader_sees_half_of_a_script(nodes):
+    readers = [
+        lambda client: ("MGET", client("MGET", "a", "b")),
+        lambda client: ("EVAL_RO", client("EVAL_RO", "return {redis.call('get', KEYS[1]), redis.call('get', KEYS[2])}", 2, "a", "b")),
+        lambda client: ("EXEC", client.multi(["GET", "a"], ["GET", "b"])),
+    ]
+    with (
+        repeating([(node, lambda client: int(client("EVAL", MOVE, 2, "a", "b"))) for node in nodes]) as moves,
+        repeating([(node, reader) for node in nodes for reader in readers]) as reads,
+    ):
+        time.sleep(1.5)
+    halves = [way for way, values in reads if total(values)]
+    assert not halves, f"another sum in {tally(halves)} of {tally([way for way, _ in reads])}"
+    assert nodes[0].client()("MGET", "a", "b") == [str(-7 * len(moves)), str(7 * len(moves))]
+
+
+def unnamed_keys_are_isolated(nodes):
+    script = "redis.call('srem', ARGV[1], ARGV[2]) return redis.call('scard', ARGV[1])"
+    clients, seen = [node.client() for node in nodes], []
+    for key in (f"children:{number}" for number in range(20)):
+        assert clients[0]("SADD", key, 0, 1, 2) == 3
+        seen.append(together(*(partial(client, "EVAL", script, 1, f"child:{own}", key, own) for own, client in enumerate(clients))))
+    wrong = [counts for counts in seen if set(counts) != {0, 1, 2}]
+    assert not wrong, f"{len(wrong)} of {len(seen)} times not one after the other, such as {wrong[0]}"
+
+
+def watch_notices_a_key_that_came_and_went(nodes):
+    client = nodes[0].client()
+    for number, node in enumerate(nodes):
+        other, key = node.client(), f"fleeting:{number}"
+        # The second time the key is missing because it was deleted.
+        for _ in range(2):
+            assert client("WATCH", key) == "OK"
+            assert (other("SET", key, 1), other("DEL", key)) == ("OK", 1)
+            assert client.multi(["SET", "unnoticed", 1]) is None, f"a change through node {number + 1} was not noticed"
+        assert client("WATCH", key) == "OK"
+        assert client.multi(["GET", "unnoticed"], ["SET", key, 1]) == [None, "OK"], "an earlier deletion is no change"
+
+
+def listings_and_flushes_see_the_mset_before_them(nodes):
+    clients = [node.client() for node in nodes]
+    assert [client("SELECT", 5) for client in clients] == ["OK"] * 3
+    writer = clients[0]
+    for number, reader in enumerate(clients):
+        keys = []
+        for words in (["DBSIZE"], ["KEYS", "*"], ["FLUSHDB"]):
+            new = [f"listed:{number}:{words[0]}:{index}" for index in range(10)]
+            keys += new
+            assert writer("MSET", *(word for key in new for word in (key, 1))) == "OK"
+            reply = reader(*words)
+            wanted = {"DBSIZE": len(keys), "KEYS": sorted(keys), "FLUSHDB": "OK"}[words[0]]
+            assert (sorted(reply) if isinstance(reply, list) else reply) == wanted, (words, reply)
+        assert writer("EXISTS", *keys) == 0, "keys have outlived the flush"
+
+
+def half_of_a_script_never_stays(nodes, name, fault):
+    """Clients push to two to seven lists each, and out of step, so that one fault of their node meets scripts at all stages."""
+    script = "for _, key in ipairs(KEYS) do redis.call('rpush', key, 'x') end return 1"
+    groups = [tuple(f"{name}:{number}:{index}" for index in range(2 + number % 6)) for number in range(24)]
+    done, unsure = collections.Counter(), collections.Counter()
+
+    def push(group, client):
+        time.sleep(random.uniform(0, 0.01))
+        try:
+            reply = client("EVAL", script, len(group), *group)
+        except OSError:
+            reply = Error("UNKNOWN")
+            time.sleep(0.05)
+        done[group] += isinstance(reply, int)
+        unsure[group] += is_error(reply, ("UNKNOWN", "TIMEOUT"))
+
+    with repeating([(nodes[0], partial(push, group)) for group in groups]):
+        until(lambda: all(done[group] >= 3 for group in groups), "all clients are served")
+        fault()
+    for node in nodes[1:]:
+        values = read_locked(node, [key for group in groups for key in group])
+        halves = [group for group in groups if len({values[key] for key in group}) > 1]
+        assert not halves, f"half of a script stays in {len(halves)} of {len(groups)} groups"
+        for group in groups:
+            assert 0 <= values[group[0]] - done[group] <= unsure[group], (group, values[group[0]], done[group], unsure[group])
+    return values
+
+
+def read_locked(node, keys):
+    """The lengths of the lists, as soon as no transaction has them any more."""
+    script = "local all = {} for i, key in ipairs(KEYS) do all[i] = redis.call('llen', key) end return all"
+    client, replies = node.client(), []
+
+    def is_read():
+        replies.append(client("EVAL", script, len(keys), *keys))
+        return isinstance(replies[-1], list)
+
+    until(is_read, "the keys are free", 20)
+    return dict(zip(keys, replies[-1], strict=True))
+
+
+def a_pause_leaves_no_half(nodes):
+    def pause():
+        with nodes[0].paused():
+            time.sleep(2.2)
+
+    try:
+        half_of_a_script_never_stays(nodes, "paused", pause)
+    finally:
+        settle(GYRE, nodes)
+
+
+def a_kill_leaves_no_half(nodes):
+    try:
+        values = half_of_a_script_never_stays(nodes, "killed", lambda: nodes[0].stop(signal.SIGKILL))
+    finally:
+        if nodes[0].process.poll() is not None:
+            nodes[0].start()
+        settle(GYRE, nodes)
+    assert read_locked(nodes[0], list(values)) == values, "the node has brought back what the others had dropped"
+
+
+def a_transaction_has_16384_keys(nodes):
+    client, reader = nodes[0].client(), nodes[1].client()
+    keys = [f"most:{number}" for number in range(KEYS_MAX)]
+    assert (reply := client("WATCH", *keys)) == "OK", reply
+    assert (replies := tally(client.multi(*(["SET", key, "exec"] for key in keys)))) == {"OK": KEYS_MAX}, replies
+    # Each unnamed key takes round trips of its own, so only a few are.
+    script = "for _, keys in ipairs{KEYS, ARGV} do for _, k in ipairs(keys) do redis.call('append', k, ' script') end end"
+    assert (reply := client("EVAL", script, KEYS_MAX - 10, *keys)) is None, reply
+    assert (values := tally(reader("MGET", *keys))) == {"exec script": KEYS_MAX}, values
+
+
+def one_key_more_is_refused_without_effect(nodes):
+    client = nodes[0].client()
+    keys = [f"more:{number}" for number in range(KEYS_MAX + 1)]
+    script = "for _, keys in ipairs{KEYS, ARGV} do for _, k in ipairs(keys) do redis.call('set', k, 1) end end"
+    assert client("WATCH", keys[0]) == "OK"
+    replies = [client.multi(*(["SET", key, 1] for key in keys[1:]))]
+    replies += [client("EVAL", script, named, *keys) for named in (KEYS_MAX + 1, KEYS_MAX)]
+    for reply in replies:
+        assert is_error(reply, ("TOOLARGE", "EXECABORT", "ERR")), tally(reply)
+    assert nodes[1].client()("KEYS", "more:*") == []
+    assert nodes[1].client()("MSETNX", keys[0], 1, keys[-1], 1) == 1, "no lock is left"
+
+
+def a_larger_exec_runs_in_parts(nodes):
+    name, keys = "gyre_transactions_split_total", [f"part:{number}" for number in range(20_000)]
+    assert metric(nodes[0], name) == 0, "what fits into one transaction, or is refused, is not split"
+    replies = tally(nodes[0].client().multi(*(["HSET", key, "field", 1] for key in keys)))
+    assert replies == {1: len(keys)}, replies
+    assert set(nodes[1].client()("KEYS", "part:*")) == set(keys)
+    until(lambda: metric(nodes[0], name) > 0, f"{name} counts it", 10)
+
+
+TESTS = [
+    nobody_comes_between_the_commands_of_an_exec, no_reader_sees_half_of_a_script, unnamed_keys_are_isolated,
+    watch_notices_a_key_that_came_and_went, listings_and_flushes_see_the_mset_before_them, a_transaction_has_16384_keys,
+    one_key_more_is_refused_without_effect, a_larger_exec_runs_in_parts, a_pause_leaves_no_half, a_kill_leaves_no_half,
+]  # fmt: skip
+
+if __name__ == "__main__":
+    sys.exit(run_tests(GYRE, 3, TESTS, sys.argv[2:]))
