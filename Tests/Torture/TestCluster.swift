@@ -10,13 +10,15 @@ final class TestCluster {
     /// Data, output and logs of all nodes.
     let directory: String
     /// Where each node listens.
-    let addresses: [String]
+    private(set) var addresses: [String]
     /// Where each node serves Redis clients on 127.0.0.1; empty if they do not.
-    let redisPorts: [UInt16]
+    private(set) var redisPorts: [UInt16]
     /// Further words for `gyre serve`, from the next start on.
     var options: [String] = []
     private var processes: [ChildProcess?]
     private var commands = 0
+    /// Where one more node can listen.
+    private let spare: (address: String, redisPort: UInt16)
     /// Whether each node has a user and an address of its own, which `Network` needs.
     private let isApart: Bool
 
@@ -26,9 +28,12 @@ final class TestCluster {
         self.directory = NSTemporaryDirectory() + "gyre-torture-\(name)-\(getpid())"
         try FileManager.default.createDirectory(atPath: self.directory, withIntermediateDirectories: true)
         // In a network of its own nobody listens yet, and loopback is still down.
-        let ports = isApart ? (0..<2 * count).map { UInt16(20_000 + $0) } : try Self.freePorts(2 * count)
-        self.addresses = (0..<count).map { "\(isApart ? Network.host($0) : "127.0.0.1"):\(ports[$0])" }
+        let portCount = 2 * (count + 1)
+        let ports = isApart ? (0..<portCount).map { UInt16(20_000 + $0) } : try Self.freePorts(portCount)
+        let addresses: [String] = (0...count).map { "\(isApart ? Network.host($0) : "127.0.0.1"):\(ports[$0])" }
+        self.addresses = Array(addresses.prefix(count))
         self.redisPorts = speaksRedis ? Array(ports.suffix(count)) : []
+        self.spare = (addresses[count], ports[count + 1])
         self.isApart = isApart
         self.processes = Array(repeating: nil, count: count)
         guard isApart else { return }
@@ -36,6 +41,15 @@ final class TestCluster {
         let original = URL(fileURLWithPath: self.binary).resolvingSymlinksInPath().path
         try FileManager.default.copyItem(atPath: original, toPath: self.directory + "/gyre")
         chmod(self.directory, 0o1777)
+    }
+
+    /// Counts one more node, which is not started yet; its index.
+    func addSpare() -> Int {
+        precondition(!self.addresses.contains(self.spare.address), "there is one spare node")
+        self.addresses.append(self.spare.address)
+        if !self.redisPorts.isEmpty { self.redisPorts.append(self.spare.redisPort) }
+        self.processes.append(nil)
+        return self.addresses.count - 1
     }
 
     /// What people call node `index`.

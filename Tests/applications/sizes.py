@@ -70,6 +70,45 @@ def bullmq_due_together():
     asyncio.run(use())
 
 
+def bullmq_flows():
+    """The last child to end finds its parent's set of children empty, under a key that its script does not name."""
+    from bullmq import FlowProducer, Worker
+
+    count, queues = 100, [f"children{number}" for number in range(len(ports))]
+
+    async def use():
+        ran, ended = [], []
+        meetings = [asyncio.Barrier(len(queues)) for _ in range(count)]
+
+        async def child(job, _):
+            # The children of one parent end at the same moment, each at another node.
+            await meetings[job.data["number"]].wait()
+            ended.append(job.id)
+            return job.data["number"]
+
+        async def parent(job, _):
+            ran.append((job.data["number"], list((await job.getChildrenValues()).values())))
+
+        producer = FlowProducer(patient[0]["connection"])
+        for number in range(count):
+            children = [{"name": "child", "queueName": queue, "data": {"number": number}} for queue in queues]
+            await producer.add({"name": "parent", "queueName": "parents", "data": {"number": number}, "children": children})
+        workers = [Worker(queue, child, dict(options)) for queue, options in zip(queues, patient, strict=True)]
+        workers += [Worker("parents", parent, dict(options)) for options in patient]
+        progress, deadline = 0, time.monotonic() + 15
+        while len(ran) < count and time.monotonic() < deadline:
+            await asyncio.sleep(0.1)
+            if len(ran) + len(ended) > progress:
+                progress, deadline = len(ran) + len(ended), time.monotonic() + 15
+        for worker in workers:
+            await worker.close(force=len(ran) < count)
+        await producer.close()
+        assert len(ran) == count, f"{len(ran)} of {count} parents have run, after {len(ended)} children"
+        assert sorted(ran) == [(number, [number] * len(queues)) for number in range(count)]
+
+    asyncio.run(use())
+
+
 def bullmq_drain_and_obliterate():
     from bullmq import Queue
 
@@ -204,6 +243,7 @@ def cacheops_invalidation():
 
 ALL = [
     bullmq_due_together,
+    bullmq_flows,
     bullmq_drain_and_obliterate,
     rq_due_together,
     rq_empty,

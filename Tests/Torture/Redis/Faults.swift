@@ -12,6 +12,8 @@ struct Faults {
         case roll
         /// One node misses writes, all others are killed, and it comes back first.
         case alone
+        /// A new node takes over its share of the keys. There is one for each run.
+        case join
         /// The network loses one node, the way between two, or the way between two halves.
         case isolate, sever, split
 
@@ -51,6 +53,11 @@ struct Faults {
             try await self.start([one])
             try await Task.sleep(for: .seconds(3))
             try await self.start(others)
+        case .join:
+            let new = self.cluster.addSpare()
+            victims = [new]
+            try self.cluster.start(new, seeds: nodes)
+            try await self.cluster.ready(new, within: Self.patience)
         case .isolate: try await self.network?.cut([one], from: others, for: self.cutTime())
         case .sever:
             victims = Array(nodes.prefix(2))

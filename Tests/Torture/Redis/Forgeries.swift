@@ -12,7 +12,7 @@ enum Forgeries {
 
     /// Throws unless each history passes as it is, and breaks its promise when it is forged. Says how many there are.
     static func check() throws -> Int {
-        let cases = self.members + self.contests + self.jobs
+        let cases = self.members + self.contests + self.jobs + self.transactions
         for (index, one) in cases.enumerated() {
             var history = History(events: one.events, faults: [("a kill", 0...100)])
             for place in history.events.indices {
@@ -81,13 +81,34 @@ enum Forgeries {
         ]
     }
 
+    private static var transactions: [Case] {
+        let audits: [Event] = [self.did(.audit, nil, [-7, 7]), self.last(.audit, [-9, 9])]
+        let censuses: [Event] = [self.did(.census, nil, Carousel.jobs), self.last(.census, Carousel.jobs)]
+        let batch: [Event] = [self.did(.write, 6, [], .unknown), self.last(.look, [6])]
+        return [
+            Case(.nobodySeesHalf, audits) { $0.events[0].seen = [-7, 0] },
+            // Fallbacks excuse no reader that takes locks.
+            Case(.nobodySeesHalf, audits) { history in
+                history.freshUntil = 0
+                history.events[0].isLocked = true
+                history.events[0].seen = [0, 7]
+            },
+            Case(.allOrNothing, audits) { $0.events[1].seen = [-9, 7] },
+            Case(.nobodySeesHalf, censuses) { $0.events[0].seen.removeLast(1) },
+            Case(.allOrNothing, censuses) { $0.events[1].seen.append(0) },
+            // One job is lost and another doubled, so their number is right.
+            Case(.allOrNothing, censuses) { $0.events[1].seen[0] = 1 },
+            Case(.allOrNothing, batch) { $0.events[1].seen = [3] },
+        ]
+    }
+
     private static var jobs: [Case] {
         let (push, rest) = (self.did(.push, 7), self.last(.rest, []))
-        let half = [self.did(.write, 6, [], .unknown), self.last(.look, [3])]
+        let maybe = self.did(.write, 6, [], .unknown)
         let early = [self.did(.write, 1, [], .unknown), self.did(.look, 1, [0])]
         return [
-            Case(.acknowledgedIsKept, half) { $0.events[0].outcome = .done },
-            Case(.refusedIsNothing, half) { $0.events[0].outcome = .refused },
+            Case(.acknowledgedIsKept, [maybe, self.last(.look, [0])]) { $0.events[0].outcome = .done },
+            Case(.refusedIsNothing, [maybe, self.last(.look, [6])]) { $0.events[0].outcome = .refused },
             Case(.writesComeFirst, early) { $0.events[0].outcome = .done },
             Case(.writesComeFirst, early) { $0.events[0].isScript = true },
             Case(.noJobIsLost, [push, self.did(.pop, nil, [], .unknown), rest]) { $0.events[1].outcome = .refused },

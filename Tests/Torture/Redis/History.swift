@@ -19,6 +19,10 @@ struct Event: Sendable, CustomStringConvertible {
         case push, pop, move
         /// `seen` are the jobs that are in a queue, or in that other key.
         case rest
+        /// The amount `item` goes from one account to another; `audit` finds the balances `seen`.
+        case transfer, audit
+        /// The job `seen` goes from one list to another; `census` finds the jobs `seen` in all of them.
+        case shift, census
     }
 
     enum Outcome { case done, refused, unknown }
@@ -34,6 +38,8 @@ struct Event: Sendable, CustomStringConvertible {
     var isFinal = false
     /// Of a `write`: whether it is a part of a script, which does not go on after a failure as `EXEC` does.
     var isScript = false
+    /// Of an `audit` or a `census`: whether it takes locks, so that no fallback answers it.
+    var isLocked = false
     /// An answer that neither Redis nor a fault of a node explains.
     var oddity: String?
     /// The node and the words, for people.
@@ -62,6 +68,13 @@ struct History: Sendable {
     func isCurrent(_ event: Event) -> Bool {
         let isPlain = [.read, .look, .swap].contains(event.verb)
         return event.isFinal || event.ended < (isPlain ? self.freshUntil : self.exclusiveUntil)
+    }
+
+    /// Whether the event is an answer that must show all or nothing of each transaction. A side without most owners writes
+    /// key by key, and the half that it leaves stays, so a final read is no exception.
+    func mustSeeWhole(_ event: Event) -> Bool {
+        guard event.outcome == .done, event.ended < self.exclusiveUntil else { return false }
+        return event.isLocked || event.isFinal || event.ended < self.freshUntil
     }
 
     /// The events with these verbs, one list for each key.

@@ -23,7 +23,8 @@ struct Network {
         try await self.ip(["link add sink type veth peer name void", "link set sink arp off up", "link set void up"])
         try "1".write(toFile: "/proc/sys/net/ipv4/conf/sink/route_localnet", atomically: false, encoding: .utf8)
         try await self.ip(["route add 127.0.0.0/8 dev sink table \(Self.sink)"])
-        for node in cluster.addresses.indices {
+        // The last one is the spare node.
+        for node in 0...cluster.addresses.count {
             let (host, user, table) = (Self.host(node), Self.user(node), 100 + node)
             try await self.ip([
                 "addr add \(host)/8 dev lo", "route add local 127.0.0.0/8 dev lo src \(host) table \(table)",

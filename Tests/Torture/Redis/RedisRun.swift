@@ -28,6 +28,9 @@ struct RedisRun {
         var faults = Faults(cluster: self.cluster, network: network, random: SeededRandom(seed: self.seed))
         try await faults.start(Array(self.cluster.addresses.indices))
         try await self.cluster.waitUntilNormal(within: Faults.patience)
+        try await wait(Faults.patience, until: "the jobs are in their list") {
+            Carousel.fill(port: self.cluster.redisPorts[0])
+        }
         let clients = self.startClients()
         defer { self.recorder.isOver.store(true, ordering: .relaxed) }
         try await self.serve(clients, rounds: 10)
@@ -48,7 +51,8 @@ struct RedisRun {
             [
                 ("members a", 8, Members.round), ("members b", 8, Members.round), ("tickets", 15, Tickets.round),
                 ("locks", 15, Locks.round), ("swaps", 10, Swaps.round), ("batches", 60, Writes.batch),
-                ("producer", 25, Queues.produce),
+                ("producer", 25, Queues.produce), ("transfers", 20, Bank.transfer), ("audits", 30, Bank.round),
+                ("carousel", 20, Carousel.round),
             ] + Queues.Kind.allCases.map { kind in ("\(kind)", 0, { @Sendable in Queues.consume(kind, $0) }) }
         var names: [String] = []
         for node in self.cluster.addresses.indices {
@@ -92,9 +96,9 @@ struct RedisRun {
     /// Each kind once, however long that takes, and then any until the time is up.
     ///
     /// Of three nodes every write needs two, so all promises hold throughout. More nodes have fallbacks and can write on two
-    /// sides: there the faults that allow that are kept for the second half.
+    /// sides: there the faults that allow that are kept for the second half. A node joins at the end of the first, or only, part.
     private func inflict(_ faults: inout Faults) async throws {
-        let kinds = Faults.Kind.allCases.filter { self.hasCuts || !$0.isCut }
+        let kinds = Faults.Kind.allCases.filter { $0 != .join && (self.hasCuts || !$0.isCut) }
         let hasFallbacks = self.cluster.addresses.count > 3
         let stages = hasFallbacks ? [kinds.filter { !$0.isWide }, kinds.filter(\.isWide)] : [kinds]
         let start = self.recorder.now
@@ -104,25 +108,31 @@ struct RedisRun {
             let end = start + self.seconds * 1_000_000 * (stage + 1) / stages.count
             while !deck.isEmpty || self.recorder.now < end {
                 let kind = deck.popLast() ?? kinds[Int(faults.random.below(UInt64(kinds.count)))]
-                let began = self.recorder.now
-                let name = try await faults.inflict(kind)
-                let ended = self.recorder.now
-                self.recorder.history.withLock { history in
-                    history.faults.append((name, began...ended))
-                    if hasFallbacks { history.freshUntil = min(history.freshUntil, began) }
-                    if hasFallbacks, kind.isWide { history.exclusiveUntil = min(history.exclusiveUntil, began) }
-                }
-                // A node that was started holds no key for 2.2 s. The next fault comes within that time, or after it.
-                try await Task.sleep(for: .milliseconds(faults.random.within(500...3_000)))
+                try await self.inflict(kind, &faults)
             }
+            if stage == 0 { try await self.inflict(.join, &faults) }
         }
+    }
+
+    private func inflict(_ kind: Faults.Kind, _ faults: inout Faults) async throws {
+        let hasFallbacks = self.cluster.addresses.count > 3
+        let began = self.recorder.now
+        let name = try await faults.inflict(kind)
+        let ended = self.recorder.now
+        self.recorder.history.withLock { history in
+            history.faults.append((name, began...ended))
+            if hasFallbacks { history.freshUntil = min(history.freshUntil, began) }
+            if hasFallbacks, kind.isWide { history.exclusiveUntil = min(history.exclusiveUntil, began) }
+        }
+        // A node that was started holds no key for 2.2 s. The next fault comes within that time, or after it.
+        try await Task.sleep(for: .milliseconds(faults.random.within(500...3_000)))
     }
 
     // MARK: - The end
 
     /// Reads every key once more, through all nodes.
     private func readBack() async throws {
-        if self.cluster.addresses.count > 3 {
+        if self.recorder.history.withLock({ $0.freshUntil }) != Int.max {
             // What fallbacks have acknowledged is promised to a read only when its owners have it.
             try await wait(.seconds(600), every: .seconds(1), until: "all hints are handed over") {
                 try await self.cluster.hintsPending() == 0
@@ -142,6 +152,7 @@ struct RedisRun {
             }
         }
         for kind in Queues.Kind.allCases { reads.append { Queues.rests(kind, $0) } }
+        reads.append { [Bank.audit($0, isLocked: true), Carousel.census($0, isLocked: true)] }
         let readers = 3 * self.cluster.addresses.count
         for reader in 0..<readers {
             self.spawn(reader / 3, reader) { [reads] user in

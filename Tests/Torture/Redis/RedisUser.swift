@@ -59,6 +59,17 @@ final class RedisUser {
         return self.end(event, words[0], self.link.call([words])[0], read)
     }
 
+    /// Sends one command, or all from `MULTI` to `EXEC`. The last answer, or the first failure within it or before it.
+    func transact(_ commands: [[String]]) -> Reply {
+        let replies = self.link.call(commands)
+        let last = replies.last ?? .lost
+        let all: [Reply] = replies + last.list
+        return all.first { $0.outcome != .done } ?? last
+    }
+
+    /// The commands as one transaction.
+    static func multi(_ commands: [[String]]) -> [[String]] { [["MULTI"]] + commands + [["EXEC"]] }
+
     /// Records the events, and says whether all were acknowledged.
     @discardableResult
     func record(_ events: Event...) -> Bool {

@@ -7,6 +7,8 @@ enum Promise: String, CaseIterable {
     case numbersAreUnique = "INCR gives nobody the same number twice"
     case locksAreExclusive = "a lock has one holder"
     case watchProtects = "WATCH keeps others away"
+    case allOrNothing = "a transaction takes effect wholly or not at all"
+    case nobodySeesHalf = "nobody sees half of a transaction"
     case writesComeFirst = "a push or PUBLISH waits for the writes before it"
     case noJobIsLost = "no job is lost"
     case jobsAreHandedOutOnce = "a job is handed out once in normal times"
@@ -21,6 +23,8 @@ struct Verdict {
         for judge in [Members.judge, Tickets.judge, Locks.judge, Swaps.judge, Writes.judge, Queues.judge] {
             judge(history, &self)
         }
+        Bank.judge(history, &self)
+        Carousel.judge(history, &self)
         for event in history.events {
             if let oddity = event.oddity { self.add(.errorsAreDocumented, oddity, event) }
         }

@@ -66,6 +66,9 @@ enum Writes {
                 guard look.seen[0] != write.item, history.isCurrent(look) else { continue }
                 if look.isFinal {
                     if write.outcome == .done { verdict.add(.acknowledgedIsKept, "keys are missing", write, look) }
+                    if look.seen != [0], history.mustSeeWhole(look) {
+                        verdict.add(.allOrNothing, "only some of the keys are there", write, look)
+                    }
                 } else if write.outcome == .done || write.isScript {
                     // Before the end, only those look who were handed a job or a message.
                     verdict.add(.writesComeFirst, "a job or a message came before its key", write, look)

@@ -1,0 +1,113 @@
+"""Rates of commands over one key and over several, on three nodes of each of two programs: ratios of medians of rounds in turn."""
+
+import argparse
+import contextlib
+import random
+import re
+import socket
+import statistics
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+CLIENTS = 24
+KEYS = 10_000
+KEY = "k__rand_int__"
+VALUE = "x" * 100
+SCRIPT = "for _, key in ipairs(KEYS) do redis.call('SET', key, ARGV[1]) end"
+
+
+@contextlib.contextmanager
+def cluster(gyre: str) -> Iterator[list[int]]:
+    """The Redis ports of three healthy nodes that have all the keys."""
+    with tempfile.TemporaryDirectory() as home, contextlib.ExitStack() as stack:
+        nodes: list[dict[str, str]] = []
+        for name in ("n1", "n2", "n3"):
+            command = [gyre, "serve", f"--name={name}", f"--data={home}/{name}"]
+            command += [f"--{kind}=127.0.0.1:0" for kind in ("listen", "http", "resp")]
+            command += [f"--seed=127.0.0.1:{node['listen']}" for node in nodes]
+            process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True))
+            stack.callback(process.kill)
+            assert process.stdout
+            nodes.append(dict(re.findall(r"(\w+)=127.0.0.1:(\d+)", process.stdout.readline())))
+        deadline = time.monotonic() + 60
+        for node in nodes:
+            status = [gyre, "status", "--check", f"--node=127.0.0.1:{node['listen']}"]
+            while not subprocess.run(status, check=False, capture_output=True).stdout.startswith(b"healthy: 3"):
+                assert time.monotonic() < deadline, f"the nodes of {gyre} form no cluster"
+                time.sleep(0.1)
+        lines = "".join(f"SET k{number:012} {VALUE}\r\n" for number in range(KEYS))
+        subprocess.run(["redis-cli", "-p", nodes[0]["resp"], "--pipe"], input=lines, text=True, stdout=subprocess.DEVNULL, check=True)
+        yield [int(node["resp"]) for node in nodes]
+
+
+def commands(words: list[str], ports: list[int], count: int) -> float:
+    """Through the first node."""
+    flags = ["-h", "127.0.0.1", "-p", str(ports[0]), "-c", str(CLIENTS), "-n", str(count), "-r", str(KEYS), "--csv"]
+    said = subprocess.run(["redis-benchmark", *flags, *words], stdout=subprocess.PIPE, text=True, check=True, timeout=300)
+    return float(said.stdout.splitlines()[-1].split(",")[-7].strip('"'))
+
+
+def execs(keys: int, nodes: int, ports: list[int], count: int) -> float:
+    """Each sets two of so many keys, through so many nodes. redis-benchmark cannot send a transaction."""
+    wanted = [b"+OK\r\n", b"+QUEUED\r\n", b"+QUEUED\r\n", b"*2\r\n", b"+OK\r\n", b"+OK\r\n"]
+    tickets = iter(range(count))
+
+    def client(number: int) -> None:
+        with socket.create_connection(("127.0.0.1", ports[number % nodes]), timeout=60) as link, link.makefile("rb") as replies:
+            for _ in tickets:
+                sets = "".join(f"SET k{key:012} {VALUE}\r\n" for key in random.sample(range(keys), 2))
+                link.sendall(f"MULTI\r\n{sets}EXEC\r\n".encode())
+                for line in wanted:
+                    reply = replies.readline()
+                    assert reply == line, reply
+
+    began = time.monotonic()
+    with ThreadPoolExecutor(CLIENTS) as pool:
+        list(pool.map(client, range(CLIENTS)))
+    return count / (time.monotonic() - began)
+
+
+KINDS: dict[str, Callable[[list[int], int], float]] = {
+    "SET": partial(commands, ["SET", KEY, VALUE]),
+    "GET": partial(commands, ["GET", KEY]),
+    "INCR": partial(commands, ["INCR", f"counter:{KEY}"]),
+    "LPUSH": partial(commands, ["LPUSH", f"list:{KEY}", VALUE]),
+    "EVAL of 1 key": partial(commands, ["EVAL", SCRIPT, "1", KEY, VALUE]),
+    "MGET of 10": partial(commands, ["MGET", *[KEY] * 10]),
+    "MSET of 10": partial(commands, ["MSET", *[KEY, VALUE] * 10]),
+    "EXEC of 2 random keys": partial(execs, KEYS, 1),
+    "EXEC of the same 2": partial(execs, 2, 1),
+    "EXEC of the same 2, all nodes": partial(execs, 2, 3),
+    "EVAL of 2 keys": partial(commands, ["EVAL", SCRIPT, "2", *[KEY] * 2, VALUE]),
+    "EVAL of 10 keys": partial(commands, ["EVAL", SCRIPT, "10", *[KEY] * 10, VALUE]),
+}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("old")
+    parser.add_argument("new")
+    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--seconds", type=float, default=1, help="about how long one program has in a round")
+    parser.add_argument("--only", default="", help="a regular expression for the names of the rows")
+    options = parser.parse_args()
+    with cluster(options.old) as old, cluster(options.new) as new:
+        print(f"{f'a second, {CLIENTS} clients':30} {'old':>7} {'new':>7}")
+        for name, rate in KINDS.items():
+            if not re.search(options.only, name):
+                continue
+            # Each rate says how many requests fill the next turn; the first one serves only that.
+            rates = [[rate(ports, 10 * CLIENTS)] for ports in (old, new)]
+            for _ in range(options.rounds):
+                for ports, own in zip((old, new), rates, strict=True):
+                    own.append(rate(ports, max(CLIENTS, int(own[-1] * options.seconds))))
+            before, after = (statistics.median(own[1:]) for own in rates)
+            print(f"{name:30} {before:7.0f} {after:7.0f}  {after / before:.2f} x", flush=True)
+
+
+if __name__ == "__main__":
+    main()
