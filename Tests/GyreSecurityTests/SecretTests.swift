@@ -117,7 +117,7 @@ struct PasswordCheckerTests {
         #expect(await checker.check(ByteBuffer(string: "correct horse"), against: [chosen]) == .right)
     }
 
-    @Test("answers 2,000 generated secrets on one thread within milliseconds, before it returns")
+    @Test("answers 2,000 generated secrets before it returns, and so without hashing a password")
     func storm() throws {
         let checker = PasswordChecker()
         let secret = SecretText.make()
@@ -125,16 +125,18 @@ struct PasswordCheckerTests {
         let stored = [try StoredSecret(hashing: secret), Self.quick]
         let presented = [ByteBuffer(string: secret), ByteBuffer(string: SecretText.make())]
         let right = Atomic(0)
-        let elapsed = ContinuousClock().measure {
-            for number in 0..<2_000 {
-                checker.check(presented[number % 2], against: stored) { verdict in
-                    if verdict == .right { right.add(1, ordering: .relaxed) }
-                }
+        let answered = Atomic(0)
+        var late = 0
+        for number in 0..<2_000 {
+            checker.check(presented[number % 2], against: stored) { verdict in
+                if verdict == .right { right.add(1, ordering: .relaxed) }
+                answered.add(1, ordering: .relaxed)
             }
+            // Passwords are hashed on another thread.
+            if answered.load(ordering: .relaxed) <= number { late += 1 }
         }
         #expect(right.load(ordering: .relaxed) == 1_000)
-        // A single check with scrypt takes longer than all of these, also in a build for debugging.
-        #expect(elapsed < .milliseconds(200), "\(elapsed / 2_000) each")
+        #expect(late == 0)
     }
 
     @Test("hashes a password once for all who present it, then remembers it until the user's secrets change")
