@@ -107,6 +107,8 @@ final class Mailbox: @unchecked Sendable {
             if isLate { return .deadline }
             isLate = self.wait(for: 1, until: deadline)
         }
+        // While few write, others are likely to wait for the locks of this transaction, and so nothing would be gathered.
+        let enough = if enough <= 3, case .transactions? = self.waiting.first { 0 } else { enough }
         while self.count < enough, self.piece.isEmpty, Self.clock < earliest { self.wait(for: enough, until: earliest) }
         swap(&self.waiting, &requests)
         // The node's own requests come every moment, and no client waits for them.

@@ -210,7 +210,7 @@ extension Node {
     mutating func unlock(_ part: Participation) {
         if part.phase == .prepared || part.phase == .merging {
             self.logRemoval(.entry, of: part.id)
-            if part.outcome != nil { self.logDecision(of: part) }
+            if part.outcome != nil, part.outcome != part.accepted?.outcome { self.logDecision(of: part) }
             self.transactions.log.ended.append(part.grant)
         } else if part.phase != .unlocked {
             self.transactions.underWay.remove(part.grant)
