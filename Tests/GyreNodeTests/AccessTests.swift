@@ -66,7 +66,8 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
     }
 
     @Test func noDiskHasUsersThatAnOlderProgramWouldOpen() throws {
-        let cluster = try TestCluster(count: 3)
+        // Later programs raise their disks at once.
+        let cluster = try TestCluster(count: 3, format: .subscriptionCounts)
         // Nothing that is asked or refused takes the way back away.
         cluster.access(0, .users)
         cluster.access(0, .setMode(.off))

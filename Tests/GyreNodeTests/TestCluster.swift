@@ -77,13 +77,13 @@ final class TestCluster {
     /// One that is `held` was started to wait, and one that is `old` runs the program of 8569ea5. With `waits` the founder has a seed as well, and does not begin alone at once.
     init(
         count: Int, replicas: Int = 3, reads: Int = 2, writes: Int = 2, founder: Int? = nil, held: Int? = nil,
-        waits: Bool = false, requestLogMax: Int = 16_384, old: Int? = nil,
+        waits: Bool = false, requestLogMax: Int = 16_384, old: Int? = nil, format: FormatVersion = .newest,
         expiryDelay: TimeSpan = DeletionOptions().expiryDelay
     ) throws {
         let records = try (0..<count).map { index in
             var record = try Self.record(index)
             if founder != nil { record.state = .joining }
-            if index != old { record.note(format: .newest, disk: .first) }
+            if index != old { record.note(format: format, disk: .first) }
             if index == held { record.labels.append(MemberLabel(name: MemberRecord.holdLabel, value: "yes")) }
             return record
         }

@@ -179,6 +179,16 @@ struct AtomicCommitTests {
         #expect(try cluster.counters(of: 0)[StatusReport.transactionsOpen] == 0)
     }
 
+    @Test(arguments: [3, 5])
+    func areRefusedWholeWhereOneKeyCannotBeWritten(nodes: Int) throws {
+        let cluster = try RedisCluster(nodes: nodes)
+        for node in nodes / 2..<nodes { try cluster.kill(node) }
+        try cluster.wait(.seconds(10))
+        let replies = try (0..<30).map { try cluster.ask(0, "MULTI", "INCR c\($0)", "INCR d\($0)", "EXEC") }
+        let refused = replies.count { $0.contains("+QUEUED -UNAVAILABLE") }
+        #expect(refused > 0 && refused + replies.count { $0.hasSuffix("*2 :1 :1") } == 30, "\(replies)")
+    }
+
     @Test(arguments: [(true, false), (false, false), (false, true)])
     func aLockHasOneWinnerAcrossAPartitionWithoutFallbacks(isSloppy: Bool, asksOne: Bool) throws {
         let cluster = try RedisCluster(nodes: 5)

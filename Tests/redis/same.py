@@ -131,10 +131,9 @@ def pop_first(events):
     events[3:] = ["lpop", "rpush", "rpop", "lpush"]
 
 
-# Where Gyre differs, by a command of the conversation: the key, and what makes Redis's events of it into Gyre's. MSET writes a key once, a
+# Where Gyre differs, by a command of the conversation: the key, and what makes Redis's events of it into Gyre's. A
 # list that is rotated is popped first, and a stream is deleted with its last entry.
 OTHER_EVENTS = [
-    ("MSET a 1 b 2 a 3", "a", lambda events: events.remove("set")),
     ("RPOPLPUSH m m", "m", pop_first),
     ("XTRIM s MAXLEN 1", "s", lambda events: events.append("del")),
 ]

@@ -15,13 +15,18 @@ extension Node {
     package mutating func commitsAtomically(_ names: [ObjectName]) -> Bool {
         guard self.expectsTransactions else { return false }
         if self.otherRing == nil, self.ring.members.allSatisfy({ self.isReachable($0.node) }) { return true }
-        for name in names where self.allowsFallbacks(in: name.bucket) {
-            let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: false)
-            guard replicas.suffices(replicas.reachablePlaces { self.membership.isAlive($0) }, overlap: 0) else {
-                return false
-            }
+        var hasMajorities = true
+        for name in names {
+            let owners = self.replicaSet(of: name.token, isSloppy: false, isRead: false)
+            let alive = owners.reachablePlaces { self.membership.isAlive($0) }
+            if owners.suffices(alive, overlap: 0) { continue }
+            // Where one key is certain to fail, the others must not be written without it.
+            let nodesNeeded = min(self.standardWrites(of: name.bucket), self.neededToList(name.bucket))
+            guard self.allowsFallbacks(in: name.bucket), !alive.isEmpty, self.peers.reachable.count >= nodesNeeded
+            else { return true }
+            hasMajorities = false
         }
-        return true
+        return hasMajorities
     }
 
     /// Whether they are enabled, or will be in a moment.
