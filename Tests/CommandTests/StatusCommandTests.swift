@@ -36,6 +36,7 @@ struct StatusCommandTests {
             if try await first.gyre(["status"]).out.contains("for gyre-1") { break }
             _ = try await Command.run(puts, environment: environment)
         }
+        try await first.waitForStatus("gyre remove gyre-1")
         for columns in [40, 80] {
             let screen = try await Command.onTerminal(
                 ["status", "--timeout", "5s"], columns: columns, environment: environment
