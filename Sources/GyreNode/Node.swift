@@ -138,7 +138,8 @@ package struct Node: ~Copyable {
         self.trees = TreeState(options: options.trees, shape: shape, salt: MerkleSalt(cluster: options.cluster))
         self.requestLog = RequestLog(
             entriesMax: options.requestLogMax, age: options.requestLogAge, ageLeast: options.resendMost * 2)
-        self.transactions = TransactionState(life: StableHash.xxh3(life, seed: me.node.rawValue), at: now.instant)
+        self.transactions = TransactionState(
+            life: StableHash.xxh3(life, seed: me.node.rawValue), format: me.format, at: now.instant)
         self.recoverTrees(recovered)
         self.recoverTransactions(open)
     }

@@ -22,6 +22,8 @@ struct TransactionState {
     /// So many keys are locked, merged or hinted at a time.
     static let pieceMax = 1_024
 
+    /// Whether the format that this node reads has them.
+    let areKnown: Bool
     /// Whether every member runs a program that has them, for good.
     var isEnabled = false
     var flushedAt: Instant?
@@ -56,7 +58,9 @@ struct TransactionState {
 
     private var number: UInt64
 
-    init(life: UInt64, at now: Instant) { (self.number, self.recent) = (life, RecentWrites(since: now)) }
+    init(life: UInt64, format: FormatVersion, at now: Instant) {
+        (self.number, self.areKnown, self.recent) = (life, format >= .transactions, RecentWrites(since: now))
+    }
 
     /// Operations of clients.
     var count: Int {

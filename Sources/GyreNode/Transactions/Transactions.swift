@@ -41,7 +41,7 @@ extension Node {
     /// newcomer that dies early turns nothing off.
     mutating func enableTransactions() {
         // Owners that this node has not met may run an older program.
-        guard !self.transactions.isEnabled, self.isFormed,
+        guard !self.transactions.isEnabled, self.transactions.areKnown, self.isFormed,
             self.ring.members.allSatisfy({ self.membership.record(of: $0.node) != nil })
         else { return }
         self.transactions.isEnabled = self.mayWrite(.transactions) || self.membership.me.diskFormat >= .transactions
@@ -128,6 +128,7 @@ extension Node {
     /// Time passes.
     mutating func continueTransactions(random: inout SeededRandom) {
         self.enableTransactions()
+        guard self.transactions.count > 0 || !self.transactions.parts.isEmpty else { return self.writeLog() }
         let (early, now) = (self.transactions.early, self.now.instant)
         self.transactions.early = []
         for (request, target, deadline) in early { self.onTransactionRequest(request, target, deadline: deadline) }
