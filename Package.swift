@@ -272,7 +272,10 @@ let package = Package(
         ),
         tests(
             "GyreRedisTests",
-            ["GyreBase", "GyreCausality", "GyreData", "GyreMessages", "GyreRedis", "GyreSimulator", nioCore]),
+            [
+                "GyreBase", "GyreCausality", "GyreData", "GyreMessages", "GyreRedis", "GyreSimulator", "GyreStorage",
+                nioCore,
+            ]),
         tests("ScenarioTests", ["GyreSimulator"], data: ["Scenarios", "Sweeps"]),
         // Breaks real nodes and checks what they promised (docs/testing.md). Never installed.
         .executableTarget(
@@ -314,4 +317,15 @@ if isFuzzing {
             linkerSettings: [.unsafeFlags(["-sanitize=fuzzer", "-use-ld=lld"])]
         )
     )
+}
+
+// Set by `Tests/steps/10-build`. Most of the tests' time is spent in these modules, so the debug build optimizes them, with their assertions on.
+if Context.environment["OPTIMIZE_CORE"] == "1" {
+    let core = [
+        "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMerkle", "GyreStorage", "GyreNode", "GyreWire",
+        "SwimWorld", "TidyTests",
+    ]
+    for target in package.targets where core.contains(target.name) {
+        target.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug"]))
+    }
 }

@@ -51,6 +51,18 @@ def commands(words: list[str], ports: list[int], count: int) -> float:
     return float(said.stdout.splitlines()[-1].split(",")[-7].strip('"'))
 
 
+def deletes(ports: list[int], count: int) -> float:
+    """Of keys that exist, 24 at a time on one connection."""
+    with socket.create_connection(("127.0.0.1", ports[0]), timeout=60) as link, link.makefile("rb") as replies:
+        for command, wanted in ((f"SET d{{}} {VALUE}\r\n", b"+OK\r\n"), ("DEL d{}\r\n", b":1\r\n")):
+            began = time.monotonic()
+            for first in range(0, count, CLIENTS):
+                keys = range(first, min(count, first + CLIENTS))
+                link.sendall("".join(map(command.format, keys)).encode())
+                assert all(replies.readline() == wanted for _ in keys)
+    return count / (time.monotonic() - began)
+
+
 def execs(keys: int, nodes: int, ports: list[int], count: int) -> float:
     """Each sets two of so many keys, through so many nodes. redis-benchmark cannot send a transaction."""
     wanted = [b"+OK\r\n", b"+QUEUED\r\n", b"+QUEUED\r\n", b"*2\r\n", b"+OK\r\n", b"+OK\r\n"]
@@ -75,6 +87,7 @@ KINDS: dict[str, Callable[[list[int], int], float]] = {
     "SET": partial(commands, ["SET", KEY, VALUE]),
     "GET": partial(commands, ["GET", KEY]),
     "INCR": partial(commands, ["INCR", f"counter:{KEY}"]),
+    "DEL": deletes,
     "LPUSH": partial(commands, ["LPUSH", f"list:{KEY}", VALUE]),
     "EVAL of 1 key": partial(commands, ["EVAL", SCRIPT, "1", KEY, VALUE]),
     "MGET of 10": partial(commands, ["MGET", *[KEY] * 10]),

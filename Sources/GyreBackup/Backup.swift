@@ -66,6 +66,7 @@ package struct Backup: Sendable {
         var receipt = BackupReceipt(
             backup: name, cluster: status.reports[0].cluster, nodes: status.nodeNames, beganMilliseconds: began)
         let finished = try await self.passes(&status, name, &receipt)
+        if status.members.allSatisfy({ $0.state == .removed || $0.format >= .merging }) { receipt.format = 2 }
         receipt.silent = Set(finished.flatMap(\.silent)).sorted().map { node in
             status.members.first { $0.node == node }?.name ?? "\(node)"
         }

@@ -5,11 +5,11 @@ import NIOCore
 
 /// What a backup says of itself. Pure value.
 package struct BackupReceipt: Codable, Hashable, Sendable {
-    /// The newest format that this code writes and reads.
-    static let formatVersion = 1
+    /// The newest format that this code writes and reads. 2 has records that merge by the rules, which older programs would restore wrongly.
+    static let formatVersion = 2
 
     /// The version of the format.
-    package var format = Self.formatVersion
+    package var format = 1
     /// The name of the backup: when it began.
     package var backup: String
     /// The cluster that it is of.

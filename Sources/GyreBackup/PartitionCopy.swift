@@ -199,7 +199,7 @@ final class PartitionCopy {
             }
         }
         var object = KeptObject(digest: RecordDigest(of: record, name: entry.name).rawValue)
-        if !siblings.versions.isEmpty, !RestoreNote.isPage(entry.name) { object.place = try self.write(record) }
+        if !siblings.isDroppable, !RestoreNote.isPage(entry.name) { object.place = try self.write(record) }
         self.set(self.kept(entry.name), object)
     }
 

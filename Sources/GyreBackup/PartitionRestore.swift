@@ -15,6 +15,8 @@ struct PartitionRestore: Sendable {
     let source: NodeID
     /// By how many milliseconds the cluster's clock is ahead of this machine's.
     let clockAhead: Int64
+    /// The properties of the backup's buckets.
+    let buckets: [BucketRecord]
     let index: PartitionIndex
 
     /// What came of one key, and the fingerprints of what the cluster had and of what the backup has.
@@ -77,7 +79,11 @@ struct PartitionRestore: Sendable {
 
     private func restore(_ name: ObjectName, _ kept: Siblings, isDry: Bool) async throws -> Comparison {
         let now = WallTime(milliseconds: UInt64(max(0, Int64(clamping: wallMilliseconds()) + self.clockAhead)))
-        let wanted = kept.versionsToRestore(at: now)
+        let rule =
+            self.buckets.first { $0.name.bytes == name.bucket }?.properties.siblings ?? .standard(of: name.bucket)
+        let wanted =
+            rule == .lastWriteWins
+            ? kept.merged(at: now).withoutJournals().versions.map(\.anew) : kept.versionsToRestore(at: now)
         guard let latest = wanted.last else { return Comparison(name: name, outcome: .expired) }
         let (context, found) = try await self.requests.read(name)
         func compared(_ outcome: RestoreCounts.Outcome) -> Comparison {
@@ -94,7 +100,8 @@ struct PartitionRestore: Sendable {
         var seen = Seen.given(context)
         for version in wanted {
             var put = PutRequest(
-                id: self.requests.nextID(), name: name, seen: seen, value: version.value, metadata: version.metadata,
+                id: self.requests.nextID(), name: name, seen: seen, value: version.value,
+                metadata: version.withoutControls.metadata,
                 timeToLiveMilliseconds: version.expiry.map { max(1, $0.milliseconds - now.milliseconds) })
             put.time = version.time
             try await self.requests.put(put)
@@ -178,7 +185,7 @@ private func sideBySide<Item: Sendable, Result: Sendable>(
 }
 
 extension Siblings {
-    /// What a restore writes of a record, in this order. The latest comes last: until it is there, what was interrupted does not look complete
+    /// What a restore writes of a record with `conflicts=siblings`, in this order. The latest comes last: until it is there, what was interrupted does not look complete
     /// where only the latest is shown.
     ///
     /// A put carries neither the tally of a counter nor what a deleted sibling had seen, so the latest is written as readers saw it, with what
@@ -195,9 +202,14 @@ extension Siblings {
 }
 
 extension Version {
+    /// A collection with each member new. An end mark that one owner has not dropped yet has seen the old ones, and would remove them again.
+    fileprivate var anew: Version {
+        Collection(self).map { self.with(metadata: self.metadata, value: $0.anew.encoded) } ?? self
+    }
+
     /// Whether it says the same as a version of a backup; its dot is its own, and so are the store's own fields.
     fileprivate func isCopy(of other: Version) -> Bool {
-        self.value == other.value && (self.expiry == nil) == (other.expiry == nil)
+        (self.value == other.value || self.anew.value == other.value) && (self.expiry == nil) == (other.expiry == nil)
             && self.metadata.contentType == other.metadata.contentType
             && self.metadata.shownFields == other.metadata.shownFields
     }

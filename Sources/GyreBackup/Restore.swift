@@ -91,7 +91,7 @@ package struct Restore: Sendable {
         for name in indexes {
             try await PartitionRestore(
                 requests: requests, directory: self.directory, options: self.options, receipt: receipt, source: source,
-                clockAhead: clockAhead, index: try self.directory.index(name)
+                clockAhead: clockAhead, buckets: buckets, index: try self.directory.index(name)
             ).run(&counts)
             progress.done += 1
             progress.keys = counts.all

@@ -29,8 +29,10 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
     package static let subscriptionCounts = Self(rawValue: 9)
     /// Transactions are prepared on disks. A program that does not know them would leave half of one.
     package static let transactions = Self(rawValue: 10)
+    /// Buckets with `conflicts=lww` merge by six rules. A program that does not know them would bring deleted data back.
+    package static let merging = Self(rawValue: 11)
     /// What this program reads, and writes where all members read it.
-    package static let newest = Self.transactions
+    package static let newest = Self.merging
 
     /// Whether a form of this version stays on disks: once one was written, a program that does not read it must not open them.
     package var staysOnDisks: Bool { self == .access || self == .valueFiles || self >= .transactions }
@@ -42,6 +44,7 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
         case 8: "0.2.0"
         case 9: "0.3.0"
         case 10: "0.4.0"
+        case 11: "0.5.0"
         default: nil
         }
     }

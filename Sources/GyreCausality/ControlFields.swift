@@ -1,5 +1,5 @@
 import GyreBase
-import NIOCore
+package import NIOCore
 
 /// The name of a field of the metadata that is the store's own. It begins with a zero, and is shown to nobody.
 struct ControlField {
@@ -15,12 +15,20 @@ struct ControlField {
     static let addition = ControlField("\0add")
     /// The tally that the writer has read. Only on the way to the coordinator's disk.
     static let read = ControlField("\0read")
-    /// The put is the end of a counter or a collection.
+    /// The put deletes its key.
     static let end = ControlField("\0end")
     /// The value is a journal, which goes up to this mark.
     static let journal = ControlField("\0journal")
     /// The put appends to the journal that goes up to this mark.
     static let appends = ControlField("\0appends")
+    /// A `Life`.
+    static let life = ControlField("\0life")
+    /// The writes whose members are gone, where something else has followed a collection.
+    static let seen = ControlField("\0seen")
+    /// The expiry of a version that was retired, and whether it has lost its value.
+    static let retired = ControlField("\0retired")
+    /// An `Intent`. Only on the way to the coordinator's disk.
+    static let intent = ControlField("\0intent")
 }
 
 extension VersionMetadata {
@@ -31,6 +39,11 @@ extension VersionMetadata {
     /// What the client has said.
     package var shownFields: [MetadataField] {
         self.hasControls ? self.fields.filter { !Self.isControl($0) } : self.fields
+    }
+
+    /// Whether the client has said more than it may; a field takes two bytes at least.
+    package var hasTooManyFields: Bool {
+        self.encodedBytesMax > 2 * Self.fieldsMax && self.shownFields.count > Self.fieldsMax
     }
 
     /// Whether it is that of a put that deletes.
@@ -47,51 +60,83 @@ extension VersionMetadata {
         } ?? false
     }
 
+    /// A value that is too long for one field stands in several of the same name.
     func control(_ field: ControlField) -> ByteBuffer? {
         self.walk { walk in
-            var (found, isControl): (Range<Int>?, Bool) = (nil, false)
+            var (found, isControl): (ByteBuffer?, Bool) = (nil, false)
             while let (name, value) = walk.next() {
                 isControl = walk[name].first == 0
-                if walk.has(field.name, at: name) { found = value }
+                guard walk.has(field.name, at: name) else { continue }
+                if found?.writeBytes(walk[value]) == nil { found = self.slice(value) }
             }
             return isControl ? found : nil
-        }.map(self.slice)
+        }
     }
 
     /// The same with these fields of the store's own, behind those of the client, and no others.
-    func with(_ controls: [(ControlField, ByteBuffer)]) -> VersionMetadata {
-        // A field of a tally is far below its limit: 64 coordinators at most have 45 bytes each.
-        guard controls.allSatisfy({ $0.name.utf8CodeUnitCount + $1.readableBytes <= Self.fieldBytesMax }) else {
-            return self
+    func with(_ controls: [(ControlField, ByteBuffer)]) -> VersionMetadata { self.replacing(nil, by: controls) }
+
+    /// The same with `controls` in the place of the `old` ones; nil for all.
+    func replacing(_ old: [ControlField]?, by controls: [(ControlField, ByteBuffer)]) -> VersionMetadata {
+        if self.isEmpty, controls.isEmpty { return self }
+        let pieceBytes = Self.fieldBytesMax - 16
+        let added = controls.reduce(0) { $0 + max(0, $1.1.readableBytes - 1) / pieceBytes + 1 }
+        guard added <= Self.storedFieldsMax else { return self.with([]) }
+        func stays(_ name: Range<Int>, _ walk: Walk) -> Bool {
+            walk[name].first != 0 || old?.contains { walk.has($0.name, at: name) } == false
         }
-        let hasShown = self.walk { walk -> Bool? in
-            while let (name, _) = walk.next() { if walk[name].first != 0 { return true } }
+        var writer = ByteWriter(capacity: 128 + self.encodedBytesMax)
+        if self.isEmpty { writer.writeInteger(UInt16(added)) }
+        self.walk { walk -> Void? in
+            var (ahead, count) = (walk, added)
+            while let (name, _) = ahead.next() { if stays(name, ahead) { count += 1 } }
+            writer.writeCounted(raw: walk[walk.type])
+            writer.writeVarint(UInt64(min(count, Self.storedFieldsMax)))
+            while let (name, value) = walk.next() {
+                guard stays(name, walk) else { continue }
+                count -= 1
+                guard count < Self.storedFieldsMax else { continue }
+                writer.writeCounted(raw: walk[name])
+                writer.writeCounted(raw: walk[value])
+            }
             return nil
         }
-        let shown = hasShown == nil ? [] : Array(self.shownFields.prefix(Self.fieldsMax - controls.count))
-        var writer = ByteWriter(capacity: 128)
-        writer.writeCounted(self.contentType)
-        writer.writeVarint(UInt64(shown.count + controls.count))
-        for field in shown {
-            writer.writeCounted(field.name)
-            writer.writeCounted(field.value)
-        }
         for (field, value) in controls {
-            writer.writeVarint(UInt64(field.name.utf8CodeUnitCount))
-            writer.writeBytes(UnsafeRawBufferPointer(start: field.name.utf8Start, count: field.name.utf8CodeUnitCount))
-            writer.writeCounted(value)
+            value.withUnsafeReadableBytes { bytes in
+                for start in stride(from: 0, to: max(1, bytes.count), by: pieceBytes) {
+                    writer.writeCounted(
+                        raw: UnsafeRawBufferPointer(start: field.name.utf8Start, count: field.name.utf8CodeUnitCount))
+                    writer.writeCounted(raw: UnsafeRawBufferPointer(rebasing: bytes[start...].prefix(pieceBytes)))
+                }
+            }
         }
         return VersionMetadata(encoded: writer.finish())
+    }
+
+    /// Only what `Heads` looks at.
+    var head: VersionMetadata {
+        guard !self.isEmpty else { return self }
+        let controls = [ControlField.tally, .summed, .end, .life, .seen, .retired].compactMap { field in
+            self.control(field).map { (field, $0) }
+        }
+        return (Collection.Kind(self)?.metadata ?? .none).with(controls)
     }
 }
 
 extension Version {
-    func with(metadata: VersionMetadata, value: ByteBuffer) -> Version {
+    package func with(metadata: VersionMetadata, value: ByteBuffer) -> Version {
         Version(dot: self.dot, time: self.time, expiry: self.expiry, metadata: metadata, value: value)
     }
 
     /// The same without fields of the store's own.
-    var withoutControls: Version {
+    package var withoutControls: Version {
         self.metadata.hasControls ? self.with(metadata: self.metadata.with([]), value: self.value) : self
+    }
+}
+
+extension ByteWriter {
+    fileprivate mutating func writeCounted(raw bytes: UnsafeRawBufferPointer) {
+        self.writeVarint(UInt64(bytes.count))
+        self.writeBytes(bytes)
     }
 }

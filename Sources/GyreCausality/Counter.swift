@@ -14,10 +14,12 @@ package struct Counter: Hashable, Sendable {
         var addedBy: UInt64 = 0
         var seen: Int64 = 0
         var seenBy: UInt64 = 0
+
+        mutating func forget() { (self.seen, self.seenBy) = (self.added, self.addedBy) }
     }
 
     /// The put that increments are added to.
-    private struct Base: Hashable, Sendable {
+    struct Base: Hashable, Sendable {
         let time: HybridTime
         let dot: Dot
         /// Nil for a text that is no number.
@@ -31,7 +33,7 @@ package struct Counter: Hashable, Sendable {
         }
     }
 
-    private var base: Base?
+    var base: Base?
     /// Sorted by coordinator.
     private var parts: [(author: NodeID, part: Part)] = []
 
@@ -72,18 +74,53 @@ package struct Counter: Hashable, Sendable {
         for (author, theirs) in other.parts {
             self.change(author) { part in
                 if theirs.addedBy > part.addedBy { (part.added, part.addedBy) = (theirs.added, theirs.addedBy) }
-                if theirs.seenBy > part.seenBy { (part.seen, part.seenBy) = (theirs.seen, theirs.seenBy) }
+                // Of two with one mark, the part that began anew behind it is the later one.
+                if theirs.seenBy > part.seenBy || theirs.seenBy == part.seenBy && theirs.seen == 0 {
+                    (part.seen, part.seenBy) = (theirs.seen, theirs.seenBy)
+                }
             }
         }
     }
 
     /// All that is known was seen by a put or a delete, and counts no more.
     package mutating func forget() {
+        self.forgetBase()
+        for index in self.parts.indices { self.parts[index].part.forget() }
+    }
+
+    mutating func forgetBase() {
         if let base = self.base { self.base = Base(time: base.time, dot: base.dot, value: 0, isOver: true) }
-        for index in self.parts.indices {
-            self.parts[index].part.seen = self.parts[index].part.added
-            self.parts[index].part.seenBy = self.parts[index].part.addedBy
+    }
+
+    /// Forgets what the writer of `other` has seen and holds no more.
+    mutating func forget(missingIn other: Counter, hasSeen: (Dot) -> Bool) {
+        if let base = self.base, base.dot != other.base?.dot, hasSeen(base.dot) { self.forgetBase() }
+        for (index, (author, part)) in self.parts.enumerated() where part.addedBy > other.lastAdded(by: author) {
+            if hasSeen(Dot(node: author, counter: part.addedBy)) { self.parts[index].part.forget() }
         }
+    }
+
+    /// The parts that are newer than those of `other`, all or that of one coordinator.
+    func parts(newerThan other: Counter, of author: NodeID? = nil) -> Counter {
+        var newer = Counter()
+        newer.parts = self.parts.filter {
+            $0.author == author ?? $0.author && $0.part.addedBy > other.lastAdded(by: $0.author)
+        }
+        return newer
+    }
+
+    private func lastAdded(by author: NodeID) -> UInt64 { self.parts.first { $0.author == author }?.part.addedBy ?? 0 }
+
+    var isEmpty: Bool { self.base == nil && self.parts.isEmpty }
+    var livingBase: Base? { self.base?.isOver == false ? self.base : nil }
+    /// Whether an increment still counts.
+    var hasIncrements: Bool { self.parts.contains { $0.part.addedBy > $0.part.seenBy } }
+
+    /// As `add`, but a part that is absent or used up begins at 0. Its `seen` then wins every join, so that an old one is never taken from the
+    /// new sum.
+    mutating func addAnew(_ change: Int64, by dot: Dot) {
+        self.change(dot.node) { if $0.addedBy <= $0.seenBy { $0 = Part(seenBy: dot.counter - 1) } }
+        self.add(change, by: dot)
     }
 
     /// The coordinator of `dot` adds `change`.
@@ -109,7 +146,7 @@ package struct Counter: Hashable, Sendable {
         if let field = version.metadata.control(.tally), let counter = Counter(encoded: field) { self = counter }
         // A put is a base itself.
         if self.base == nil, version.metadata.control(.summed) == nil, !version.isGone {
-            self.base = Base(time: version.time, dot: version.dot, value: Self.number(version.value))
+            self.base = Base(time: Life(version).date, dot: version.dot, value: Self.number(version.value))
         }
     }
 
@@ -137,7 +174,7 @@ package struct Counter: Hashable, Sendable {
     /// So long before its own date the end of a counter is over, so that no node whose clock is behind shows it.
     private static let endMargin: UInt64 = 5_000
 
-    private static func endDate(_ time: HybridTime) -> WallTime {
+    static func endDate(_ time: HybridTime) -> WallTime {
         let now = time.wall.milliseconds
         return WallTime(milliseconds: now - min(now, self.endMargin))
     }
@@ -173,7 +210,9 @@ package struct Counter: Hashable, Sendable {
     /// What a put supersedes. An increment that does not carry what was read is added to the coordinator's own record, so it must not
     /// supersede more than that.
     package static func superseded(by metadata: VersionMetadata, seen: Seen) -> Seen {
-        guard case .given = seen, metadata.control(.addition) != nil, metadata.control(.read) == nil else {
+        guard case .given = seen, metadata.control(.addition) != nil, metadata.control(.read) == nil,
+            metadata.intent?.has(.prepared) != true
+        else {
             return seen
         }
         return .overwrite
@@ -204,6 +243,11 @@ package struct Counter: Hashable, Sendable {
         guard change != nil || isEnd || read != nil || siblings.versions.contains(where: { $0.isCounter }) else {
             return version.withoutControls
         }
+        // Older programs decode no more fields than a client may give.
+        let fields = Array(version.metadata.shownFields.prefix(VersionMetadata.fieldsMax - 2))
+        let version = version.with(
+            metadata: (try? VersionMetadata(contentType: version.metadata.contentType, fields: fields)) ?? .none,
+            value: version.value)
         var counter = read ?? Counter()
         guard let change else {
             for held in siblings.versions where covered(held) { counter.join(Counter(held)) }

@@ -92,7 +92,9 @@ extension VersionMetadata {
     package var isAppending: Bool { self.appendsTo.map { $0 != .start } ?? false }
 
     /// The same for a put whose value is the entry behind `mark`.
-    package func appending(to mark: JournalMark) -> VersionMetadata { self.with([(.appends, mark.field)]) }
+    package func appending(to mark: JournalMark) -> VersionMetadata {
+        self.replacing([.appends], by: [(.appends, mark.field)])
+    }
 }
 
 extension Version {
@@ -125,7 +127,8 @@ extension Version {
     package func entry(after mark: JournalMark) -> Version? {
         let entry = JournalEntry.encoded(self)
         return mark.advanced(over: entry).map {
-            self.with(metadata: self.metadata.with([(.journal, $0.field)]), value: entry)
+            self.with(
+                metadata: self.metadata.replacing([.appends, .journal], by: [(.journal, $0.field)]), value: entry)
         }
     }
 

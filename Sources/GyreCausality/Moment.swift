@@ -23,9 +23,11 @@ package struct Moment: Hashable, Sendable {
     }
 
     /// Whether the version had been written by then.
-    package func isAfter(_ version: Version) -> Bool {
-        let next = self.unissued.counter(of: version.dot.node)
-        return next > 0 ? version.dot.counter < next : version.time <= self.date
+    package func isAfter(_ version: Version) -> Bool { self.isAfter(version.dot, version.time) }
+
+    func isAfter(_ dot: Dot, _ time: HybridTime) -> Bool {
+        let next = self.unissued.counter(of: dot.node)
+        return next > 0 ? dot.counter < next : time <= self.date
     }
 
     /// What a delete must have seen to remove what an object showed by then, and nothing that it shows since.

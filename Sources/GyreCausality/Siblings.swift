@@ -16,8 +16,6 @@ package struct Siblings: Hashable, Sendable {
 
     /// Above this many siblings, new client data is refused; merge and repair never are.
     package static let siblingsMax = 100
-    /// Above this many context entries, new client data is refused; merge and repair never are.
-    package static let contextActorsMax = 64
 
     /// A key that was never written.
     package init() {
@@ -75,16 +73,14 @@ package struct Siblings: Hashable, Sendable {
     /// What a reader sees at `wall`: without the values that expired, under the same context. With `date` only without those that were
     /// also written since then.
     package func hidingExpired(at wall: WallTime, datedSince date: WallTime? = nil) -> Siblings {
-        func isHidden(_ version: Version) -> Bool {
-            version.isExpired(at: wall) && date.map { $0 <= version.time.wall } ?? true
-        }
+        func isHidden(_ version: Version) -> Bool { version.isExpired(at: wall, datedSince: date) }
         guard self.versions.contains(where: isHidden) else { return self }
         var copy = self
         copy.versions.removeAll(where: isHidden)
         return copy
     }
 
-    /// What a reader of a bucket with `conflicts=lww` sees: the version with the latest hybrid time, of equal ones that with the
+    /// What a reader sees who wants one value where `Heads` do not apply: the version with the latest hybrid time, of equal ones that with the
     /// greater dot, under the context of all, so that the reader's next put supersedes all. Versions of a counter are added up, those of
     /// a collection joined.
     package func showingLatest() -> Siblings { self.showingLatest(of: self.versions) }
@@ -116,11 +112,11 @@ package struct Siblings: Hashable, Sendable {
         return shown
     }
 
-    /// Only what a merge and a look at the clock need: contexts, dots, times and expiries.
+    /// Only what a merge and `Heads` need: no values, and no metadata of clients.
     package func heads() -> Siblings {
         var shown = self
         shown.versions = self.versions.map {
-            Version(dot: $0.dot, time: $0.time, expiry: $0.expiry, metadata: .none, value: ByteBuffer())
+            Version(dot: $0.dot, time: $0.time, expiry: $0.expiry, metadata: $0.metadata.head, value: ByteBuffer())
         }
         return shown
     }
@@ -227,7 +223,12 @@ extension Siblings {
             let dot = self.versions[index].dot
             while cursor < other.versions.count, other.versions[cursor].dot < dot { cursor += 1 }
             if cursor < other.versions.count, other.versions[cursor].dot == dot {
-                if self.versions[index] != other.versions[cursor] {
+                if self.versions[index].isEnded != other.versions[cursor].isEnded {
+                    // One side has retired it.
+                    if other.versions[cursor].isEnded {
+                        (self.versions[index], outcome.changed) = (other.versions[cursor], true)
+                    }
+                } else if self.versions[index] != other.versions[cursor] {
                     outcome.clashed = true
                     if self.versions[index].contentPrecedes(other.versions[cursor]) {
                         self.versions[index] = other.versions[cursor]

@@ -29,10 +29,10 @@ package struct Version: Hashable, Sendable {
         self.value = value
     }
 
-    /// True when the value is no longer to be shown at `wall`.
-    package func isExpired(at wall: WallTime) -> Bool {
+    /// True when the value is no longer to be shown at `wall`, and was written since `date` if there is one.
+    package func isExpired(at wall: WallTime, datedSince date: WallTime? = nil) -> Bool {
         guard let expiry = self.expiry else { return false }
-        return expiry <= wall
+        return expiry <= wall && date.map { $0 <= self.time.wall } ?? true
     }
 }
 

@@ -47,6 +47,8 @@ package struct VersionMetadata: Hashable, Sendable {
     package static let contentTypeBytesMax = 255
     /// The most fields.
     package static let fieldsMax = 64
+    /// The same with those of the store's own.
+    static let storedFieldsMax = 127
     /// The most bytes of one field, name and value together.
     package static let fieldBytesMax = 4_096
 
@@ -93,8 +95,8 @@ package struct VersionMetadata: Hashable, Sendable {
         let before = buffer.readableBytes
         _ = try buffer.skipCounted(bytesMax: Self.contentTypeBytesMax)
         let count = try buffer.readVarint()
-        guard count <= UInt64(Self.fieldsMax) else {
-            throw .tooMany(count: count, countMax: UInt64(Self.fieldsMax))
+        guard count <= UInt64(Self.storedFieldsMax) else {
+            throw .tooMany(count: count, countMax: UInt64(Self.storedFieldsMax))
         }
         for _ in 0..<Int(count) {
             let nameBytes = try buffer.skipCounted(bytesMax: Self.fieldBytesMax)

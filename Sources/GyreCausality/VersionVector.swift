@@ -58,13 +58,6 @@ package struct VersionVector: Hashable, Sendable {
         return true
     }
 
-    /// How many entries the join with `other` would have; lets a coordinator refuse a context before it takes it in.
-    package func entryCount(mergedWith other: VersionVector) -> Int {
-        var count = self.entries.count
-        for entry in other.entries where self.counter(of: entry.node) == 0 { count += 1 }
-        return count
-    }
-
     /// Covers what either covers: the least vector that descends from both. Allocates only when it must grow.
     package mutating func merge(_ other: VersionVector) {
         if self.entries.isEmpty {

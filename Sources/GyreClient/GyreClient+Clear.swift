@@ -15,7 +15,7 @@ extension GyreClient {
     /// How long a page waits that has failed, before another node is asked for it.
     private static let pause = Duration.milliseconds(100)
 
-    /// Deletes all keys that `bucket` has when this is called, or those among them that begin with `prefix`; what is written meanwhile stays.
+    /// Deletes all keys that `bucket` has when this is called, or those among them that begin with `prefix`; keys that are put meanwhile stay.
     ///
     /// The nodes do the work, and it goes on when one of them dies. If this throws, some keys may be deleted and others not; to call it
     /// again does the rest.

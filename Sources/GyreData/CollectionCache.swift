@@ -106,7 +106,7 @@ final class CollectionCache {
 
     /// The write that stores what commands have made of a key; nil where there is none.
     func request(_ key: KeyState, _ id: RequestID, mayAppend: Bool = true) throws(KeyError) -> ClientRequest? {
-        let request = try key.request(id, mayAppend: mayAppend)
+        let request = try key.request(id, mayAppend: mayAppend, byRules: self.store.mergesByRules(key.name))
         if key.wasJournal, request?.isAppending == false { self.set(key.name, to: nil) }
         return request
     }

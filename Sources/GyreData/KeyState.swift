@@ -62,7 +62,7 @@ package struct KeyState: Sendable {
     /// does not exist then.
     package private(set) var isHollow = false
     /// The lock under which it was read.
-    var lock: RequestID?
+    package var lock: RequestID?
 
     private let stored: Stored?
     /// Nil where there is nothing. Empty where only the head was read, and for a collection that was changed.
@@ -70,6 +70,8 @@ package struct KeyState: Sendable {
     /// The collection, as soon as somebody has looked at it.
     private var members: Collection?
     private var edit = Edit.none
+    /// Whether nothing of what was read goes on, and whether a command has set or removed the TTL.
+    private var (isReplaced, hasNewLife) = (false, false)
     /// That of a string which was put.
     private var metadata = VersionMetadata.none
 
@@ -101,7 +103,7 @@ package struct KeyState: Sendable {
             guard self.kind != nil, !isHead, (try? self.load(byName: true)) != nil,
                 self.members?.isEmpty(at: self.now) ?? false
             else { return }
-            (self.isHollow, self.value, self.kind, self.expiry) = (true, nil, nil, nil)
+            (self.isHollow, self.isReplaced, self.value, self.kind, self.expiry) = (true, true, nil, nil, nil)
         case .failed(let failure): throw failure
         default: throw .unexpectedReply
         }
@@ -186,6 +188,7 @@ package struct KeyState: Sendable {
         self.members = try other.collection(kind, byName: true).anew
         (self.value, self.expiry, self.kind) = (ByteBuffer(), other.expiry, kind)
         (self.edit, self.changedAt, self.gainedAt) = (.members, self.access, self.access)
+        (self.isReplaced, self.hasNewLife) = (true, other.expiry != nil)
     }
 
     /// Adds to a counter, which begins at 0 and keeps its TTL; returns the sum.
@@ -193,11 +196,12 @@ package struct KeyState: Sendable {
     package mutating func increment(by change: Int64) throws(KeyError) -> Int64 {
         let (sum, overflow) = (try self.integer() ?? 0).addingReportingOverflow(change)
         guard !overflow else { throw .overflow }
+        if !self.exists { self.edit = .none }
         (self.value, self.changedAt) = (ByteBuffer(string: String(sum)), self.access)
         switch self.edit {
-        case .none where !self.isHollow, .expiry: self.edit = .sum(change)
+        case .none, .expiry: self.edit = .sum(change)
         case .sum(let before) where !before.addingReportingOverflow(change).overflow: self.edit = .sum(before + change)
-        case .none, .sum, .value, .members: self.edit = .value
+        case .sum, .value, .members: self.edit = .value
         }
         return sum
     }
@@ -228,7 +232,7 @@ package struct KeyState: Sendable {
     /// Gives a key that exists another expiry; nil for none. One in the past deletes it.
     package mutating func expire(at expiry: UInt64?) {
         if let expiry, expiry <= self.now { return self.remove() }
-        (self.expiry, self.changedAt) = (expiry, self.access)
+        (self.expiry, self.changedAt, self.hasNewLife) = (expiry, self.access, true)
         if case .none = self.edit { self.edit = .expiry }
     }
 
@@ -237,6 +241,7 @@ package struct KeyState: Sendable {
         guard self.exists else { return }
         (self.value, self.expiry, self.kind, self.members) = (nil, nil, nil, nil)
         (self.edit, self.changedAt, self.removedAt) = (.value, self.access, self.access)
+        (self.isReplaced, self.hasNewLife) = (true, false)
     }
 
     /// Notes that what is taken out now may go to another key, which is then written first.
@@ -245,6 +250,7 @@ package struct KeyState: Sendable {
     /// Lets a hollow collection expire, so that listings lose it. A delete could not be undone by a clock that is set right.
     mutating func retire() {
         guard self.isHollow, case .none = self.edit else { return }
+        self.isReplaced = false
         (self.value, self.kind, self.expiry, self.edit) = (
             ByteBuffer(), self.stored?.version.collectionKind, self.now + 1, .expiry
         )
@@ -269,15 +275,28 @@ package struct KeyState: Sendable {
         self.gainedAt > 0 && (self.stamp == nil || self.removedAt > 0) && self.kind?.isQueue ?? false
     }
 
-    /// The write that stores what was changed; nil where nothing was. Without `mayAppend` a collection is written whole.
+    /// The write that stores what was changed; nil where nothing was. Without `mayAppend` a collection is written whole. `byRules`
+    /// only within a node that merges the bucket so.
     package func request(
-        _ id: RequestID, writes: QuorumSize = .standard, primaryWrites: QuorumSize = .standard, mayAppend: Bool = false
+        _ id: RequestID, writes: QuorumSize = .standard, primaryWrites: QuorumSize = .standard, mayAppend: Bool = false,
+        byRules: Bool = false
     ) throws(KeyError) -> ClientRequest? {
         guard self.needsWrite else { return nil }
         guard !self.isTooLarge() else { throw .collectionTooLarge }
         var put = PutRequest(
             id: id, name: self.name, seen: .given(self.context), value: self.value ?? ByteBuffer(),
             timeToLiveMilliseconds: self.ttl.map { max(1, $0) }, writes: writes, primaryWrites: primaryWrites)
+        var intent = Intent(expiry: self.expiry)
+        if !self.exists, byRules {
+            put.metadata = Counter.ending
+            // The node has only the tail of a journal.
+            if var members = self.stored?.journal?.all, members.hasNumbers {
+                members.removeAll()
+                intent.note(members)
+                (put.value, put.metadata) = (members.encodedWithHidden, Counter.ending(members.kind).intending(intent))
+            }
+            return .put(put)
+        }
         if !self.exists, let found = self.stored?.version {
             // Removes exactly what was read: a write that came meanwhile stays, and so does what was added elsewhere.
             if let kind = found.collectionKind {
@@ -295,29 +314,46 @@ package struct KeyState: Sendable {
             return .put(put)
         }
         switch self.edit {
+        case .expiry where byRules:
+            put.metadata = self.stored?.version.withoutControls.metadata ?? .none
+            intent.set(.keepsValue)
+            intent.set(.endsAlone, if: self.isHollow)
         case .expiry:
             // The value keeps its date, so that a `SET` beside this is the later one in either order.
             (put.metadata, put.time) = (self.stored?.version.metadata ?? .none, self.stored?.version.time.next)
-        case .sum(let change) where self.stored.map({ Counter($0.version).hasRoom(for: change) }) ?? true:
+        case .sum(let change)
+        where self.isReplaced
+            ? byRules && self.lock != nil : self.stored.map({ Counter($0.version).hasRoom(for: change) }) ?? true:
             put.metadata = Counter.adding(change)
             // Only a lock lets the write carry the counter that was read.
             if self.lock == nil { put.seen = .overwrite }
         case .value: put.metadata = self.metadata
         case .none, .sum, .members: break
         }
-        if let kind = self.kind { try self.encode(kind, into: &put, mayAppend: mayAppend) }
+        if let kind = self.kind { try self.encode(kind, into: &put, &intent, mayAppend: mayAppend, byRules: byRules) }
+        guard byRules else { return .put(put) }
+        intent.set(.replaces, if: self.isReplaced || self.stored == nil && self.kind != nil)
+        intent.set(.adds, if: self.gainedAt > 0)
+        intent.set(.givesLife, if: self.hasNewLife)
+        if self.kind != nil || intent != Intent() { put.metadata = put.metadata.intending(intent) }
         return .put(put)
     }
 
-    private func encode(_ kind: Collection.Kind, into put: inout PutRequest, mayAppend: Bool) throws(KeyError) {
+    private func encode(
+        _ kind: Collection.Kind, into put: inout PutRequest, _ intent: inout Intent, mayAppend: Bool, byRules: Bool
+    ) throws(KeyError) {
         guard var members = self.members ?? self.stored.flatMap({ Collection($0.version) }) else { throw .corrupt }
         members.see(self.context)
+        defer { intent.note(members) }
         if mayAppend, let entry = self.stored?.journal?.entry(for: members) {
             (put.value, put.metadata) = entry
             return
         }
         if !self.isHollow { members.removeEnded(by: self.now - min(self.now, Self.expiredMargin)) }
-        (put.value, put.metadata) = (members.encoded, kind.metadata)
+        if byRules, self.isReplaced, let old = self.stored?.journal?.all, old.kind == kind {
+            members.hideNumbers(of: old)
+        }
+        (put.value, put.metadata) = (byRules ? members.encodedWithHidden : members.encoded, kind.metadata)
     }
 }
 

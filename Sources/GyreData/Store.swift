@@ -17,6 +17,8 @@ package protocol Store: AnyObject {
     func ask(_ request: TransactionRequest, then: @escaping (Failure?) -> Void)
     /// Whether a transaction on these keys is atomic or refused. If not, its keys have to be written one by one.
     func commitsAtomically(_ names: [ObjectName]) -> Bool
+    /// Whether the siblings of that key are read as `Heads`.
+    func mergesByRules(_ name: ObjectName) -> Bool
     /// Counts commands that have run as less than one transaction.
     func count(_ shortfall: TransactionShortfall)
     /// Gives a lock back, or all of a transaction. One that has ended is ignored.

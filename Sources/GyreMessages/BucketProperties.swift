@@ -21,12 +21,12 @@ package struct BucketName: Hashable, Comparable, Sendable {
     }
 }
 
-/// What a get of a bucket shows where there are several siblings; what is stored is the same under either rule.
+/// What a get of a bucket shows where there are several siblings.
 package enum SiblingRule: UInt8, Hashable, Sendable {
     // On the wire and on disk; never renumber.
     /// All of them (`conflicts=siblings`).
     case showAll = 1
-    /// The live one with the latest hybrid time (`conflicts=lww`), under the context of all.
+    /// One value, as `Heads` merge them (`conflicts=lww`), under the context of all.
     case lastWriteWins = 2
 
     /// The rule of a bucket that has none: `lastWriteWins` for the databases of Redis clients, which know no siblings (`redis` and

@@ -236,7 +236,7 @@ package enum ClientRequest: Hashable, Sendable {
     }
 
     /// Whether it brings a value.
-    package var isPut: Bool { if case .write(.put) = self { true } else { false } }
+    package var isPut: Bool { if case .write(.put) = self { !self.metadata.isEnding } else { false } }
     /// Whether it appends to a journal.
     package var isAppending: Bool { self.metadata.isAppending }
     /// That of the value that it brings. Whoever takes the put out to look at it has all of it copied.

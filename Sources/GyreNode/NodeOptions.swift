@@ -28,8 +28,6 @@ package struct NodeOptions: Sendable {
     package var valueBytesMax = 8 << 20
     /// A collection of more bytes becomes a journal.
     package var wholeBytesMax = 2 << 10
-    /// Most actors in a context that comes from a client.
-    package var contextActorsMax = 64
     /// Operations in flight, of clients and of peers; more are refused as overloaded.
     package var inFlightMax = 16_384
     /// Bytes of records of other coordinators, and of own puts whose clients gave up, that wait for the disk, each; with more, what

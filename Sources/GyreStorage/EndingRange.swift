@@ -9,7 +9,7 @@ package struct Ending: Hashable, Comparable, Sendable {
     /// Zero for a tombstone, otherwise the earliest expiry among the versions, in milliseconds.
     package let rawValue: UInt64
 
-    /// Of every tombstone.
+    /// Of all that a round of tombstones drops or joins.
     package static let deleted = Ending(rawValue: 0)
     /// No object that expires has an earlier one.
     package static let firstExpiry = Ending(rawValue: 1)
@@ -19,11 +19,10 @@ package struct Ending: Hashable, Comparable, Sendable {
 
     /// That of an object with `record`; nil when it has none.
     package init?(of record: ObjectRecord) {
-        if record.versionCount == 0 {
+        if record.versionCount == 0 || record.versionCount > 1 && Siblings.awaitJoin(record.body) {
             self = .deleted
         } else if record.hasExpiry, let expiry = Siblings.earliestExpiry(of: record.body) {
-            // An expiry at the very beginning of time is none of a tombstone.
-            self.rawValue = max(Self.firstExpiry.rawValue, expiry.milliseconds)
+            self.rawValue = expiry.milliseconds
         } else {
             return nil
         }
@@ -74,6 +73,9 @@ package enum EndingRange: Sendable {
     package var isOfTombstones: Bool {
         if case .tombstones = self { true } else { false }
     }
+
+    /// How much of each record the answer has.
+    package var shape: ListShape { self.isOfTombstones ? .brief : .digests }
 
     /// Whether the object `name`, which has `ending`, is one of them.
     package func contains(_ name: ObjectName, _ ending: Ending) -> Bool {

@@ -25,6 +25,11 @@ extension RecordRules {
         for version in theirs.versions {
             if let same = mine.versions.first(where: { $0.dot == version.dot && $0.metadata == version.metadata }) {
                 versions.append(same)
+            } else if let same = mine.versions.first(where: {
+                $0.dot == version.dot && $0.isEnded != version.isEnded && $0.journal != nil
+                    && $0.journal == version.journal
+            }) {
+                versions.append(version.with(metadata: version.metadata, value: same.value))
             } else if mine.context.covers(version.dot), !mine.versions.contains(where: { $0.dot == version.dot }) {
                 continue
             } else if let only, let longer = version.joined(behind: only) {

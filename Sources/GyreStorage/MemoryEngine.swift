@@ -1,4 +1,5 @@
 package import GyreBase
+import GyreCausality
 import NIOCore
 
 /// A store in memory with the durability of a disk, for the simulator and as the twin of the LevelDB engine in tests.
@@ -179,9 +180,9 @@ package struct MemoryEngine: Sendable {
             }
         case .heal(_, let name, let record):
             return self.change(RecordPlace(name), &changes) { RecordRules.merge($0, record, name: name, heals: true) }
-        case .collect(_, let name, let moment, let since):
+        case .collect(_, let name, let moment, let since, let retires):
             return self.change(RecordPlace(name), &changes) {
-                RecordRules.collect($0, expiredBefore: moment, datedSince: since, name: name)
+                RecordRules.collect($0, expiredBefore: moment, datedSince: since, retires: retires, name: name)
             }
         case .transactions(_, let records):
             changes.transactions += records
@@ -295,7 +296,10 @@ package struct MemoryEngine: Sendable {
     private func endings(_ range: EndingRange) -> ObjectPage {
         var found: [(ending: Ending, name: ObjectName, held: HeldRecord)] = []
         func look(_ name: ObjectName, _ held: HeldRecord) {
-            guard case .held(let record) = held, let ending = Ending(of: record), range.contains(name, ending) else {
+            guard case .held(let record) = held,
+                let ending = range.isOfTombstones && Siblings.hideNumbers(record.body) ? .deleted : Ending(of: record),
+                range.contains(name, ending)
+            else {
                 return
             }
             found.append((ending, name, held))
@@ -307,7 +311,7 @@ package struct MemoryEngine: Sendable {
             if let record { look(place.name, .held(record)) }
         }
         found.sort { ($0.ending, $0.name) < ($1.ending, $1.name) }
-        var page = ObjectPage(found.map { ($0.name, $0.held) }, range.countMax, .max, .digests)
+        var page = ObjectPage(found.map { ($0.name, $0.held) }, range.countMax, .max, range.shape)
         if let next = page.next { page.nextEnding = EndingPlace(found[page.entries.count].ending, next) }
         return page
     }

@@ -31,8 +31,10 @@ package struct ObjectRange: Sendable {
 package enum ListShape: Sendable {
     /// Nothing but the digest.
     case digests
-    /// The record without values and metadata: enough to merge with others and to see whether the object lives.
+    /// The record without values and clients' metadata: enough to merge with others and to see whether the object lives.
     case heads
+    /// As `heads`, but a short record comes as it is, which spares a look into it.
+    case brief
     /// All of it.
     case records
 }
@@ -73,7 +75,8 @@ package struct ListedObject: Sendable {
             switch shape {
             case .digests: break
             case .records: body = record.body
-            case .heads:
+            case .brief where record.body.readableBytes <= 256: body = record.body
+            case .heads, .brief:
                 guard let siblings = try? Siblings(encoded: record.body) else {
                     self.init(name: name, digest: nil)
                     return
@@ -82,7 +85,7 @@ package struct ListedObject: Sendable {
             }
             self.init(
                 name: name, digest: record.digest, record: body, hasExpiry: record.hasExpiry,
-                lives: record.versionCount > 0)
+                lives: record.lives)
         }
     }
 
@@ -181,9 +184,9 @@ package struct RecordChange: Hashable, Sendable {
         case .corrupt: self.before = .unreadable
         case .held(let record):
             self.before = .record(record.digest)
-            lived = record.versionCount > 0
+            lived = record.lives
         }
-        let lives = after.versionCount > 0
+        let lives = after.lives
         self.life = lives == lived ? .same : lives ? .begun : .ended
         self.after = after.digest
     }

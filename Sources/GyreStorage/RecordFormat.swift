@@ -29,6 +29,9 @@ package struct ObjectRecord: Sendable {
         self.hasExpiry = hasExpiry
     }
 
+    /// Whether it counts as a key, and not as a tombstone.
+    var lives: Bool { self.versionCount > 0 && !(self.hasExpiry && Siblings.isEnded(self.body)) }
+
     /// Whether its only version has expired by `moment`. Of several, none is looked at.
     func isOver(by moment: WallTime) -> Bool {
         self.versionCount == 1 && self.hasExpiry && Siblings.earliestExpiry(of: self.body).map { $0 <= moment } ?? false
@@ -171,7 +174,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
 package struct ObjectCounts: Hashable, Sendable {
     /// Objects with at least one sibling.
     package var keys: UInt64 = 0
-    /// Objects with none left.
+    /// Objects with none left, or only end marks and retired ones.
     package var tombstones: UInt64 = 0
 
     /// None of either.
@@ -185,15 +188,15 @@ package struct ObjectCounts: Hashable, Sendable {
         case .corrupt: return
         case .absent: break
         case .held(let old):
-            if old.versionCount > 0 { self.keys &-= 1 } else { self.tombstones &-= 1 }
+            if old.lives { self.keys &-= 1 } else { self.tombstones &-= 1 }
         }
-        if record.versionCount > 0 { self.keys &+= 1 } else { self.tombstones &+= 1 }
+        if record.lives { self.keys &+= 1 } else { self.tombstones &+= 1 }
     }
 
     /// Counts what was `held` no longer; a corrupt record stays counted, as nobody knows what as.
     package mutating func remove(_ held: HeldRecord) {
         guard case .held(let old) = held else { return }
-        if old.versionCount > 0 { self.keys &-= 1 } else { self.tombstones &-= 1 }
+        if old.lives { self.keys &-= 1 } else { self.tombstones &-= 1 }
     }
 
     /// The body of the counts record.

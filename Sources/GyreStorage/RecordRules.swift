@@ -40,7 +40,8 @@ package enum RecordRules {
     /// Refused over a corrupt record, since a coordinator that forgot what it stored would name a new value with a context
     /// that is too narrow. The sibling limit binds only a put that makes matters worse.
     package static func update(_ held: HeldRecord, _ update: Update, name: ObjectName) -> RecordDecision {
-        guard case .put(let version, let seen, ifAbsent: false, _, _, _) = update, case .held(let old) = held,
+        guard case .put(let version, let seen, ifAbsent: false, _, _, let isDated, let byRules) = update,
+            !(isDated && byRules), case .held(let old) = held,
             let (body, context) = Siblings.replacing(old.body, by: version, seen: seen)
         else { return self.updateDecoded(held, update, name: name) }
         let record = ObjectRecord(
@@ -88,9 +89,16 @@ package enum RecordRules {
         let shown: VersionVector
         var entry: ByteBuffer?
         switch update {
-        case .put(var version, let seen, let ifAbsent, let now, let collecting, let isDated):
+        case .put(var version, var seen, let ifAbsent, let now, let collecting, let isDated, let byRules):
             if !isDated { self.date(&version, after: siblings) }
-            if let collecting, case .held(let record) = held, record.hasExpiry {
+            if byRules {
+                // Expired siblings wait for a round, which a key that never rests does not get. A `SET` ends them all anyway.
+                if siblings.versions.count >= Siblings.siblingsMax, version.isSet { seen = .overwrite }
+                guard let stored = siblings.stored(version, seen: seen, at: now, isDated: isDated) else {
+                    return self.updateDecoded(held, .delete(seen: .blind), name: name)
+                }
+                version = stored
+            } else if let collecting, case .held(let record) = held, record.hasExpiry {
                 siblings = siblings.hidingExpired(at: collecting)
             }
             let before = self.liveCount(siblings, at: now)
@@ -103,7 +111,9 @@ package enum RecordRules {
                 }
                 (version, entry) = (longer, longer.last(longer.bytes(after: mark)))
             } else {
-                version = Counter.version(version, beside: siblings, covered: { seen.covers($0.dot) }, at: now)
+                if !byRules {
+                    version = Counter.version(version, beside: siblings, covered: { seen.covers($0.dot) }, at: now)
+                }
                 if mark != nil { version = version.entry(after: .start) ?? version }
             }
             siblings.put(version, seen: seen)
@@ -151,7 +161,8 @@ package enum RecordRules {
     /// Takes the versions that expired before `moment` out of a record, and only those that were written since `date` if there is one. Every replica that does so at any time comes to the
     /// same record, since expiry is part of the version and the context stays.
     package static func collect(
-        _ held: HeldRecord, expiredBefore moment: WallTime, datedSince date: WallTime? = nil, name: ObjectName
+        _ held: HeldRecord, expiredBefore moment: WallTime, datedSince date: WallTime? = nil, retires: Bool = false,
+        name: ObjectName
     ) -> RecordDecision {
         switch held {
         case .absent: return RecordDecision(.absent)
@@ -161,7 +172,10 @@ package enum RecordRules {
                 return RecordDecision(.merged(record.digest, clash: false, change: nil))
             }
             guard let siblings = self.decoded(record.body) else { return RecordDecision(.refused(.corrupt)) }
-            let left = siblings.hidingExpired(at: moment, datedSince: date)
+            let left =
+                retires
+                ? siblings.retiringExpired(at: moment, datedSince: date)
+                : siblings.hidingExpired(at: moment, datedSince: date)
             guard left != siblings else {
                 return RecordDecision(.merged(record.digest, clash: false, change: nil))
             }

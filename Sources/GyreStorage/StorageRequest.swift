@@ -31,10 +31,10 @@ package struct RecordDigest: Hashable, Sendable {
 package enum Update: Sendable {
     /// Adds a version whose dot was never used before; with `ifAbsent`, only where no sibling is held that lives at `now`. What expired
     /// before `collecting` is taken out with it; nil to leave that to the scrub. Unless it `isDated` by whoever asks for it, a version
-    /// that is not later than all that is held is dated anew.
+    /// that is not later than all that is held is dated anew. `byRules` where siblings are read as `Heads`.
     case put(
         Version, seen: Seen, ifAbsent: Bool, now: WallTime = WallTime(milliseconds: 0), collecting: WallTime? = nil,
-        isDated: Bool = false)
+        isDated: Bool = false, byRules: Bool = false)
     /// Removes what `seen` covers; issues no dot.
     case delete(seen: Seen)
 }
@@ -80,8 +80,8 @@ package enum StorageRequest: Sendable {
     /// Lists objects in storage order. Reply: `listed`.
     indirect case list(StorageTag, ObjectRange)
     /// Removes the versions that expired before a moment, and were written since a date if there is one, as one step; what they leave is their context, as after a delete.
-    /// Replies: `merged`, `refused`.
-    case collect(StorageTag, ObjectName, expiredBefore: WallTime, datedSince: WallTime? = nil)
+    /// With `retires` they stay, retired. Replies: `merged`, `refused`.
+    case collect(StorageTag, ObjectName, expiredBefore: WallTime, datedSince: WallTime? = nil, retires: Bool = false)
     /// Lists objects that are dead or whose time is up, by an index: what lives costs nothing. A request to the writer, whatever it
     /// looks for: all that the answer shows is synced, with every `durability`. Reply: `listed`, with names and digests.
     indirect case endings(StorageTag, EndingRange)
@@ -117,7 +117,7 @@ package enum StorageRequest: Sendable {
         switch self {
         case .read(let tag, _, _), .update(let tag, _, _), .merge(let tag, _, _, _), .heal(let tag, _, _),
             .lease(let tag, _), .keep(let tag, _, _), .figures(let tag), .hint(let tag, _), .list(let tag, _),
-            .collect(let tag, _, _, _), .checkpoint(let tag, _), .remove(let tag, _), .endings(let tag, _),
+            .collect(let tag, _, _, _, _), .checkpoint(let tag, _), .remove(let tag, _), .endings(let tag, _),
             .transactions(let tag, _):
             tag
         }
@@ -175,8 +175,8 @@ package enum StorageRequest: Sendable {
     /// How many bytes of values or records the request brings, about.
     package var writtenBytes: Int {
         switch self {
-        case .update(_, _, .put(let version, _, _, _, _, _)),
-            .hint(_, .update(_, _, .put(let version, _, _, _, _, _), _)):
+        case .update(_, _, .put(let version, _, _, _, _, _, _)),
+            .hint(_, .update(_, _, .put(let version, _, _, _, _, _, _), _)):
             version.value.readableBytes
         case .merge(_, _, let record, _), .heal(_, _, let record), .hint(_, .keep(_, _, let record, _)):
             record.readableBytes

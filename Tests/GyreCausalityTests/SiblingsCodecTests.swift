@@ -155,8 +155,8 @@ import Testing
             bytes: [0x01, 1] + contextOfA + version([0, 1], [2, 0x80, 2]), error: .tooLong(bytes: 256, bytesMax: 255)
         ),
         Refusal(
-            testDescription: "65 fields",
-            bytes: [0x01, 1] + contextOfA + version([0, 1], [2, 0, 65]), error: .tooMany(count: 65, countMax: 64)
+            testDescription: "128 fields",
+            bytes: [0x01, 1] + contextOfA + version([0, 1], [2, 0, 0x80, 1]), error: .tooMany(count: 128, countMax: 127)
         ),
         Refusal(
             testDescription: "a value above 256 MiB",

@@ -32,7 +32,6 @@ import Testing
             joined.merge(y)
             #expect(Self.dots(joined) == Self.dots(x).union(Self.dots(y)), "seed \(seed): \(x) with \(y)")
             #expect(x.descends(from: y) == Self.dots(y).isSubset(of: Self.dots(x)), "seed \(seed): \(x) from \(y)")
-            #expect(x.entryCount(mergedWith: y) == joined.entries.count, "seed \(seed)")
         }
     }
 

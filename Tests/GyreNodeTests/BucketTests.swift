@@ -234,7 +234,7 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
         #expect(values(cluster.ask(1, .get(GetRequest(name: try cluster.name("k"))))) == ["a", "b"])
     }
 
-    @Test func anExpiredLatestValueGivesWayToALiveOne() throws {
+    @Test func anExpiredLatestValueBringsNoEarlierOneBack() throws {
         let cluster = try TestCluster(count: 3)
         try cluster.set(0, .siblings(.lastWriteWins))
         cluster.ask(0, try cluster.put("lasting", "k", seen: .blind))
@@ -244,7 +244,7 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
         let get = ClientRequest.get(GetRequest(name: try cluster.name("k")))
         #expect(values(cluster.ask(1, get)) == ["brief"])
         cluster.advance(.milliseconds(600))
-        #expect(values(cluster.ask(1, get)) == ["lasting"])
+        #expect(values(cluster.ask(1, get)) == [])
     }
 
     @Test func aPutThatDoesNotSayLivesAsLongAsItsBucketSays() throws {

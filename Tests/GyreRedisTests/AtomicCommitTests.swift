@@ -141,7 +141,8 @@ struct AtomicCommitTests {
         try converse("WATCH k", in: cluster, on: before)
         try converse("SET k v | DEL k", in: cluster)
         try converse("WATCH k", in: cluster, on: after)
-        // Tombstones are collected while transactions run.
+        // An end mark rests for three seconds. It is collected while transactions run.
+        if collects { try cluster.wait(.milliseconds(2_900)) }
         let (busy, end) = (cluster.connect(1), cluster.now.advanced(by: .seconds(collects ? 1 : 0)))
         while cluster.now < end { try cluster.ask(busy, ["MSET x 1 y 1"]) }
         #expect((try cluster.ask(.get(GetRequest(name: name("k")))) == .notFound(context: VersionVector())) == collects)

@@ -16,7 +16,8 @@ struct FormatServerTests {
     private func makeDirectory() async throws -> String {
         let directory = TestServer.makeDirectory()
         try await TestServer.start(directory: directory).stop(keepingData: true)
-        let json = try self.identity(in: directory).replacing("\"format_version\":10,", with: "\"format_version\":900,")
+        let json = try self.identity(in: directory).replacing(
+            "\"format_version\":\(FormatVersion.newest),", with: "\"format_version\":900,")
         try json.write(toFile: directory + "/identity.json", atomically: true, encoding: .utf8)
         return directory
     }

@@ -37,7 +37,7 @@ struct EndingTests {
         let rest = try store.ask(.tombstones(from: names[3].token, after: names[4], countMax: 4))
         #expect(rest.entries.map(\.name) == Array(names[5...]) && rest.isComplete)
         guard case .digest(let digest) = try store.commit([.read(store.tag(), names[3], .digest)])[0] else { return }
-        #expect(page.entries[0].digest == digest && page.entries[0].record.readableBytes == 0)
+        #expect(page.entries[0].digest == digest && Siblings.versionCount(of: page.entries[0].record) == 0)
         _ = try store.put(names[5], Sample.version(20))
         _ = try store.commit([.remove(store.tag(), [(names[3], digest)])])
         #expect(try store.tombstones() == [names[2], names[4]] + names[6...])

@@ -63,6 +63,36 @@ struct JournalRunTests {
         for file in 1...UInt64(6) where kind == .levelDB { #expect(try store.engine?.places(inFile: file) == []) }
     }
 
+    @Test(arguments: [EngineKind.memory, .levelDB], [false, true])
+    func aRetiredJournalReachesItsReplicaAndTheRound(kind: EngineKind, asTail: Bool) throws {
+        let (store, replica, name) = (try Store(kind), try Store(kind), try Sample.name("q"))
+        let expiry = WallTime(milliseconds: 9)
+        let version = Version(
+            dot: Dot(node: Sample.a, counter: 1), time: .zero, expiry: expiry,
+            metadata: Collection.Kind.list.metadata.appending(to: .start),
+            value: ByteBuffer(repeating: 7, count: 30_000))
+        _ = try store.commit([
+            .update(store.tag(), name, .put(version, seen: .overwrite, ifAbsent: false, byRules: true))
+        ])
+        let living = try #require(try store.siblings(name))
+        _ = try replica.merge(name, living.encoded)
+        _ = try store.commit([.collect(store.tag(), name, expiredBefore: expiry, retires: true)])
+        let retired = try #require(try store.siblings(name))
+        #expect(retired.isDroppable && retired.versions.map(\.value) == living.versions.map(\.value))
+        _ = try replica.merge(name, (asTail ? retired.withoutValues() : retired).encoded)
+        _ = try store.merge(name, living.encoded)
+        for one in [store, replica] {
+            try one.reopen()
+            #expect(try one.siblings(name) == retired)
+            guard
+                case .listed(let page) = try one.commit([
+                    .endings(one.tag(), .tombstones(from: Token(rawValue: 0), countMax: 9))
+                ]).first
+            else { return #expect(Bool(false)) }
+            #expect(page.entries.map(\.lives) == [false])
+        }
+    }
+
     @Test(arguments: [false, true])
     func aSpoiltRunIsCorruptUntilItIsHealedOrRemoved(heals: Bool) throws {
         let (store, name) = (try Store(.levelDB), try Sample.name("apple"))

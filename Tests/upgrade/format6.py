@@ -11,7 +11,7 @@ import sys
 import tempfile
 import time
 
-from store import HERE, disk_format, serving
+from store import HERE, NEWEST_FORMAT, disk_format, serving
 
 ARCHIVE = f"{HERE}/format6.tar.xz"
 TEXT = "0123456789" * 10
@@ -51,6 +51,6 @@ with tempfile.TemporaryDirectory(prefix="gyre-store-") as home:
         subprocess.run(["tar", "--create", "--xz", "--file", ARCHIVE, "--owner=0", "--group=0", "--directory", home, "n1"], check=True)
     else:
         subprocess.run(["tar", "--extract", "--file", ARCHIVE, "--directory", home], check=True)
-        formats = [live(sys.argv[2], home, first, end, 10) for first, end in ((200, 200), (200, 300), (300, 301), (301, 301))]
-        assert formats == [10] * 4, f"the only member raises its format by itself, also without a write: {formats}"
+        formats = [live(sys.argv[2], home, first, end, NEWEST_FORMAT) for first, end in ((200, 200), (200, 300), (300, 301), (301, 301))]
+        assert formats == [NEWEST_FORMAT] * 4, f"the only member raises its format by itself, also without a write: {formats}"
         print(f"a store of 0135c06: {len(formats)} passed, 0 failed")

@@ -47,6 +47,10 @@ package struct Collection: Equatable, Sendable {
     private var ending = 0
     /// The order of scores, for a sorted set that is kept for long or looked at after a change.
     private var ranks: Ranking?
+    /// What its removed numbers had counted.
+    var hidden = HiddenNumbers()
+    /// Whether a member is a number, or was one since it was read.
+    private var hadNumber = false
 
     /// One without members.
     package init(_ kind: Kind) { self.kind = kind }
@@ -74,6 +78,9 @@ package struct Collection: Equatable, Sendable {
     // MARK: - Looking
 
     package var isEmpty: Bool { self.size == 0 }
+
+    /// Whether it may have a number, hidden or not.
+    package var hasNumbers: Bool { self.hadNumber || self.hasHidden }
 
     /// Sorted by key.
     var members: RankedTree<Member> { self.unsettled.isEmpty ? self.tree : self.settled.tree }
@@ -159,7 +166,7 @@ package struct Collection: Equatable, Sendable {
     /// When a member ends; nil for never, and for one that is not there.
     package func end(of key: ByteBuffer) -> UInt64? { self.member(key)?.end }
 
-    private func member(_ key: ByteBuffer) -> Member? {
+    func member(_ key: ByteBuffer) -> Member? {
         if !self.unsettled.isEmpty, let changed = self.changes?[key] { return changed }
         return self.find(key).member
     }
@@ -218,7 +225,11 @@ package struct Collection: Equatable, Sendable {
     /// Gives a member another end; nil for none.
     package mutating func expire(_ key: ByteBuffer, at end: UInt64?, now: UInt64) {
         guard let value = self.value(of: key, at: now) else { return }
-        self.put(key, value, until: end)
+        guard self.isNumber(key), let (counter, added) = self.member(key)?.sum else {
+            self.put(key, value, until: end)
+            return
+        }
+        _ = self.change(key, to: Member(key: key, content: .count(counter, adding: added), end: end))
     }
 
     /// Removes a member; false if there was none.
@@ -238,13 +249,17 @@ package struct Collection: Equatable, Sendable {
     /// Removes all members.
     package mutating func removeAll() {
         if !self.isEmpty { self.changeCount += 1 }
+        let old = self
         self.replaceAll(with: [])
+        self.hideMembers(of: old)
     }
 
     /// Removes the members that had ended by then.
     package mutating func removeEnded(by moment: UInt64) {
         guard self.ending > 0 else { return }
+        let old = self
         self.replaceAll(with: self.members[0..<self.size].filter { $0.lives(at: moment) })
+        self.hideMembers(of: old)
     }
 
     private mutating func change(_ key: ByteBuffer, from known: Member? = nil, to member: Member?) -> Member? {
@@ -262,7 +277,7 @@ package struct Collection: Equatable, Sendable {
     }
 
     /// Changes a collection that has no `changes`.
-    private mutating func set(_ key: ByteBuffer, to member: Member?) {
+    mutating func set(_ key: ByteBuffer, to member: Member?) {
         self.count(member, inPlaceOf: self.store(member, under: key))
     }
 
@@ -279,6 +294,8 @@ package struct Collection: Equatable, Sendable {
     }
 
     private mutating func count(_ member: Member?, inPlaceOf old: Member?) {
+        if self.hadNumber, let number = old?.hidden(by: member) { self.hidden.add(number) }
+        if member?.hasNumber ?? false { self.hadNumber = true }
         self.size += (member == nil ? 0 : 1) - (old == nil ? 0 : 1)
         self.bytes += (member?.bytes ?? 0) - (old?.bytes ?? 0)
         self.ending += (member?.end == nil ? 0 : 1) - (old?.end == nil ? 0 : 1)
@@ -287,12 +304,13 @@ package struct Collection: Equatable, Sendable {
     private mutating func replaceAll(with members: [Member]) {
         (self.tree, self.size) = (RankedTree(members), members.count)
         (self.changes, self.unsettled, self.isShifted, self.ranks) = (nil, [], false, nil)
-        var (bytes, ending) = (0, 0)
+        var (bytes, ending, hasNumber) = (0, 0, false)
         self.tree.visit { member in
             bytes += member.pointee.bytes
             if member.pointee.end != nil { ending += 1 }
+            if member.pointee.hasNumber { hasNumber = true }
         }
-        (self.bytes, self.ending) = (bytes, ending)
+        (self.bytes, self.ending, self.hadNumber) = (bytes, ending, hasNumber)
     }
 
     /// Does again what a write that had seen all of this has done; `dot` is nil for one that is being made.
@@ -354,27 +372,16 @@ package struct Collection: Equatable, Sendable {
         self.see(other.seen)
     }
 
-    /// Lets numbers that are being added to know what was added to them in `other`; false when there are none.
-    mutating func joinNumbers(of other: Collection) -> Bool {
-        var isChanged = false
-        for var member in self.members[0..<self.size] where member.origin == nil {
-            guard case .count(var counter, let added) = member.content, let known = other.member(member.key)
-            else { continue }
-            counter.join(known.sum.counter)
-            member.content = .count(counter, adding: added)
-            self.set(member.key, to: member)
-            isChanged = true
-        }
-        return isChanged
-    }
-
-    private func hasSeen(_ dot: Dot) -> Bool { self.seen.covers(dot) || self.dots.contains(dot) }
+    func hasSeen(_ dot: Dot) -> Bool { self.seen.covers(dot) || self.dots.contains(dot) }
 
     /// Notes the writes that whoever changes it was shown.
     package mutating func see(_ context: VersionVector) {
         self.seen.merge(context)
         self.dots.removeAll { self.seen.covers($0) }
     }
+
+    /// Stands for the write itself as the base of a copied number, whose old parts name dots of another key.
+    static let copied = Dot(node: NodeID(rawValue: 0), counter: 1)
 
     /// A copy for another key, where each member is new.
     package var anew: Collection {
@@ -384,8 +391,9 @@ package struct Collection: Equatable, Sendable {
                 guard case .count = member.content else {
                     return Member(key: member.key, content: member.content, end: member.end)
                 }
-                let (counter, added) = member.sum
-                return Member(key: member.key, content: .count(counter, adding: added), end: member.end)
+                return Member(
+                    key: member.key, content: .count(Counter(member.value, .zero, Self.copied), adding: 0),
+                    end: member.end)
             })
         copy.changeCount += 1
         return copy

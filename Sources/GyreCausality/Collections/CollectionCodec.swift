@@ -56,10 +56,21 @@ extension Collection {
             (bytes, own) = (first.bytes, Origin(time: first.time, dot: first.dot))
         }
         if !isStored, entries.readableBytes == 0 { own = nil }
-        var reader = ByteReader(bytes)
+        self.init(kind, bytes, by: own)
+        guard self.replay(&entries, isStored: isStored) else { return nil }
+    }
+
+    /// Reads a whole collection that the write `own` has stored; nil for one that is being made.
+    init?(_ kind: Kind, _ bytes: ByteBuffer, by own: Origin?) {
+        var (reader, hidden) = (ByteReader(bytes), HiddenNumbers())
+        if bytes.getInteger(at: bytes.readerIndex) == Self.formWithHidden {
+            guard (try? reader.readFixed(as: UInt8.self)) != nil, let numbers = try? HiddenNumbers(decoding: &reader)
+            else { return nil }
+            hidden = numbers
+        }
         guard let (members, seen) = try? Self.members(&reader, own), reader.readableBytes == 0 else { return nil }
         self.init(kind, members: members, seen: seen, dots: own.map { [$0.dot] } ?? [])
-        guard self.replay(&entries, isStored: isStored) else { return nil }
+        self.hidden = hidden
     }
 
     /// Does what further entries of its journal say; false for bytes that are none.
@@ -125,7 +136,10 @@ extension Collection {
             guard let own else {
                 return Member(key: key, content: .count(counter, adding: added), end: end, origin: nil)
             }
-            counter.add(added, by: own.dot)
+            if let base = counter.base, base.dot == Self.copied {
+                counter.base = Counter.Base(time: own.time, dot: own.dot, value: base.value)
+            }
+            counter.addAnew(added, by: own.dot)
         }
         return Member(key: key, content: .count(counter, adding: 0), end: end, origin: origin)
     }
@@ -196,14 +210,14 @@ extension Collection {
 
     /// The version as its coordinator stores it beside siblings that its writer had not seen. A counter has one sum for each coordinator, so what is
     /// added now goes on top of what it has added there.
-    static func stored(_ version: Version, beside others: [Version]) -> Version {
+    static func stored(_ version: Version, beside others: [Version], byRules: Bool = false) -> Version {
         guard !others.isEmpty, var all = Collection(version, isStored: false) else { return version }
         var isChanged = false
         for other in others {
             guard let held = Collection(other), held.kind == all.kind else { continue }
-            isChanged = all.joinNumbers(of: held) || isChanged
+            isChanged = all.joinNumbers(of: held, addedBy: byRules ? version.dot.node : nil) || isChanged
         }
-        return isChanged ? version.with(metadata: version.metadata, value: all.encoded) : version
+        return isChanged ? version.with(metadata: version.metadata, value: all.encodedWithHidden) : version
     }
 
     /// `latest` with what all `versions` of its kind hold, as far as they are still shown; the others tell what was removed.

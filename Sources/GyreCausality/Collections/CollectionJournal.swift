@@ -39,7 +39,7 @@ package struct CollectionJournal: Sendable {
     /// That is when most of the journal is out of date or came after its beginning, which makes each change pay a constant share of it.
     package func entry(for changed: Collection) -> (value: ByteBuffer, metadata: VersionMetadata)? {
         let most = min(
-            2 * min(self.firstBytes, changed.bytes) + Self.slackBytes,
+            2 * min(self.firstBytes, changed.bytes + changed.hidden.bytes) + Self.slackBytes,
             max(changed.bytes, Collection.bytesMax) + Collection.bytesMax / 8)
         guard let changes = changed.encodedChanges, self.mark.length + changes.readableBytes <= most else { return nil }
         return (changes, changed.kind.metadata.appending(to: self.mark))
@@ -47,13 +47,14 @@ package struct CollectionJournal: Sendable {
 }
 
 extension Siblings {
-    /// The same with each journal as the value that its last writer would have written whole: for all who know no journals.
+    /// The same with each journal as the value that its last writer would have written whole, without hidden numbers: for all who know no journals.
     package func withoutJournals() -> Siblings {
         let versions = self.versions.map { version in
             guard version.journal != nil else { return version }
             var reader = ByteReader(version.value)
             let first = try? JournalEntry(decoding: &reader)
-            let value = reader.readableBytes == 0 ? first?.bytes : Collection(version, isStored: false)?.encoded
+            let isPlain = reader.readableBytes == 0 && first?.bytes.readableBytesView.first != Collection.formWithHidden
+            let value = isPlain ? first?.bytes : Collection(version, isStored: false)?.encoded
             return version.with(metadata: version.metadata.with([]), value: value ?? version.value)
         }
         return Siblings(context: self.context, sorted: versions)

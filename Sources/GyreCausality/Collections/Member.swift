@@ -45,6 +45,11 @@ extension Collection {
             return ByteBuffer(string: String((counter.value ?? 0) &+ added))
         }
 
+        /// Whether it or a rival is a number.
+        var hasNumber: Bool {
+            if case .count = self.content { true } else { self.rivals?.contains(where: \.hasNumber) ?? false }
+        }
+
         func lives(at now: UInt64) -> Bool { self.end.map { $0 > now } ?? true }
 
         /// What the numbers among it and its rivals come to.

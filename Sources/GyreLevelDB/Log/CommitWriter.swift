@@ -193,9 +193,9 @@ package struct CommitWriter: ~Copyable {
                 }
             }
             return try self.change(RecordPlace(name)) { RecordRules.merge($0, record, name: name, heals: true) }
-        case .collect(_, let name, let moment, let since):
+        case .collect(_, let name, let moment, let since, let retires):
             return try self.change(RecordPlace(name)) {
-                RecordRules.collect($0, expiredBefore: moment, datedSince: since, name: name)
+                RecordRules.collect($0, expiredBefore: moment, datedSince: since, retires: retires, name: name)
             }
         case .transactions(_, let records):
             self.keep(transactions: records)

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreStorage
 import NIOCore
 
@@ -24,9 +25,9 @@ struct ExpiryIndex {
     /// usual put is done with this look.
     @inline(__always)
     static func concerns(_ held: HeldRecord, _ record: ObjectRecord) -> Bool {
-        if record.versionCount == 0 || record.hasExpiry { return true }
+        if record.versionCount != 1 || record.hasExpiry { return true }
         guard case .held(let old) = held else { return false }
-        return old.versionCount == 0 || old.hasExpiry
+        return old.versionCount != 1 || old.hasExpiry
     }
 
     /// The record of `name`, so far what was `held`, becomes `record`, or goes with nil.
@@ -122,7 +123,7 @@ extension CommitWriter {
             let held = try self.current(RecordPlace(entry.name))
             // An equal digest spares the look into the record.
             if case .held(let record) = held, record.digest == entry.digest || Ending(of: record) == entry.ending,
-                let listed = ListedObject(entry.name, held, .digests)
+                let listed = ListedObject(entry.name, held, range.shape)
             {
                 page.entries.append(listed)
             } else {
@@ -137,11 +138,14 @@ extension CommitWriter {
     }
 
     /// Lists objects. An ordered listing, as those are that read through the whole store from time to time, also enters what an older
-    /// program has left out of the index.
+    /// program has left out of the index, and collections with hidden numbers, which would otherwise cost each write an entry.
     mutating func list(_ range: ObjectRange) throws(StorageFailure) -> ObjectPage {
         guard range.isOrdered else { return try self.engine.list(range) }
         var ending: [ExpiryIndex.Entry] = []
         let page = try self.engine.list(range) { name, record in
+            if Siblings.hideNumbers(record.body) {
+                ending.append(ExpiryIndex.Entry(name: name, ending: .deleted, digest: record.digest))
+            }
             guard let when = Ending(of: record) else { return }
             ending.append(ExpiryIndex.Entry(name: name, ending: when, digest: record.digest))
         }

@@ -7,7 +7,7 @@ extension CommitWriter {
     /// Fewer deletes than this are looked up one by one.
     private static let deletesLeast = 16
     /// A longer record is none of a delete, or of one that is rare.
-    private static let tombstoneBytesMost = 64
+    private static let tombstoneBytesMost = 256
     /// What is looked up ahead stays in memory until the commit ends; from so many bytes on, the others are looked up one by one.
     private static let aheadBytesMost = 4 << 20
 
@@ -21,8 +21,10 @@ extension CommitWriter {
         for request in requests {
             switch request {
             case .update(_, let name, .delete): names.append(name)
+            case .update(_, let name, .put(let version, _, _, _, _, _, _)) where version.metadata.isEnding:
+                names.append(name)
             case .merge(_, let name, let record, isPatient: false)
-            where record.readableBytes <= Self.tombstoneBytesMost && Siblings.latestTime(of: record) == nil:
+            where record.readableBytes <= Self.tombstoneBytesMost && Siblings.isEnded(record):
                 names.append(name)
             default: break
             }

@@ -1,14 +1,16 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 import GyreStorage
 
-/// Taking out what has expired: what is left is a tombstone, which is collected as any other.
+/// Taking out what has expired: what is left is a tombstone or a retired version, which a round collects.
 ///
 /// Each owner does so for itself, and all come to the same record. A clock that jumped, or that nobody has watched for an hour, says
 /// nothing about what was written before (`ClockWatch`).
 extension Node {
     /// Looks for objects with expired values, soonest first, as long as there are any.
     mutating func collectExpired() {
+        self.enableMerging()
         guard self.tombstones.expiring == 0, self.now.instant >= self.tombstones.expiryAt else { return }
         self.noteClockWatch()
         let moment = self.collectedBefore(self.now)
@@ -58,7 +60,10 @@ extension Node {
         for entry in page.entries {
             self.tombstones.expiring += 1
             let tag = self.diskTag(.deletion(.collect(entry.name)))
-            self.store(.collect(tag, entry.name, expiredBefore: moment, datedSince: before))
+            self.store(
+                .collect(
+                    tag, entry.name, expiredBefore: moment, datedSince: before,
+                    retires: self.mergesByRules(in: entry.name.bucket)))
         }
     }
 
@@ -89,6 +94,15 @@ extension Node {
             return self.now.rest(1, since: self.tombstones.expiryBegan)
         }
         return min(most, self.tombstones.expiryBegan.advanced(by: span / 2))
+    }
+
+    /// Whether all of them that have expired may be removed for good.
+    func believesExpiries(of siblings: Siblings) -> Bool {
+        let since = self.clocks.watch.isSteady(at: self.now) ? nil : self.clocks.watch.evenSince
+        return siblings.versions.allSatisfy {
+            $0.isEnded || !$0.isExpired(at: self.now.wall)
+                || $0.isExpired(at: self.collectedBefore(self.now), datedSince: since)
+        }
     }
 
     /// What expired before this is removed, where the clock can be believed.

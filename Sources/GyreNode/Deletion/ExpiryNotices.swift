@@ -35,6 +35,7 @@ extension Node {
             case .write(let write) = request
         else { return }
         switch target {
+        case .lock(let tag) where self.locks.index(of: tag).flatMap({ self.locks[$0].chore }) != nil: break
         case .client, .lock: self.event(.changed(Change(write)))
         case .peer, .clear, .nobody: break
         }

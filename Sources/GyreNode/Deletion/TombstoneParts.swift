@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMerkle
 import GyreMessages
 import GyreRing
@@ -64,12 +65,38 @@ extension Node {
     /// The disk has listed tombstones; all that it shows is synced.
     private mutating func onTombstonesListed(_ round: UInt64, _ outcome: StorageOutcome) {
         guard let part = self.tombstones.part, part.number == round, case .listed(let page) = outcome else { return }
-        self.tombstones.part?.listed = page.entries.map { ($0.name, $0.digest) }
-        let marks = page.entries.compactMap { entry in
-            entry.digest.map { TombstoneMark(token: entry.name.token, digest: $0.rawValue) }
-        }
+        let listed = page.entries.compactMap { self.offer($0) }
+        self.tombstones.part?.listed = listed
+        let marks = listed.map(\.mark)
         let last = page.next.map { Token(rawValue: max(1, $0.token.rawValue) - 1) } ?? Token(rawValue: .max)
         self.tellLeader(part, .listed(round: round, marks: marks.sorted(), last: last))
+    }
+
+    /// What a round may do with a listed record; nil for nothing, as yet.
+    private mutating func offer(_ entry: ListedObject) -> RoundEntry? {
+        guard let digest = entry.digest, let siblings = try? Siblings(encoded: entry.record) else { return nil }
+        let (name, isDropped) = (entry.name, siblings.isDroppable)
+        guard isDropped || self.mergesByRules(in: name.bucket) else {
+            // Its bucket shows siblings again.
+            if self.tombstones.mergesByRules, entry.hasExpiry {
+                self.tombstones.expiring += 1
+                let moment = self.believesExpiries(of: siblings) ? self.collectedBefore(self.now) : .ended
+                let tag = self.diskTag(.deletion(.collect(name)))
+                self.store(.collect(tag, name, expiredBefore: moment))
+            }
+            return nil
+        }
+        // A joining write aborts a `WATCH`, so mere hidden numbers wait longer.
+        let hasOnlyHidden = !isDropped && siblings.versions.count == 1
+        guard siblings.hasRested(at: hasOnlyHidden ? self.collectedBefore(self.now) : self.now.wall),
+            self.believesExpiries(of: siblings)
+        else { return nil }
+        // Who watches a missing key knows its context, and no more.
+        let mark =
+            isDropped ? RecordDigest(of: Siblings(context: siblings.context, sorted: []).encoded, name: name) : digest
+        return RoundEntry(
+            name: name, digest: digest, mark: TombstoneMark(token: name.token, digest: mark.rawValue),
+            isDropped: isDropped)
     }
 
     // MARK: - Ending what is under way
@@ -163,15 +190,25 @@ extension Node {
 
     // MARK: - Removing
 
-    /// Removes those of the `listed` tombstones that the leader names, where nothing was written since.
-    private mutating func removeTombstones(_ listed: [ListedTombstone], _ marks: [TombstoneMark]) {
+    /// So many records does one owner join after a round; the others wait for a later one.
+    private static let joinsMax = 64
+
+    /// Removes or joins those of the `listed` records that the leader names, where nothing was written since.
+    private mutating func removeTombstones(_ listed: [RoundEntry], _ marks: [TombstoneMark]) {
         var wanted = marks.sorted()[...]
-        var objects: [ListedTombstone] = []
-        for tombstone in listed {
-            guard let digest = tombstone.digest else { continue }
-            let mark = TombstoneMark(token: tombstone.name.token, digest: digest.rawValue)
-            wanted = wanted.drop { $0 < mark }
-            if wanted.first == mark { objects.append(tombstone) }
+        var (objects, joins) = ([ListedTombstone](), 0)
+        for entry in listed {
+            wanted = wanted.drop { $0 < entry.mark }
+            guard wanted.first == entry.mark else { continue }
+            if entry.isDropped {
+                objects.append((entry.name, entry.digest))
+            } else if joins < Self.joinsMax,
+                self.ring.owners(of: self.ring.partition(of: entry.name.token)).first == self.me
+            {
+                joins += 1
+                let id = RequestID(client: entry.digest.rawValue, sequence: self.transactions.nextTag())
+                self.begin(.settle(entry.digest), id, entry.name, .nobody, timeout: Self.waitMost)
+            }
         }
         for start in stride(from: 0, to: objects.count, by: StorageRequest.pieceMax) {
             let piece = Array(objects[start..<min(start + StorageRequest.pieceMax, objects.count)])

@@ -27,6 +27,16 @@ package struct DeletionOptions: Sendable {
 /// A tombstone as its node listed it.
 typealias ListedTombstone = (name: ObjectName, digest: RecordDigest?)
 
+/// A record that its node offers to a round.
+struct RoundEntry {
+    let name: ObjectName
+    let digest: RecordDigest
+    /// What all owners must have alike.
+    let mark: TombstoneMark
+    /// Whether it is dropped; otherwise it is joined into one version.
+    let isDropped: Bool
+}
+
 /// One round as its leader sees it.
 struct TombstoneRound {
     let number: UInt64
@@ -66,7 +76,7 @@ struct TombstonePart {
     let view: UInt64
     var phase = Phase.listing
     /// The own tombstones of the round, in storage order.
-    var listed: [ListedTombstone] = []
+    var listed: [RoundEntry] = []
     /// Whose markers are here.
     var markers: [NodeID] = []
     /// `TombstoneState.hintsMet` when the own marker was sent.
@@ -99,6 +109,8 @@ struct TombstoneState {
     /// Since when the clock has gone evenly, while what is older is not taken out; nil once it is.
     var expirySince: WallTime?
     var expiring = 0
+    /// Whether buckets with `conflicts=lww` merge by the rules, so that only rounds forget anything there.
+    var mergesByRules = false
 
     init(life: UInt64) { self.number = life }
 }

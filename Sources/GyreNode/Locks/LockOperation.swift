@@ -125,6 +125,8 @@ struct LockOperation {
     var followers: [ReplyTarget] = []
     /// The transaction whose locks it reads under, if it takes none itself.
     var transaction: Coordination?
+    /// What the node itself has locked the object for.
+    var chore: Chore?
     /// Owners that lack something of what was read.
     var stale: [NodeID] = []
 }

@@ -115,7 +115,7 @@ extension Node {
         let canRepair =
             transaction == nil || wish.headOnly || wish.after == nil || !Siblings.isTail(record)
             || stale.allSatisfy { RecordRules.fits(record, onto: $0.held, name: name) }
-        guard wish.isMet(by: record), canRepair else {
+        guard wish.isMet(by: record), canRepair, !wish.lacksNumbers(of: record, at: self.now.wall) else {
             self.locks[index].wish.after = nil
             if let transaction { self.locks[index].readers.removeAll { transaction.holder($0) == nil } }
             // All have just answered, and a long journal takes its time.
@@ -134,6 +134,7 @@ extension Node {
             self.noteRead(index, in: transaction)
             return self.endLock(index, response)
         }
+        if let chore = self.locks[index].chore { return self.finish(chore, index) }
         guard case .put(var put) = self.locks[index].put else { return self.answer(target, response) }
         guard case .notFound(let context) = response else {
             return self.endLock(index, response == .failed(.corrupt) ? response : .failed(.exists))

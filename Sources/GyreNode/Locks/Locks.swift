@@ -42,8 +42,9 @@ extension Node {
     }
 
     /// Locks the object of `get` for a request, and then answers with what is there, or does the `put` if nothing is.
-    private mutating func beginLock(
-        _ id: RequestID, _ get: GetRequest, put: WriteRequest?, _ target: ReplyTarget, timeout: TimeSpan
+    mutating func beginLock(
+        _ id: RequestID, _ get: GetRequest, put: WriteRequest?, chore: Chore? = nil, _ target: ReplyTarget,
+        timeout: TimeSpan
     ) {
         if let tag = self.locks.tags[id], let index = self.locks.index(of: tag) {
             guard put != nil, self.locks[index].followers.count < 16 else {
@@ -60,6 +61,7 @@ extension Node {
                 began: self.now.instant,
                 deadline: deadline,
                 trace: self.traces.incoming))
+        self.locks[index].chore = chore
         self.chooseOwners(index)
     }
 
@@ -186,12 +188,10 @@ extension Node {
         var sizes = request.sizes
         if needs.all < standard { sizes.all = .standard }
         if !mayCountFallbacks { sizes.primaries = .matching }
+        let read = self.locks[index].read
         let write: WriteRequest
-        switch request {
+        switch self.prepared(request, after: read.record, at: read.at, latest: self.locks[index].latest) {
         case .put(var put):
-            put.time = put.time ?? HybridTime(afterReading: self.locks[index].latest, at: self.now.wall)
-            let read = self.locks[index].read
-            put.metadata = Counter.carrying(read.record, in: put.metadata, seen: put.seen, at: read.at)
             (put.writes, put.primaryWrites) = sizes
             write = .put(put)
         case .delete(var delete):

@@ -54,6 +54,7 @@ extension Node {
     private mutating func coordinate(
         _ request: ClientRequest, _ name: ObjectName, _ target: ReplyTarget, timeout: TimeSpan
     ) {
+        if !self.tombstones.mergesByRules { self.enableMerging() }
         let needs = self.needed(by: request, name)
         if let failure = self.refusal(of: request, isPossible: needs != nil) {
             if failure == .overloaded { self.counters.overloaded += 1 }
@@ -65,7 +66,8 @@ extension Node {
         let isSloppy = !request.isAppending && self.allowsFallbacks(in: name.bucket)
         let isRead = if case .get = request { true } else { false }
         let replicas = self.replicaSet(of: name.token, isSloppy: isSloppy, isRead: isRead)
-        guard let ownPlace = self.ownPlace(in: replicas, for: name.token, isPut: request.isPut) else {
+        guard let ownPlace = self.ownPlace(in: replicas, for: name.token, lacksRoom: self.disk.isFull && request.isPut)
+        else {
             return self.forward(
                 request, target, replicas: replicas, needed: UInt8(needs.all), deadline: deadline)
         }
@@ -106,8 +108,8 @@ extension Node {
 
     /// This node's place: as an owner, or as a fallback when no owner can be reached that could coordinate. None for a put when the disk
     /// is full: another owner may have room.
-    private mutating func ownPlace(in replicas: ReplicaSet, for token: Token, isPut: Bool) -> Int? {
-        if self.disk.isFull, isPut { return nil }
+    private mutating func ownPlace(in replicas: ReplicaSet, for token: Token, lacksRoom: Bool) -> Int? {
+        if lacksRoom { return nil }
         // Who is an owner in the next ring only does not have all that was written yet.
         guard let place = replicas.place(of: self.me), replicas.readPlaces.contains(place) else { return nil }
         let isOwner = replicas.target(at: place) == nil
@@ -291,6 +293,7 @@ extension Node {
                     return .tooLarge(limit: UInt64(Collection.bytesMax))
                 }
             }
+            if request.metadata.hasTooManyFields { return .tooLarge(limit: UInt64(VersionMetadata.fieldsMax)) }
             if request.metadata.appendsTo == .start { return .badRequest("only a node begins a journal") }
             if self.writes.silentBytes >= self.options.recordBytesMax { return .overloaded }
         }
@@ -299,9 +302,6 @@ extension Node {
 
     private mutating func refusal(of seen: Seen) -> Failure? {
         guard case .given(let context) = seen else { return nil }
-        if context.entries.count > self.options.contextActorsMax {
-            return .tooLarge(limit: UInt64(self.options.contextActorsMax))
-        }
         // A context that covers dots of the future would silently swallow them.
         if context.counter(of: self.dots.author) >= self.dots.unissued {
             return .badRequest("the context names a dot that was never issued; read the key again")

@@ -52,9 +52,17 @@ struct ClearOperation {
 
 /// An object that a clear deletes.
 struct ClearVictim {
+    enum Way {
+        /// The context covers the versions that go, with all that they had replaced.
+        case delete(VersionVector)
+        /// An end mark supersedes the heads that were listed.
+        case endMark(after: Siblings)
+        /// A counter or a collection is locked and read again, or a client that changes it meanwhile would carry old content on.
+        case locked(Moment)
+    }
+
     let name: ObjectName
-    /// Covers the versions that go, with all that they had replaced.
-    let context: VersionVector
+    let way: Way
     /// Whether a reader would still see one of them; else some owners only have not heard of its end.
     let isLiving: Bool
 }

@@ -5,7 +5,7 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Clearing buckets: everything that had been written by a moment is deleted, and what is written meanwhile stays (docs/internals/clearing.md).
+/// Clearing buckets: everything that had been written by a moment is deleted, and keys that are set or created meanwhile stay (docs/internals/clearing.md).
 ///
 /// Stateless, as listings are: a client gets the moment first, and then asks for page after page, of any node. A page is done by an owner
 /// of its first partition, as many ordinary deletes at the same time.
@@ -192,9 +192,20 @@ extension Node {
             let victim = self.clears[index].victims[place]
             self.clears[index].sent += 1
             self.clears[index].pending += 1
-            let delete = DeleteRequest(
-                id: RequestID(client: client, sequence: UInt64(place)), name: victim.name, seen: .given(victim.context))
-            self.onRequest(.delete(delete), .clear(tag, place: place), timeout: left)
+            let (id, target) = (
+                RequestID(client: client, sequence: UInt64(place)), ReplyTarget.clear(tag, place: place)
+            )
+            switch victim.way {
+            case .delete(let context):
+                self.onRequest(
+                    .delete(DeleteRequest(id: id, name: victim.name, seen: .given(context))), target, timeout: left)
+            case .endMark(let heads):
+                let delete = WriteRequest.delete(DeleteRequest(id: id, name: victim.name, seen: .overwrite))
+                self.onRequest(
+                    .put(delete.prepared(after: heads, readAt: self.now.wall, now: self.now.wall, birth: .zero)),
+                    target, timeout: left)
+            case .locked(let moment): self.begin(.clear(moment), id, victim.name, target, timeout: left)
+            }
         }
     }
 
@@ -227,9 +238,22 @@ extension Node {
             func goes(_ version: Version) -> Bool {
                 moment.isAfter(version) && context.covers(version.dot) && !version.isExpired(at: wall)
             }
+            if self.mergesByRules(in: first.name.bucket) {
+                let heads = Heads(merged.versions, at: wall)
+                if heads.exists ? heads.predates(moment) : versions.contains(where: goes) {
+                    let isPlain = heads.isPlain && !versions.contains(where: \.mayHaveNumbers)
+                    victims.append(
+                        ClearVictim(
+                            name: first.name, way: isPlain ? .endMark(after: merged) : .locked(moment),
+                            isLiving: heads.exists))
+                    continue
+                }
+                // Only an owner that is behind may still show something old.
+                if versions.count == merged.versions.count { continue }
+            }
             guard versions.contains(where: goes) else { continue }
             let isLiving = merged.versions.contains(where: goes)
-            victims.append(ClearVictim(name: first.name, context: context, isLiving: isLiving))
+            victims.append(ClearVictim(name: first.name, way: .delete(context), isLiving: isLiving))
         }
         return victims
     }

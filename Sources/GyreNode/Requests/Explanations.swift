@@ -93,7 +93,9 @@ extension Node {
             self.inspections[index].inspection.digest = digest.rawValue
             self.inspections[index].inspection.bytes = UInt64(record.readableBytes)
             if let siblings = try? Siblings(encoded: record) {
-                self.inspections[index].inspection.heads = siblings.withoutValues().withoutJournals().encoded
+                self.inspections[index].inspection.heads =
+                    (siblings.isDroppable ? siblings.hidingExpired(at: .ended) : siblings).withoutValues()
+                    .withoutJournals().encoded
             }
         case (nil, .refused): self.inspections[index].inspection.isCorrupt = true
         default: break

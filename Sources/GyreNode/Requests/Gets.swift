@@ -180,10 +180,7 @@ extension Node {
     ) -> ClientResponse {
         guard record.readableBytes > 0 else { return .notFound(context: VersionVector()) }
         guard let summary = try? Siblings.peek(record) else { return .failed(.corrupt) }
-        let latestOnly =
-            summary.versionCount > 1
-            && self.buckets.table.properties(of: name.bucket)?.siblings ?? SiblingRule.standard(of: name.bucket)
-                == .lastWriteWins
+        let latestOnly = summary.versionCount > 1 && self.showsOne(in: name.bucket)
         let hidesJournals = summary.hasJournal && (!wish.knowsJournals || summary.versionCount > 1)
         if !wish.headOnly, summary.versionCount > 0, !latestOnly, !hidesJournals,
             !summary.hasExpiry || Siblings.earliestExpiry(of: record).map({ $0 > wall }) ?? false
@@ -191,7 +188,10 @@ extension Node {
             return .found(record: record)
         }
         guard let siblings = try? Siblings(encoded: record) else { return .failed(.corrupt) }
-        var shown = latestOnly ? siblings.showingLatest(at: wall) : siblings.hidingExpired(at: wall)
+        var shown =
+            if !latestOnly { siblings.hidingExpired(at: wall) } else if self.tombstones.mergesByRules {
+                siblings.merged(at: wall, hiddenNumbers: wish.knowsJournals)
+            } else { siblings.showingLatest(at: wall) }
         if shown.versions.isEmpty { return .notFound(context: shown.context) }
         if wish.headOnly { shown = shown.withoutValues() }
         return .found(record: (hidesJournals ? shown.withoutJournals() : shown).encoded)

@@ -169,7 +169,10 @@ extension Node {
                 pages |= 1 << UInt64(entries[start].page)
                 start += 1
             }
-            let lives = !merged.hidingExpired(at: self.now.wall).versions.isEmpty
+            let lives =
+                merged.versions.count > 1 && self.mergesByRules(in: name.bucket)
+                ? Heads(merged.versions, at: self.now.wall).exists
+                : !merged.hidingExpired(at: self.now.wall).versions.isEmpty
             findings.append(ListFinding(name: name, lives: lives, pages: pages))
         }
         return findings

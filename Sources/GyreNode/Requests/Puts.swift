@@ -64,12 +64,11 @@ extension Node {
     }
 
     private mutating func update(for write: WriteRequest, asFallbackFor target: NodeID?) -> Update? {
-        switch write {
-        case .put(let put):
-            guard let dot = self.dots.issue(as: target.map { self.fallbackAuthor(for: $0) }) else { return nil }
-            return self.update(for: put, dot)
-        case .delete(let delete): return .delete(seen: delete.seen)
+        if case .delete(let delete) = write, delete.seen == .blind || !self.mergesByRules(in: delete.name.bucket) {
+            return .delete(seen: delete.seen)
         }
+        guard let dot = self.dots.issue(as: target.map { self.fallbackAuthor(for: $0) }) else { return nil }
+        return self.update(for: write.asPut, dot)
     }
 
     /// What a put does to a record, under that dot.
@@ -80,7 +79,8 @@ extension Node {
             return WallTime(milliseconds: overflow ? .max : end)
         }
         let beginsJournal =
-            put.value.readableBytes > self.options.wholeBytesMax && put.metadata.fields.isEmpty
+            put.value.readableBytes > self.options.wholeBytesMax && put.metadata.shownFields.isEmpty
+            && !put.metadata.isEnding && !put.metadata.isAppending
             && Collection.Kind(put.metadata) != nil && self.mayWrite(.journals)
         let version = Version(
             dot: dot, time: put.time ?? self.clocks.cluster.date(at: self.now), expiry: expiry,
@@ -90,7 +90,8 @@ extension Node {
             version, seen: Counter.superseded(by: put.metadata, seen: put.seen), ifAbsent: put.ifAbsent,
             now: self.now.wall,
             collecting: self.clocks.watch.isSteady(at: self.now) ? self.collectedBefore(self.now) : nil,
-            isDated: put.time != nil)
+            isDated: put.time != nil,
+            byRules: self.mergesByRules(in: put.name.bucket) ? !put.metadata.carriesRead : put.metadata.intent != nil)
     }
 
     /// The own disk has answered a coordinated write.

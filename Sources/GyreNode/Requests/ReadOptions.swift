@@ -26,6 +26,14 @@ struct ReadOptions {
         return .fetchTail(tag: tag, name: name, after: mark)
     }
 
+    /// Whether a write after this read would remove numbers that neither the reader nor the node has seen.
+    func lacksNumbers(of record: ByteBuffer, at now: WallTime) -> Bool {
+        guard self.after != nil, self.headOnly || Siblings.earliestExpiry(of: record).map({ $0 <= now }) ?? false,
+            let version = Siblings(journal: record)?.versions.first
+        else { return false }
+        return version.bytesMissing != 0 && version.mayHaveNumbers
+    }
+
     /// Whether what the replicas have said, merged, is enough. Otherwise they have to be asked for all.
     func isMet(by record: ByteBuffer) -> Bool {
         guard let mark = self.after, (try? Siblings.peek(record))?.hasJournal ?? false,

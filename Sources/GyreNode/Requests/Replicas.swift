@@ -24,7 +24,7 @@ extension Node {
 
     /// Whether a copy from another node fits on the disk. What is deleted always does: merges of tables free its room.
     func hasRoom(for record: ByteBuffer) -> Bool {
-        !(self.disk.room?.refusesCopies ?? false) || Siblings.latestTime(of: record) == nil
+        !(self.disk.room?.refusesCopies ?? false) || Siblings.isEnded(record)
     }
 
     /// Reads for another node.

@@ -36,14 +36,17 @@ extension Node {
         guard got >= needed else { throw .unavailable(needed: UInt8(needed), got: UInt8(got)) }
         own.keys[place].least = max(own.keys[place].least, needed)
         var update = Update.delete(seen: write.seen)
-        if case .put(var put) = write {
+        if case .put(let put) = self.prepared(write, after: read.record, at: read.at, latest: read.latest) {
             let holders = replicas.readPlaces.compactMap { own.holder(replicas.node(at: $0)) }.filter { $0.dot != nil }
-            guard let author = holders.first(where: { $0.node == self.me }) ?? holders.first, let dot = author.dot
-            else { throw .diskFull }
-            if !own.authors.contains(author.node) { own.authors.append(author.node) }
-            put.time = put.time ?? HybridTime(afterReading: read.latest, at: self.now.wall)
-            put.metadata = Counter.carrying(read.record, in: put.metadata, seen: put.seen, at: read.at)
-            update = self.update(for: put, dot)
+            if let author = holders.first(where: { $0.node == self.me }) ?? holders.first, let dot = author.dot {
+                if !own.authors.contains(author.node) { own.authors.append(author.node) }
+                update = self.update(for: put, dot)
+            } else {
+                // Full disks give no dots, and must still delete. A name that is used once claims no other write.
+                let name = NodeID(rawValue: StableHash.xxh3(self.dots.unissued, seed: ~self.me.rawValue) | 1)
+                guard put.metadata.isEnding, let dot = self.dots.issue(as: name) else { throw .diskFull }
+                update = self.update(for: put, dot)
+            }
         }
         // Fails where the author's lock has ended, and a later dot of it was read.
         guard let record = RecordRules.updated(read.record, update, name: write.name) else { throw .exists }

@@ -50,7 +50,9 @@ extension Node {
     mutating func noteRead(_ index: Int, in own: Coordination) {
         guard let place = own.places[self.locks[index].name] else { return }
         var record = self.locks[index].read.record
-        if record.readableBytes > Self.keptBytesMax, let siblings = try? Siblings(encoded: record) {
+        if record.readableBytes > Self.keptBytesMax, let siblings = try? Siblings(encoded: record),
+            !siblings.versions.contains(where: \.mayHaveNumbers)
+        {
             let versions = zip(siblings.versions, siblings.withoutValues().versions).map {
                 Counter.number($0.value) == nil ? $1 : $0
             }

@@ -40,11 +40,13 @@ extension Node {
     /// The own disk's format is enough: this node refuses older peers from then on, and a holder raises its own before it prepares. So a
     /// newcomer that dies early turns nothing off.
     mutating func enableTransactions() {
-        // Owners that this node has not met may run an older program.
-        guard !self.transactions.isEnabled, self.transactions.areKnown, self.isFormed,
-            self.ring.members.allSatisfy({ self.membership.record(of: $0.node) != nil })
-        else { return }
+        guard !self.transactions.isEnabled, self.transactions.areKnown, self.knowsAllOwners else { return }
         self.transactions.isEnabled = self.mayWrite(.transactions) || self.membership.me.diskFormat >= .transactions
+    }
+
+    /// Owners that this node has not met may run an older program.
+    var knowsAllOwners: Bool {
+        mutating get { self.isFormed && self.ring.members.allSatisfy { self.membership.record(of: $0.node) != nil } }
     }
 
     /// When this node last took part in fixing the moment of a flush.
@@ -57,6 +59,7 @@ extension Node {
         switch request {
         case .begin(let id, let names):
             self.enableTransactions()
+            self.enableMerging()
             let hasWaited = deadline != nil
             let deadline = deadline ?? self.now.instant.advanced(by: Self.earlyMost)
             if self.isNoMember && !self.isForming || self.now.instant >= deadline {

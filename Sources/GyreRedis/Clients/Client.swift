@@ -206,14 +206,14 @@ package final class Client {
     }
 
     /// Deletes what buckets hold, once that is in the audit log.
-    func flush(_ buckets: [ByteBuffer], isAsync: Bool) -> Command.Job {
+    func flush(_ buckets: [ByteBuffer]) -> Command.Job {
         { [connection = self.connection, service = self.service] done in
-            guard let connection else { return Flush.begin(buckets, isAsync: isAsync, service, done) }
+            guard let connection else { return Flush.begin(buckets, service, done) }
             connection.audit(flushOf: buckets) { failure in
                 if let failure {
                     done(.error("ERR \(failure)"))
                 } else {
-                    Flush.begin(buckets, isAsync: isAsync, service, done)
+                    Flush.begin(buckets, service, done)
                 }
             }
         }

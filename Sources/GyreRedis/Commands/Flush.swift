@@ -5,7 +5,8 @@ import NIOCore
 
 /// A `FLUSHDB` or `FLUSHALL` under way.
 ///
-/// It takes as long as it needs, a page of keys at a time, and comes to its end though its client is gone.
+/// It takes as long as it needs, a page of keys at a time, and comes to its end though its client is gone. `ASYNC` replies no
+/// sooner: a write after the reply must not go with an old key.
 final class Flush {
     /// So many at once on a node; one more is refused.
     static let countMax = 16
@@ -16,29 +17,26 @@ final class Flush {
 
     private let service: RedisService
     private let buckets: [ByteBuffer]
-    /// Whether the client gets its reply as soon as it is certain what will be deleted.
-    private let isAsync: Bool
-    private var done: ((Reply) -> Void)?
+    private let done: (Reply) -> Void
     private var walk: ClearWalk?
     private var lastForward: Instant
     private var isOver = false
 
-    private init(_ buckets: [ByteBuffer], isAsync: Bool, _ service: RedisService, _ done: @escaping (Reply) -> Void) {
+    private init(_ buckets: [ByteBuffer], _ service: RedisService, _ done: @escaping (Reply) -> Void) {
         self.service = service
         self.buckets = buckets
-        self.isAsync = isAsync
         self.done = done
         self.lastForward = service.host.instant
     }
 
     /// Deletes what `buckets` hold now; `done` is called once.
     static func begin(
-        _ buckets: [ByteBuffer], isAsync: Bool, _ service: RedisService, _ done: @escaping (Reply) -> Void
+        _ buckets: [ByteBuffer], _ service: RedisService, _ done: @escaping (Reply) -> Void
     ) {
         guard service.flushes < Self.countMax else { return done(.overloaded) }
         service.flushes += 1
         if buckets.contains(ScriptStore.bucket) { service.scripts.forgetEverywhere() }
-        Flush(buckets, isAsync: isAsync, service, done).fixMoment()
+        Flush(buckets, service, done).fixMoment()
     }
 
     /// What was written until now goes.
@@ -47,7 +45,6 @@ final class Flush {
             switch response {
             case .moment(let moment):
                 self.walk = ClearWalk(buckets: self.buckets, moment: moment)
-                if self.isAsync { self.send(.ok) }
                 self.goOn()
             case .failed(let failure): self.pause(after: failure) { self.fixMoment() }
             default: self.end(Reply(.unexpectedReply))
@@ -91,20 +88,15 @@ final class Flush {
         self.service.host.schedule(after: Self.pause, then)
     }
 
-    private func send(_ reply: Reply) {
-        self.done?(reply)
-        self.done = nil
-    }
-
     private func end(_ reply: Reply) {
         guard !self.isOver else { return }
         self.isOver = true
         self.service.flushes -= 1
         // Once more, for nodes that have read a script meanwhile.
         if self.buckets.contains(ScriptStore.bucket) { self.service.scripts.forgetEverywhere() }
-        if case .error(let reason) = reply, self.done == nil {
+        if case .error(let reason) = reply, self.walk != nil {
             self.service.host.warn("a flush was not done to its end; run it again", reason: reason)
         }
-        self.send(reply)
+        self.done(reply)
     }
 }

@@ -31,8 +31,8 @@ enum Listings {
 
     private static func flush(_ buckets: [ByteBuffer], _ arguments: Arguments, _ client: Client) throws -> Command.Job {
         guard arguments.count <= 2 else { throw ReplyError.syntax }
-        return client.flush(
-            buckets, isAsync: try arguments.count == 2 && arguments.isFirst(of: ("ASYNC", "SYNC"), at: 1))
+        if arguments.count == 2 { _ = try arguments.isFirst(of: ("ASYNC", "SYNC"), at: 1) }
+        return client.flush(buckets)
     }
 
     /// Asks for a page of names; a failure is the reply.

@@ -47,7 +47,7 @@ enum Scripting {
                 }
             }
         case ("FLUSH", 2...3):
-            client.enter(KeyAccess(.update, []), .delete, bytes: 0, client.flush([ScriptStore.bucket], isAsync: false))
+            client.enter(KeyAccess(.update, []), .delete, bytes: 0, client.flush([ScriptStore.bucket]))
         case ("KILL", 2): throw ReplyError("NOTBUSY No scripts in execution right now.")
         default: throw ReplyError.subcommand(arguments)
         }

@@ -39,7 +39,7 @@ extension SimWorld {
         guard let name = RedisHistory.name(key) else { return nil }
         var merged = Siblings()
         for machine in self.members { merged.merge(machine.disk.siblings(name)) }
-        return merged.showingLatest().versions.first
+        return merged.merged(at: WallTime(milliseconds: 1)).versions.first
     }
 
     /// Every acknowledged increment is in the sum, and none is there twice.

@@ -1,8 +1,10 @@
 package import GyreBase
+package import GyreCausality
 import GyreData
 package import GyreMessages
+import GyreNode
 import GyreRedis
-import GyreStorage
+package import GyreStorage
 package import NIOCore
 
 /// Simulated nodes that Redis clients talk to, in virtual time and without faults but those that are asked for: for tests of commands.
@@ -15,7 +17,10 @@ package final class RedisCluster {
         (plan.replicas, plan.reads, plan.writes) = nodes < 3 ? (1, 1, 1) : (3, 2, 2)
         plan.speaksRedis = true
         if !isUpgraded { plan.format = .subscriptionCounts }
-        if collects { plan.collect(every: .milliseconds(100)) }
+        if collects {
+            plan.collect(every: .milliseconds(100))
+            (plan.deletion.expiryDelay, plan.deletion.patience) = (.seconds(2), .seconds(10))
+        }
         self.world = SimWorld(
             options: try SimulationOptions(seed: seed, nodes: nodes, faults: []), plan: plan, keys: [],
             bucketRandom: SeededRandom(seed: seed))
@@ -100,6 +105,16 @@ package final class RedisCluster {
 
     /// How many records of transactions the disk of a node has.
     package func transactionRecords(of node: Int) -> Int { self.world.nodes[node].disk.recovered.transactions.count }
+
+    /// What each owner of a key has on its disk.
+    package func records(of name: ObjectName) -> [Siblings] {
+        self.world.owners(of: name).map { self.world.nodes[$0].disk.siblings(name) }
+    }
+
+    /// Lets a checker hear what any disk writes.
+    package func onStaged(_ body: @escaping (StorageRequest, StorageOutcome) -> Void) {
+        self.world.told?.onStaged = body
+    }
 
     /// Starts it again.
     package func start(_ node: Int) throws { try self.world.start(node) }

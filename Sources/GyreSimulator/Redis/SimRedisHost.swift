@@ -91,6 +91,8 @@ final class SimRedisHost: RedisHost {
         return names.contains(where: Bank.has) || self.machine.life?.node.commitsAtomically(names) ?? false
     }
 
+    func mergesByRules(_ name: ObjectName) -> Bool { self.machine.life?.node.mergesByRules(in: name.bucket) ?? false }
+
     func count(_ shortfall: TransactionShortfall) { self.feed(.shortfall(shortfall)) }
     func release(_ lock: RequestID) { self.feed(.release(lock)) }
     func renew(_ lock: RequestID) { self.feed(.renew(lock)) }

@@ -39,6 +39,8 @@ struct Told {
     /// What nodes were asked for Redis clients, and have sent each other for them.
     var requests: [(at: Instant, request: ClientRequest)] = []
     var published: [(node: Int, channel: ByteBuffer, message: ByteBuffer)] = []
+    /// Hears what any disk writes.
+    var onStaged: ((StorageRequest, StorageOutcome) -> Void)?
 
     /// A node reports something.
     mutating func onEvent(_ event: NodeEvent, of index: Int) {

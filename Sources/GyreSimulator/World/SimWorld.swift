@@ -341,6 +341,7 @@ final class SimWorld {
         machine.steps += 1
         var eager: [NodeEffect] = []
         try machine.disk.writeQueue { (request, outcome, batch) throws(Violation) in
+            self.told?.onStaged?(request, outcome)
             try self.checkHintWork(request, outcome, at: index)
             try self.checkRemoval(request, outcome, at: index)
             try self.oracle.onStaged(request, outcome, node: index, life: life, batch: batch)

@@ -73,7 +73,7 @@ struct BucketCommand: AsyncParsableCommand {
             abstract: "Set properties of a bucket; all nodes learn of them and keep them.",
             discussion: """
                 r, w, pr, pw: a number, one, quorum, all, or default for the cluster's. conflicts: siblings, or lww to show \
-                only the value written last. ttl: how long values live whose put does not say, such as 30s or 7d, or none. \
+                one merged value. ttl: how long values live whose put does not say, such as 30s or 7d, or none. \
                 sloppy: on or off. n: only the cluster's. Of two changes of one bucket at the same time one is lost.
                 """
         )
@@ -101,8 +101,9 @@ struct BucketCommand: AsyncParsableCommand {
             commandName: "clear",
             abstract: "Delete all keys of a bucket.",
             discussion: """
-                Everything goes that is there when the command begins; what is written meanwhile stays, and so do the \
-                properties of the bucket. The nodes do the work, and it goes on when one of them dies. A clear that failed or \
+                Everything goes that is there when the command begins; keys that are put meanwhile stay, and so do the \
+                properties of the bucket. With conflicts=lww, what is added to an old counter or collection may go with it. \
+                The nodes do the work, and it goes on when one of them dies. A clear that failed or \
                 was interrupted is started again, and does the rest.
                 """
         )

@@ -83,7 +83,7 @@ struct DeleteCommand: AsyncParsableCommand {
         abstract: "Remove a value, or all with --prefix.",
         discussion: """
             Without --context it removes what a quorum read saw; a concurrent put survives. With --prefix in the place of a \
-            key, everything goes that is there when the command begins, and what is written meanwhile stays; if it fails, \
+            key, everything goes that is there when the command begins, and keys that are put meanwhile stay; if it fails, \
             start it again. 'gyre bucket clear' deletes all keys of a bucket.
             """
     )

@@ -1,0 +1,203 @@
+import GyreBase
+package import NIOCore
+
+/// The parts of numbers that were removed from a collection. A coordinator that adds beside the removal goes on with its old sum, and only these
+/// say how much of that is gone. They follow from the entries of a journal, so only a whole collection stores them. Pure value.
+struct HiddenNumbers: Sendable {
+    struct Number: Keyed {
+        let outline: UInt128
+        let key: ByteBuffer
+        /// When it was last written; the oldest are forgotten first.
+        var time: HybridTime
+        /// An encoded `Counter`: most are only handed on.
+        var tally: ByteBuffer
+
+        var counter: Counter { Counter(encoded: self.tally) ?? Counter() }
+        var bytes: Int { 12 + self.key.readableBytes + self.tally.readableBytes }
+
+        func precedes(_ other: Number) -> Bool {
+            self.outline == other.outline ? Collection.order(self.key, other.key) < 0 : self.outline < other.outline
+        }
+    }
+
+    private var tree = RankedTree<Number>()
+    /// About how many bytes they are stored in.
+    private(set) var bytes = 0
+
+    init() {}
+
+    init(sorted numbers: [Number]) {
+        (self.tree, self.bytes) = (RankedTree(numbers), numbers.reduce(0) { $0 + $1.bytes })
+    }
+
+    private var all: [Number] { self.tree[0..<self.tree.count] }
+
+    func find(_ key: ByteBuffer) -> (place: Int, number: Number?) {
+        let place = self.tree.rank(near: key.outline) { Collection.order($0, key) < 0 }
+        return (place, place < self.tree.count && self.tree[place].key == key ? self.tree[place] : nil)
+    }
+
+    mutating func add(_ number: Number) {
+        let (place, known) = self.find(number.key)
+        guard var known else {
+            self.bytes += number.bytes
+            return self.tree.insert(number, at: place)
+        }
+        guard known.tally != number.tally else { return }
+        var counter = known.counter
+        counter.join(number.counter)
+        self.bytes -= known.bytes
+        (known.time, known.tally) = (max(known.time, number.time), counter.encoded)
+        self.bytes += known.bytes
+        self.tree.replace(at: place, with: known)
+    }
+
+    /// Takes as long as the smaller of the two is.
+    mutating func join(_ other: HiddenNumbers) {
+        var other = other
+        if other.bytes > self.bytes { swap(&self, &other) }
+        for number in other.all { self.add(number) }
+    }
+
+    /// Appends their count, then key, time and tally of each. Beyond a limit, the oldest are left out.
+    func encode(into writer: inout ByteWriter, countMax: Int, bytesMax: Int) {
+        let all = self.all
+        var (kept, left) = (Array(all.indices), bytesMax)
+        if all.count > countMax || self.bytes > bytesMax {
+            let times = all.map(\.time)
+            kept = kept.sorted { times[$0] > times[$1] }.prefix(countMax).prefix { place in
+                left -= all[place].bytes
+                return left >= 0
+            }.sorted()
+        }
+        writer.writeVarint(UInt64(kept.count))
+        for place in kept {
+            writer.writeCounted(all[place].key)
+            writer.writeInteger(all[place].time.rawValue)
+            writer.writeCounted(all[place].tally)
+        }
+    }
+
+    init(decoding reader: inout ByteReader) throws(DecodeError) {
+        var numbers: [Number] = []
+        for _ in 0..<(try reader.readVarint()) {
+            let key = try reader.readCounted(bytesMax: Version.valueBytesMax)
+            let time = HybridTime(rawValue: try reader.readFixed())
+            let number = Number(
+                outline: key.outline, key: key, time: time,
+                tally: try reader.readCounted(bytesMax: Version.valueBytesMax))
+            guard numbers.last?.precedes(number) ?? true else { throw .invalid(field: "order of hidden numbers") }
+            numbers.append(number)
+        }
+        self.init(sorted: numbers)
+    }
+}
+
+extension Collection.Member {
+    /// Its parts that `new` does not go on with, all seen.
+    func hidden(by new: @autoclosure () -> Self?) -> HiddenNumbers.Number? {
+        guard self.hasNumber else { return nil }
+        var counter = self.sum.counter.parts(newerThan: new()?.sum.counter ?? Counter())
+        guard !counter.isEmpty else { return nil }
+        counter.forget()
+        return HiddenNumbers.Number(
+            outline: self.outline, key: self.key, time: self.origin?.time ?? .zero, tally: counter.encoded)
+    }
+}
+
+extension Collection {
+    /// The first byte of a collection that begins with its hidden numbers.
+    static let formWithHidden: UInt8 = 2
+    /// So many are kept in any case, and otherwise as many as there are members.
+    private static let hiddenLeast = 1_024
+
+    package var hasHidden: Bool { self.hidden.bytes > 0 }
+
+    /// Whether the write that is being made puts a member.
+    var hasNewMembers: Bool { !self.members.forEach(0..<self.count(at: 0)) { $0.origin != nil } }
+
+    /// As `encoded`, for a bucket that merges by the rules.
+    package var encodedWithHidden: ByteBuffer {
+        guard self.hasHidden else { return self.encoded }
+        var writer = ByteWriter(capacity: 96 + self.bytes + self.hidden.bytes)
+        writer.writeInteger(Self.formWithHidden)
+        self.hidden.encode(
+            into: &writer, countMax: self.isEmpty ? .max : max(Self.hiddenLeast, self.count(at: 0)),
+            bytesMax: Self.bytesMax - self.bytes)
+        writer.writeImmutableBuffer(self.encoded)
+        return writer.finish()
+    }
+
+    /// Takes over the hidden numbers of a collection that this one replaces, and hides those that it does not go on with.
+    package mutating func hideNumbers(of old: Collection) {
+        self.hidden.join(old.hidden)
+        self.hideMembers(of: old)
+    }
+
+    mutating func hideMembers(of old: Collection) {
+        guard old.hasNumbers else { return }
+        var numbers: [HiddenNumbers.Number] = []
+        old.members.visit { member in
+            if let number = member.pointee.hidden(by: self.isEmpty ? nil : self.member(member.pointee.key)) {
+                numbers.append(number)
+            }
+        }
+        self.hidden.join(HiddenNumbers(sorted: numbers))
+    }
+
+    /// All that is known of the number under a key. A value that was put is its base.
+    private func tally(of key: ByteBuffer) -> Counter {
+        var counter = self.hidden.find(key).number?.counter ?? Counter()
+        guard let member = self.member(key) else { return counter }
+        counter.join(member.sum.counter)
+        for one in (member.rivals ?? []) + [member] {
+            if case .bytes(let value) = one.content, let origin = one.origin {
+                counter.join(Counter(value, origin.time, origin.dot))
+            }
+        }
+        return counter
+    }
+
+    /// As `join`, and each number loses what the other side has removed of it.
+    mutating func joinWithNumbers(_ other: Collection) {
+        let own = self
+        self.join(other)
+        guard own.hasNumbers || other.hasNumbers else { return }
+        for var member in self.members[0..<self.count(at: 0)] {
+            guard case .count = member.content else { continue }
+            var (counter, theirs) = (own.tally(of: member.key), other.tally(of: member.key))
+            counter.forget(missingIn: theirs, hasSeen: other.hasSeen)
+            theirs.forget(missingIn: counter, hasSeen: own.hasSeen)
+            counter.join(theirs)
+            if counter.value == nil {
+                // Nothing can be added to a text.
+                if let text = member.rivals?.last(where: { $0.origin?.dot == counter.base?.dot }) {
+                    self.set(member.key, to: text)
+                    continue
+                }
+                counter.forgetBase()
+            }
+            member.content = .count(counter, adding: 0)
+            self.set(member.key, to: member)
+        }
+        self.hideMembers(of: own)
+        self.hideNumbers(of: other)
+    }
+
+    /// Lets numbers that are being added to know what was added to them in `other`, by all or by one coordinator; false when there are none.
+    mutating func joinNumbers(of other: Collection, addedBy author: NodeID?) -> Bool {
+        var isChanged = false
+        for var member in self.members[0..<self.count(at: 0)] where member.origin == nil {
+            guard case .count(var counter, let added) = member.content,
+                let known = author == nil
+                    ? other.member(member.key)?.sum.counter
+                    : other.tally(of: member.key).parts(newerThan: counter, of: author)
+            else { continue }
+            counter.join(known)
+            member.content = .count(counter, adding: added)
+            self.set(member.key, to: member)
+            isChanged = true
+        }
+        return isChanged
+    }
+}

@@ -1,0 +1,148 @@
+package import GyreBase
+package import NIOCore
+
+/// A write is made in two steps: from what was read, and then on its coordinator's disk from its dot.
+extension Heads {
+    /// Gives a put that supersedes these heads all that it has to carry on. It is dated `date`, and a key that it creates is born at `birth`.
+    package func prepare(
+        _ metadata: inout VersionMetadata, _ value: inout ByteBuffer, context: VersionVector, date: HybridTime,
+        birth: HybridTime, isRestore: Bool = false
+    ) {
+        let (told, isEnd, addition, appends) = (
+            metadata.intent, metadata.isEnding, metadata.control(.addition), metadata.control(.appends)
+        )
+        let kind = Collection.Kind(metadata)
+        var intent = told ?? Intent()
+        let continues =
+            self.exists && self.kind == kind && !isEnd && !isRestore && !intent.has(.replaces)
+            && (kind != nil || addition != nil || intent.has(.keepsValue))
+        let isSet = !continues && !isEnd && kind == nil && addition == nil
+        // Whoever ends a journal that it has read brings its numbers along.
+        let hasThem = told != nil && (continues || isEnd && kind != nil)
+        if !hasThem, kind != nil || isEnd, !intent.has(.settles), !metadata.isAppending {
+            self.carryNumbers(&metadata, &value, &intent, inherits: !isRestore)
+        }
+
+        var (counter, life) = (self.counter, Life(date))
+        if continues, let found = self.life {
+            life = found
+            if intent.has(.adds) || addition != nil { life.date = date }
+            if told == nil, addition != nil, self.end != .max { intent.expiry = self.end }
+            if addition != nil, counter.value == nil, let text = self.carrier?.value { value = text }
+        } else {
+            counter.forget()
+            let given = self.all.lazy.map(\.life.given).max() ?? .zero
+            if isSet { counter.base = nil } else { (life.born, life.given) = (birth, isEnd ? given : given.next) }
+        }
+        if intent.has(.givesLife) || isRestore { life.given = date }
+        if intent.has(.endsAlone) { life.given = .zero }
+        (life.hasNumbers, life.hasHidden) = (intent.has(.hasNumbers), intent.has(.hasHidden))
+        intent.set(.prepared)
+
+        var controls: [(ControlField, ByteBuffer)] = []
+        controls.reserveCapacity(6)
+        if !isSet || isRestore { controls.append((.life, life.encoded)) }
+        if kind == nil || isEnd, self.followsCollection || metadata.control(.seen) != nil && isEnd || kind != nil {
+            var writer = ByteWriter()
+            context.encode(into: &writer)
+            controls.append((.seen, writer.finish()))
+        }
+        if isEnd {
+            controls.append((.end, ByteBuffer()))
+        } else if kind == nil, !isSet {
+            controls.append((.summed, ByteBuffer()))
+        }
+        if !counter.isEmpty { controls.append((.tally, counter.encoded)) }
+        if let addition { controls.append((.addition, addition)) }
+        if let appends { controls.append((.appends, appends)) }
+        controls.append((.intent, intent.encoded))
+        metadata = metadata.with(controls)
+    }
+
+    private var followsCollection: Bool {
+        self.all.contains { $0.kind != nil || $0.version.metadata.control(.seen) != nil }
+    }
+
+    /// Hides the numbers that a whole collection or an end mark removes, and finds out what its writer has not said.
+    private func carryNumbers(
+        _ metadata: inout VersionMetadata, _ value: inout ByteBuffer, _ intent: inout Intent, inherits: Bool
+    ) {
+        let own = Collection.Kind(metadata)
+        guard let kind = own ?? self.kind ?? self.all.first(where: \.life.hasNumbers)?.kind else { return }
+        let found =
+            inherits && self.all.contains { $0.kind == kind && $0.life.hasNumbers } ? self.collection(kind) : nil
+        guard found != nil || metadata.intent == nil,
+            var members = own == nil ? Collection(kind) : Collection(kind, value, by: nil)
+        else { return }
+        if let found { members.hideNumbers(of: found) }
+        intent.note(members)
+        intent.set(.adds, if: members.hasNewMembers)
+        guard members.hasHidden else { return }
+        value = members.encodedWithHidden
+        if own == nil { metadata = Counter.ending(kind) }
+    }
+
+    /// The put that joins these heads into one version without hidden numbers, and changes nothing that is shown; nil where they cannot be read.
+    package var settlement: (metadata: VersionMetadata, value: ByteBuffer)? {
+        let shown = self.shown()
+        var intent = Intent(expiry: shown?.expiry?.milliseconds)
+        intent.set(.settles)
+        intent.set(.keepsValue)
+        guard let shown else { return (Counter.ending.intending(intent), ByteBuffer()) }
+        guard self.kind != nil else { return (shown.metadata.with([]).intending(intent), shown.value) }
+        guard let members = Collection(shown) else { return nil }
+        intent.set(.hasNumbers, if: members.hasNumbers)
+        return (shown.metadata.with([]).intending(intent), members.encoded)
+    }
+}
+
+extension Siblings {
+    /// The version that a put is stored as beside these siblings. One that was not prepared has read what it supersedes here. Nil for a
+    /// delete that has nothing to remove.
+    package func stored(_ put: Version, seen: Seen, at now: WallTime, isDated: Bool) -> Version? {
+        if put.metadata.isEmpty, self.versions.isEmpty, !isDated { return put }
+        var (metadata, value, time, intent) = (put.metadata, put.value, put.time, put.metadata.intent)
+        if intent?.has(.prepared) != true {
+            let (covered, all) = (self.versions.filter { seen.covers($0.dot) }, Heads(self.versions, at: now))
+            let context =
+                if case .given(let given) = seen { given } else { seen == .overwrite ? self.context : VersionVector() }
+            if metadata.isEnding {
+                let isKnown = self.context.descends(from: context)
+                if isKnown, covered.allSatisfy(\.isEnded) { return nil }
+                // What this owner has missed may be a collection.
+                if !isKnown { metadata = metadata.replacing([.seen], by: [(.seen, ByteBuffer())]) }
+            }
+            let heads = covered.count == self.versions.count ? all : Heads(covered, at: now)
+            if !isDated { time = max(time, all.latest?.next ?? .zero) }
+            var date = time
+            // A restored version keeps its time for people. By that date, an end mark that one owner has not dropped yet would end it. But it
+            // stays behind what a client has written beside the restore.
+            if isDated, !self.versions.contains(where: { !seen.covers($0.dot) && !$0.isEnded && $0.time > time }) {
+                date = HybridTime(afterReading: all.latest, at: now)
+            }
+            heads.prepare(&metadata, &value, context: context, date: date, birth: date, isRestore: isDated)
+            intent = metadata.intent
+        }
+        let others = self.versions.filter { !seen.covers($0.dot) }
+        if let change = metadata.increment {
+            var counter = metadata.control(.tally).flatMap(Counter.init(encoded:)) ?? Counter()
+            // A coordinator has one sum, also where two of its writes have not seen each other.
+            for other in others { counter.join(Counter(other).parts(newerThan: counter, of: put.dot.node)) }
+            counter.addAnew(change, by: put.dot)
+            if let sum = counter.value, sum != Counter.number(value) { value = ByteBuffer(string: String(sum)) }
+            metadata = metadata.replacing([.intent, .addition, .tally], by: [(.tally, counter.encoded)])
+        } else {
+            metadata = metadata.replacing([.intent], by: [])
+        }
+        if metadata.isEnding {
+            return Version(dot: put.dot, time: time, expiry: .ended, metadata: metadata, value: value)
+        }
+        // Readers that know no hidden numbers know no journals either, and are given neither.
+        if intent?.has(.hasHidden) == true, metadata.appendsTo == nil { metadata = metadata.appending(to: .start) }
+        let expiry =
+            intent?.expiry.map { WallTime(milliseconds: $0) } ?? (intent?.has(.settles) == true ? nil : put.expiry)
+        let version = Version(dot: put.dot, time: time, expiry: expiry, metadata: metadata, value: value)
+        return others.isEmpty || metadata.isAppending
+            ? version : Collection.stored(version, beside: others, byRules: true)
+    }
+}

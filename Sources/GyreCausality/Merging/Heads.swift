@@ -1,0 +1,173 @@
+package import GyreBase
+import NIOCore
+
+/// The siblings of a key in a bucket with `conflicts=lww`, read at one time by the rules of docs/internals/merging.md. Gets, listings, writes,
+/// flushes and restores all read through it. Pure value.
+package struct Heads {
+    struct Head {
+        let version: Version
+        let kind: Collection.Kind?
+        let life: Life
+        /// Its own expiry in milliseconds; the greatest number for none.
+        let end: UInt64
+        let counter: Counter
+        /// Whether it is not over.
+        var lives: Bool
+
+        init(_ version: Version) {
+            (self.version, self.kind, self.life) = (version, version.collectionKind, Life(version))
+            self.end = version.retirement?.expiry ?? version.expiry?.milliseconds ?? .max
+            self.counter =
+                self.kind == nil
+                ? Counter(version) : version.metadata.control(.tally).flatMap(Counter.init(encoded:)) ?? Counter()
+            // Before format 11, only its expiry told the end of a collection.
+            let isOldEnd =
+                self.kind != nil && self.end == Counter.endDate(version.time).milliseconds
+                && version.metadata.control(.life) == nil
+            self.lives = !version.metadata.isEnding && !isOldEnd
+        }
+
+        func isEnded(by set: Counter.Base) -> Bool {
+            guard let own = self.counter.base, own.time >= self.life.date else { return self.life.date < set.time }
+            return own.dot != set.dot
+        }
+
+        func isCovered(byLifeOf other: Head) -> Bool {
+            other.life.born.wall.milliseconds < self.end
+                && max(self.life.born, self.life.date).wall.milliseconds < other.end
+        }
+    }
+
+    private(set) var all: [Head]
+    /// The join of all tallies, those that are over emptied first.
+    private(set) var counter = Counter()
+    /// The type that stands.
+    private(set) var kind: Collection.Kind?
+    /// The dates and the expiry of the living heads together; nil where nothing is shown.
+    private(set) var life: Life?
+    private(set) var end = UInt64.max
+
+    /// Reads versions, with or without their values.
+    package init(_ versions: [Version], at now: WallTime) {
+        self.all = versions.map(Head.init)
+        if self.all.count > 1 { self.endOutdated() }
+        let standing = self.all.count > 1 ? self.all.filter(\.lives) : []
+        for index in self.all.indices {
+            var giver = (
+                given: self.all[index].life.given, end: self.all[index].end, isEnded: self.all[index].version.isEnded
+            )
+            for other in standing
+            where (other.life.given, other.end) > (giver.given, giver.end) && self.all[index].isCovered(byLifeOf: other)
+            {
+                giver = (other.life.given, other.end, other.version.isEnded)
+            }
+            if giver.isEnded || giver.end <= now.milliseconds { self.all[index].lives = false }
+            var counter = self.all[index].counter
+            if !self.all[index].lives { counter.forget() }
+            self.counter.join(counter)
+            guard self.all[index].lives else { continue }
+            let own = self.all[index].life
+            var life = self.life ?? own
+            (life.date, life.born) = (max(life.date, own.date), min(life.born, own.born))
+            if self.life == nil || (giver.given, giver.end) > (life.given, self.end) {
+                (life.given, self.end) = (giver.given, giver.end)
+            }
+            (self.life, self.kind) = (life, self.all[index].kind)
+        }
+        guard self.all.count > 1, self.kind == nil else { return }
+        if self.counter.value == nil, self.carrier == nil { self.counter.forgetBase() }
+        if self.counter.livingBase == nil, !self.counter.hasIncrements { self.life = nil }
+    }
+
+    /// Rules 2 and 3.
+    private mutating func endOutdated() {
+        if let set = self.all.compactMap(\.counter.base).max(by: { $1.isLater(than: $0) }) {
+            for index in self.all.indices where self.all[index].isEnded(by: set) { self.all[index].lives = false }
+        }
+        let latest = self.all.filter(\.lives).max { ($0.life.date, $0.version.dot) < ($1.life.date, $1.version.dot) }
+        for index in self.all.indices where self.all[index].kind != latest?.kind { self.all[index].lives = false }
+    }
+
+    /// A version that has the value and the metadata of the `SET` that counts.
+    var carrier: Version? {
+        self.counter.livingBase.flatMap { base in
+            self.all.first {
+                $0.lives && $0.counter.base?.dot == base.dot && $0.version.retirement?.isStripped != true
+            }?.version
+        }
+    }
+
+    /// Whether the key is shown. A collection with siblings may still turn out to have no member.
+    package var exists: Bool { self.life != nil }
+
+    /// Whether it is one string that was never added to.
+    package var isPlain: Bool { self.all.count == 1 && self.kind == nil && !self.counter.hasIncrements }
+
+    /// What a write has to be dated after.
+    package var latest: HybridTime? {
+        self.all.lazy.map { max($0.version.time, $0.life.date, $0.life.given, $0.counter.base?.time ?? .zero) }.max()
+    }
+
+    /// Whether the key has been there since before that moment.
+    package func predates(_ moment: Moment) -> Bool {
+        guard let life = self.life else { return false }
+        return self.all.contains { $0.lives && moment.isAfter($0.version) }
+            || self.counter.livingBase.map { moment.isAfter($0.dot, $0.time) } ?? (life.born <= moment.date)
+    }
+
+    /// The one version that a reader sees. Only a reader that writes them back needs `hiddenNumbers`.
+    func shown(hiddenNumbers: Bool = false) -> Version? {
+        guard self.exists,
+            let latest = self.all.filter(\.lives).map(\.version).max(by: { ($0.time, $0.dot) < ($1.time, $1.dot) })
+        else { return nil }
+        guard self.all.count > 1 else { return latest }
+        let source = self.carrier ?? latest
+        var (metadata, value) = (source.metadata.with([]), source.value)
+        if let kind = self.kind {
+            // Its reader finds it corrupt, and writes nothing over the siblings.
+            guard let members = self.collection(kind) else {
+                return latest.with(metadata: metadata, value: ByteBuffer())
+            }
+            guard !members.isEmpty else { return nil }
+            value = hiddenNumbers ? members.encodedWithHidden : members.encoded
+        } else if let sum = self.counter.value {
+            value = ByteBuffer(string: String(sum))
+            if self.counter.hasIncrements {
+                metadata = metadata.with([(.tally, self.counter.encoded), (.summed, ByteBuffer())])
+            }
+        }
+        return Version(
+            dot: latest.dot, time: latest.time, expiry: self.end == .max ? nil : WallTime(milliseconds: self.end),
+            metadata: metadata, value: value)
+    }
+
+    /// The join of all heads as collections of that kind; nil where a living one cannot be read.
+    func collection(_ kind: Collection.Kind) -> Collection? {
+        var joined: Collection?
+        for head in self.all {
+            var members = Collection(kind)
+            if let own = Collection(head.version) {
+                members = own.kind == kind ? own : Collection(kind, members: [], seen: own.seen, dots: own.dots)
+            } else if head.lives, head.kind == kind {
+                return nil
+            }
+            if var field = head.version.metadata.control(.seen).map(ByteReader.init),
+                let seen = try? VersionVector(decoding: &field)
+            {
+                members.see(seen)
+            }
+            if !head.lives { members.removeAll() }
+            if joined?.joinWithNumbers(members) == nil { joined = members }
+        }
+        return joined
+    }
+}
+
+extension Siblings {
+    /// What their heads show, under the context of all.
+    package func merged(at now: WallTime, hiddenNumbers: Bool = false) -> Siblings {
+        Siblings(
+            context: self.context,
+            sorted: Heads(self.versions, at: now).shown(hiddenNumbers: hiddenNumbers).map { [$0] } ?? [])
+    }
+}

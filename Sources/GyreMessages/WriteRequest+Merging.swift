@@ -1,0 +1,34 @@
+package import GyreBase
+package import GyreCausality
+import NIOCore
+
+extension WriteRequest {
+    /// The same in a bucket that merges by the rules, where a delete puts an end mark.
+    package var asPut: PutRequest {
+        switch self {
+        case .put(let put): put
+        case .delete(let delete):
+            PutRequest(
+                id: delete.id, name: delete.name, seen: delete.seen, value: ByteBuffer(), metadata: Counter.ending,
+                writes: delete.writes, primaryWrites: delete.primaryWrites)
+        }
+    }
+
+    /// That put, dated after the siblings that its writer has read, and with all that it carries on from them.
+    package func prepared(after read: Siblings, readAt time: WallTime, now: WallTime, birth: HybridTime) -> PutRequest {
+        var put = self.asPut
+        let context =
+            if case .given(let given) = put.seen { given } else {
+                put.seen == .overwrite ? read.context : VersionVector()
+            }
+        var heads = Heads(read.versions, at: time)
+        let date =
+            put.time.map { max($0, heads.latest?.next ?? .zero) } ?? HybridTime(afterReading: heads.latest, at: now)
+        if !context.descends(from: read.context) {
+            heads = Heads(read.versions.filter { context.covers($0.dot) }, at: time)
+        }
+        (put.time, put.seen) = (date, .given(context))
+        heads.prepare(&put.metadata, &put.value, context: context, date: date, birth: birth)
+        return put
+    }
+}

@@ -1,0 +1,46 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// A write that the node makes by itself, under a lock and without a notification.
+enum Chore {
+    /// Deletes a key that has been there since before the moment of a flush.
+    case clear(Moment)
+    /// Joins the record that all owners had alike in a round, if it is unchanged.
+    case settle(RecordDigest)
+}
+
+extension Node {
+    mutating func begin(_ chore: Chore, _ id: RequestID, _ name: ObjectName, _ target: ReplyTarget, timeout: TimeSpan) {
+        let headOnly = if case .clear = chore { true } else { false }
+        self.beginLock(id, GetRequest(name: name, headOnly: headOnly), put: nil, chore: chore, target, timeout: timeout)
+    }
+
+    /// The object is locked and read.
+    mutating func finish(_ chore: Chore, _ index: Int) {
+        let (id, name, read) = (self.locks[index].id, self.locks[index].name, self.locks[index].read)
+        let siblings = (try? Siblings(encoded: read.record)) ?? Siblings()
+        let heads = Heads(siblings.versions, at: read.at)
+        var write = WriteRequest.delete(DeleteRequest(id: id, name: name, seen: .given(siblings.context)))
+        switch chore {
+        case .clear(let moment):
+            // A key that is gone gets an end mark too: its delete may have missed its quorum.
+            guard !heads.exists || heads.predates(moment) else {
+                self.repairStale(index)
+                return self.endLock(index, .transacted)
+            }
+        case .settle(let digest):
+            guard self.mergesByRules(in: name.bucket), RecordDigest(of: read.record, name: name) == digest,
+                self.believesExpiries(of: siblings),
+                let (metadata, value) = heads.settlement
+            else { return self.endLock(index, nil) }
+            var put = PutRequest(id: id, name: name, seen: write.seen, value: value, metadata: metadata)
+            // As early as can be, since nobody has modified the key.
+            put.time = .zero
+            write = .put(put)
+        }
+        self.writeLocked(index, write, self.locks[index].target)
+    }
+}

@@ -1,0 +1,44 @@
+import GyreBase
+import GyreCausality
+import GyreMembership
+import GyreMessages
+import GyreRing
+package import NIOCore
+
+/// Where siblings merge by the six rules, and the writes that are made from a read (docs/internals/merging.md).
+extension Node {
+    /// Whether the siblings of that bucket are read as `Heads`.
+    package mutating func mergesByRules(in bucket: ByteBuffer) -> Bool {
+        self.tombstones.mergesByRules && self.showsOne(in: bucket)
+    }
+
+    /// Whether it has `conflicts=lww`.
+    mutating func showsOne(in bucket: ByteBuffer) -> Bool {
+        self.buckets.table.properties(of: bucket)?.siblings ?? SiblingRule.standard(of: bucket) == .lastWriteWins
+    }
+
+    /// As for transactions, the own disk's format is enough.
+    mutating func enableMerging() {
+        guard !self.tombstones.mergesByRules, self.transactions.areKnown else { return }
+        if self.membership.me.diskFormat < .merging, self.knowsAllOwners { _ = self.mayWrite(.merging) }
+        self.tombstones.mergesByRules = self.membership.me.diskFormat >= .merging
+    }
+
+    /// The write of who has read `record` at that time, where it showed a value of the date `latest`. It supersedes all that was read, and its
+    /// coordinator may hold less than that.
+    mutating func prepared(_ write: WriteRequest, after record: ByteBuffer, at time: WallTime, latest: HybridTime?)
+        -> WriteRequest
+    {
+        guard self.mergesByRules(in: write.name.bucket) || write.asPut.metadata.intent != nil else {
+            guard case .put(var put) = write else { return write }
+            put.time = put.time ?? HybridTime(afterReading: latest, at: self.now.wall)
+            put.metadata = Counter.carrying(record, in: put.metadata, seen: put.seen, at: time)
+            return .put(put)
+        }
+        let siblings = record.readableBytes == 0 ? nil : try? Siblings(encoded: record)
+        return .put(
+            write.prepared(
+                after: siblings ?? Siblings(), readAt: time, now: self.now.wall,
+                birth: self.clocks.cluster.date(at: self.now)))
+    }
+}

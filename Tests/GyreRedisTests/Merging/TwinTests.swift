@@ -1,0 +1,142 @@
+import Foundation
+import GyreBase
+import GyreCausality
+import GyreSimulator
+import GyreStorage
+import Testing
+
+/// Tests/long/45-merging runs so many times as many seeds.
+private let scale = ProcessInfo.processInfo.environment["TWIN_SCALE"].flatMap { UInt64($0) } ?? 1
+
+@Suite("Merged records show what the twin shows")
+struct TwinTests {
+    @Test("after each write, merge, round and drop")
+    func records() throws {
+        for seed in 0..<100 * scale {
+            var owners = try Owners(seed: seed)
+            if let text = try owners.run() { throw Difference(description: "seed \(seed) \(text)") }
+        }
+    }
+
+    @Test("and each planted mistake is caught", arguments: Owners.Mistake.allCases)
+    func planted(_ mistake: Owners.Mistake) throws {
+        // The rare ones begin at a seed that finds them.
+        let first: UInt64 = [.dropSiblings: 544, .dropAtOnce: 144, .oldPartWins: 40, .forgetNumbers: 46][mistake] ?? 0
+        let seed = try (first..<first + 3_000).first { seed in
+            var owners = try Owners(seed: seed, mistake)
+            return try owners.run() != nil
+        }
+        #expect(seed != nil)
+    }
+
+    @Test("on whole nodes, through partitions and restarts", arguments: 0..<2 * scale)
+    func nodes(_ seed: UInt64) throws {
+        let sites = try Sites(seed: seed)
+        for _ in 0..<5 { try sites.runPhase() }
+        try sites.heal()
+        #expect(sites.withSiblings > 0)
+    }
+}
+
+private struct Difference: Error, CustomStringConvertible { let description: String }
+
+/// Four simulated nodes. The twins hear of each write at its coordinator's disk.
+private final class Sites {
+    private let cluster: RedisCluster
+    private var random: SeededRandom
+    private let keys = (0..<12).map { "k\($0)" }
+    private var twins: [ObjectName: Twin] = [:]
+    private var edits: [ObjectName: Edit] = [:]
+    private var listed: [RecordDigest?: VersionVector] = [:]
+    private(set) var withSiblings = 0
+
+    init(seed: UInt64) throws {
+        (self.cluster, self.random) = (try RedisCluster(nodes: 4, seed: seed, collects: true), SeededRandom(seed: seed))
+        self.cluster.onStaged { [unowned self] in self.note($0, $1) }
+    }
+
+    private func note(_ request: StorageRequest, _ outcome: StorageOutcome) {
+        switch (request, outcome) {
+        case (.update(_, let name, let update), .updated(let bytes, _, _, _)),
+            (.hint(_, .update(_, let name, let update, _)), .updated(let bytes, _, _, _)):
+            guard case .put(let put, let seen, _, let now, _, _, _) = update,
+                let record = try? Siblings(encoded: bytes),
+                let version = record.versions.first(where: { $0.dot == put.dot }),
+                var edit = put.metadata.intent?.has(.settles) == true ? .settle : self.edits[name]
+            else { return }
+            // A plain `SET` travels with its TTL, and gets its expiry from the coordinator.
+            if case .set(let value, _) = edit { edit = .set(value, end: version.expiry?.milliseconds) }
+            let context = if case .given(let given) = seen { given } else { record.context }
+            self.twins[name, default: Twin()].add(edit, version, seen: context, at: now.milliseconds)
+        case (.endings, .listed(let page)):
+            for entry in page.entries {
+                self.listed[entry.digest] = (try? Siblings.context(of: entry.record)) ?? self.listed[entry.digest]
+            }
+        case (.remove(_, let objects), .removed(let gone)):
+            for (object, isGone) in zip(objects, gone) where isGone {
+                self.twins[object.name]?.noteDrop(self.listed[object.digest] ?? VersionVector())
+            }
+        default: break
+        }
+    }
+
+    /// Cuts the cluster in two, stops a node or does neither, for much longer than the expiry delay.
+    func runPhase() throws {
+        let (way, other) = (self.random.below(5), 1 + Int(self.random.below(3)))
+        self.cluster.isolate(way < 3 ? [0, other] : [])
+        if way == 3 { try self.cluster.kill(other) }
+        try self.cluster.wait(.seconds(12))
+        for _ in 0..<8 {
+            // Expiries are whole seconds, and commands keep away from these: the twin does not know the millisecond of a read.
+            let now = self.cluster.clusterTime.milliseconds
+            try self.cluster.wait(.milliseconds(Int64(1_300 - now % 1_000)))
+            let clients = try self.keys.enumerated().map { index, key in
+                let end = (now / 1_000 + 5 + self.random.below(self.random.chance(1, in: 2) ? 3 : 40)) * 1_000
+                let (edit, node) = (
+                    Edit([.string, .set, .hash, nil][index % 4], end: end, &self.random), Int(self.random.below(4))
+                )
+                self.edits[try name(key)] = edit
+                let client = self.cluster.connect(way == 3 && node == other ? 0 : node)
+                client.send([edit.command(key)])
+                return client
+            }
+            try self.cluster.wait(.seconds(20)) { clients.allSatisfy(\.isAnswered) }
+            try self.check()
+        }
+        if way == 3 { try self.cluster.start(other) }
+    }
+
+    private func check() throws {
+        let now = self.cluster.clusterTime
+        for (index, key) in self.keys.enumerated() {
+            let records = self.cluster.records(of: try name(key))
+            for record in records + [records.reduce(into: Siblings()) { $0.merge($1) }] {
+                if record.versions.count > 1 { self.withSiblings += 1 }
+                if let text = self.twins[try name(key)]?.difference(
+                    record.merged(at: now), at: now.milliseconds, changesType: index % 4 == 3)
+                {
+                    throw Difference(description: "\(key) \(text)")
+                }
+            }
+        }
+    }
+
+    /// All owners end equal and have every write, and after a flush nothing stays.
+    func heal() throws {
+        self.cluster.isolate([])
+        let names = try self.keys.map(name)
+        func wait(until isSo: ([Siblings]) -> Bool) throws {
+            for _ in 0..<120 where !names.map(self.cluster.records).allSatisfy(isSo) {
+                try self.cluster.wait(.seconds(1))
+            }
+            let rest = names.map(self.cluster.records).filter { !isSo($0) }
+            #expect(rest.isEmpty)
+        }
+        try self.cluster.wait(.seconds(15))
+        try wait { Set($0).count == 1 }
+        try self.check()
+        for name in names { #expect(self.twins[name]?.isAllKnown(self.cluster.records(of: name)[0].context) == true) }
+        try converse("FLUSHDB -> +OK\nDBSIZE -> :0", in: self.cluster)
+        try wait { $0.allSatisfy(\.isEmpty) }
+    }
+}
