@@ -1,3 +1,5 @@
+import Glibc
+
 /// Words that may not appear, each with what to write instead.
 enum BannedWords {
     static let inPureRooms: [(word: String, instead: String)] = [
@@ -58,7 +60,9 @@ enum BannedWords {
 extension StringProtocol {
     /// True if `word` occurs, not as a part of a longer identifier.
     func containsWord(_ word: String) -> Bool {
-        self.ranges(of: word).contains { range in
+        // Nearly no line has it, and a search by characters is slow.
+        guard self.withCString({ strstr($0, word) != nil }) else { return false }
+        return self.ranges(of: word).contains { range in
             let before = self[..<range.lowerBound].last
             let after = self[range.upperBound...].first
             let startsInside = word.first?.isIdentifierPart ?? false && before?.isIdentifierPart ?? false
