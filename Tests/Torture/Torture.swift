@@ -19,14 +19,15 @@ enum Torture {
                gyre-torture ring [--keys 1000000] [--value 1000] [--rate 1000] [--timed 1]
                gyre-torture cancel [--kills 10] [--rate 500] [--seed S]
                gyre-torture redis [--nodes 3] [--seconds 35] [--cuts 0] [--seed S]
+               gyre-torture sites [--rounds 2]
         Each starts nodes of its own on loopback, and ends them. --keep leaves data and logs where they are.
         ring: --timed 0 only tells what depends on the machine's speed. handoff: --signal 9 kills. damage: --full 1 lets 100,000 keys differ as well.
-        redis: --cuts 1 cuts the network as well, as root under `unshare --net`.
+        redis: --cuts 1 cuts the network as well, as root under `unshare --net`; sites always does.
         """
 
     private static let commands = [
         "durability", "availability", "conflicts", "corruption", "start", "handoff", "damage", "refill", "cancel",
-        "ring", "redis",
+        "ring", "redis", "sites",
     ]
 
     static func main() async {
@@ -45,11 +46,13 @@ enum Torture {
                 case "handoff": max(4, words.number("nodes", or: 5))
                 case "ring": RingChange.most
                 case "redis": max(3, words.number("nodes", or: 3))
+                case "sites": 4
                 default: 3
                 }
+            let hasSites = words.command == "sites"
             let cluster = try TestCluster(
-                name: words.command, count: count, speaksRedis: words.command == "redis",
-                isApart: words.command == "redis" && words.number("cuts", or: 0) == 1)
+                name: words.command, count: count, speaksRedis: hasSites || words.command == "redis",
+                isApart: hasSites || words.command == "redis" && words.number("cuts", or: 0) == 1)
             let result = await Result.catching { try await self.run(words, cluster) }
             var hasHeld = true
             if case .failure(let error) = result {
@@ -78,6 +81,7 @@ enum Torture {
         case "ring": try await RingChange(words, cluster).run()
         case "cancel": try await Cancel(words, cluster).run()
         case "redis": try await RedisRun(words, cluster).run()
+        case "sites": try await Sites(words, cluster).run()
         default: try await Start(cluster).run()
         }
     }

@@ -69,19 +69,12 @@ def flush(ports, keys, word):
     new = [[] for _ in range(CLIENTS)]
     client = Client(ports[0])
     began = time.monotonic()
-    if word == "ASYNC":
-        assert client("FLUSHDB", "ASYNC") == "OK"
-        sure = time.monotonic()
-    else:
-        sure = began + SETTLED
+    sure = began + SETTLED
 
     def end():
-        if word == "ASYNC":
-            time.sleep(1)
-        else:
-            answer = client("FLUSHDB")
-            if answer != "OK":
-                print("FLUSHDB was answered", answer)
+        answer = client("FLUSHDB", word)
+        if answer != "OK":
+            print("FLUSHDB was answered", answer)
         took.append(time.monotonic() - began)
         done.set()
 
@@ -108,9 +101,6 @@ def main():
         keys, set_rate = fill(ports, b"old", count)
         flush_rate, beside, due = flush(ports, keys, word)
         client = Client(ports[-1])
-        limit = time.monotonic() + 60
-        while word == "ASYNC" and present(client, keys) > 0 and time.monotonic() < limit:
-            time.sleep(0.2)
         left, there = present(client, keys), present(client, due)
         if word == "SYNC":
             print(f"set {set_rate:.0f} keys/s; then flushed {flush_rate:.0f} and set {beside:.0f} keys/s at the same time")

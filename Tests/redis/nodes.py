@@ -101,6 +101,14 @@ def until(condition, what, seconds=60):
         time.sleep(0.05)
 
 
+def served(ask, seconds=10):
+    """The first reply of `ask` that is not the refusal of a node that has yet to find the others. Such a refusal has no effect."""
+    end = time.monotonic() + seconds
+    while is_error(reply := ask(), ("UNAVAILABLE", "NOTMEMBER")) and time.monotonic() < end:
+        time.sleep(0.002)
+    return reply
+
+
 @contextlib.contextmanager
 def cluster(gyre, home, count, *flags):
     """Nodes that have formed one cluster."""

@@ -22,7 +22,7 @@ import tempfile
 import threading
 import time
 
-from store import disk_format
+from store import NEWEST_FORMAT, disk_format
 
 OLD, NEW = (os.path.abspath(path) for path in sys.argv[1:3])
 HOME = tempfile.mkdtemp(prefix="gyre-rolling-")
@@ -253,7 +253,8 @@ class Bank(Redis):
         self.accounts = [f"{name}-{number}" for number in range(8)]
 
     def run(self):
-        upgraded.wait()
+        if not old_is_atomic:
+            upgraded.wait()
         super().run()
 
     def step(self, key, value):
@@ -271,6 +272,84 @@ class Bank(Redis):
         reads = [["ZSCORE", account, "balance"] for account in self.accounts]
         _, balances = self.attempt(lambda node: self.pipeline(node, ["MULTI"], *reads, ["EXEC"]))
         self.expect(sum(int(balance or 0) for balance in balances), 0, f"the sum of {balances}")
+
+
+class Heritage(Redis):
+    """Keys that the old program writes, and that nobody changes until the upgrade is over."""
+
+    # The old program's writes, a read and its answer, the new program's writes and the answer then. The key follows each first word.
+    CASES = (
+        ("SET 7", "GET", "7", "INCR", "8"),
+        ("SET a EX 9000", "GET", "a", "APPEND b", "ab"),
+        ("SET 7 PX 1", "GET", None, "INCR", "1"),
+        ("SET 7|DEL", "GET", None, "INCR", "1"),
+        ("INCRBY 100|INCRBY 10|DECR", "GET", "109", "INCR|INCR|INCR", "112"),
+        ("SET 100|INCR|INCR", "GET", "102", "GETDEL|INCR|INCR|INCR", "3"),
+        ("INCRBY 100|INCR|INCR|DEL", "GET", None, "INCR|INCR|INCR", "3"),
+        ("INCRBY 100|INCR|DEL|INCR", "GET", "1", "INCR|INCR|INCR", "4"),
+        ("INCRBY 100|EXPIRE 9000|INCR", "GET", "101", "INCR|EXPIRE 9000|INCR", "103"),
+        ("INCRBY 100|PEXPIRE 1", "GET", None, "INCR|INCR|INCR", "3"),
+        ("HSET a 5|HINCRBY a 2|HINCRBY b 3", "HMGET a b", ["7", "3"], "HINCRBY a 1|HDEL b|HINCRBY b 1", ["8", "1"]),
+        ("HINCRBY a 5|HINCRBY b 3|HDEL a", "HMGET a b", [None, "3"], "HINCRBY a 1|HINCRBY a 1|HINCRBY a 1", ["3", "3"]),
+        (f"HSET long {'x' * 3000}|HINCRBY a 5|HINCRBY a 1", "HGET a", "6", "HDEL a|HINCRBY a 1", "1"),
+        ("SADD a b|SREM a|EXPIRE 9000", "SMEMBERS", ["b"], "SADD c|SREM b", ["c"]),
+        ("SADD a|DEL", "SMEMBERS", [], "SADD b", ["b"]),
+        ("ZADD 5 a|ZINCRBY 2 a", "ZSCORE a", "7", "ZINCRBY 1 a", "8"),
+        ("RPUSH a b c|LPOP", "LRANGE 0 -1", ["b", "c"], "RPUSH d|LPOP", ["c", "d"]),
+    )
+
+    def do(self, key, commands, node=None):
+        """The last answer. Without a node, each command goes through another one."""
+        for name, *rest in map(str.split, commands.split("|")):
+            answer = self.ask(node or nodes[next(self.turn) % len(nodes)], name, key, *rest)
+            # Old programs count on the copy of the node that is asked, which may get a write after its answer.
+            time.sleep(0 if node else 0.05)
+        return answer
+
+    def leave(self):
+        for number, case in enumerate(self.CASES):
+            try:
+                self.do(f"heritage-{number}", case[0])
+                self.kept[f"heritage-{number}"] = case
+            except Failed as error:
+                # 8569ea5 has few commands.
+                assert not old_has_scripts and str(error).startswith("ERR"), error
+        self.expect_same()
+        print(f"the old program has left {len(self.kept)} of {len(self.CASES)} kinds of keys", flush=True)
+
+    def expect_everywhere(self, key, wanted):
+        written, read, *_ = self.kept[key]
+        for node in nodes:
+            self.expect(self.do(key, read, node), wanted, f"{read} of {key} through {node.name}")
+            self.expect(8000 < self.do(key, "TTL", node) <= 9000, "9000" in written, f"whether {key} has its TTL")
+
+    def expect_same(self):
+        self.streams.clear()
+        for key, (_, _, wanted, _, _) in self.kept.items():
+            self.expect_everywhere(key, wanted)
+
+    def change(self):
+        for key, (_, _, _, writes, wanted) in self.kept.items():
+            self.do(key, writes)
+            self.expect_everywhere(key, wanted)
+
+    def reset_unseen(self):
+        """A SET ends the increments that its node has missed, of old counters and of new ones."""
+        keys = [key for key, case in self.kept.items() if case[1] == "GET" and case[4].isdigit()]
+        # So many that some SETs outrun the hints.
+        keys += [f"heritage-new-{number}" for number in range(300)]
+        nodes[2].end(signal.SIGTERM)
+        self.pipeline(nodes[0], *(["INCRBY", key, 50] for key in keys))
+        nodes[2].start(NEW)
+        self.streams.clear()
+        deadline = time.monotonic() + READY_SECONDS_MAX
+        while time.monotonic() < deadline:
+            with contextlib.suppress(Failed):
+                self.pipeline(nodes[2], *(["SET", key, 0] for key in keys))
+                break
+        wait_until_healthy(NEW)
+        for node in nodes:
+            self.expect(set(self.ask(node, "MGET", *keys)), {"0"}, "counters that were set to 0")
 
 
 class HTTP(Client):
@@ -344,12 +423,12 @@ def move(name, program, number=signal.SIGTERM):
     waits_for = json.loads(gyre(NEW, "status", "--json").stdout)["format"]["waits_for"]
     assert waits_for == (late if len(late) < len(nodes) else []), f"status says that {waits_for} run the old program"
     if len(late) < len(nodes):
-        wait_until_status_warns(bool(late))
+        wait_until_status_warns(bool(late) and not old_is_atomic)
     if not late:
         upgraded.set()
     time.sleep(3)
     formats = [disk_format(node.data) for node in nodes]
-    assert all((one < TRANSACTIONS_FORMAT) == bool(late) for one in formats), f"with {late} on the old program, the disks have {formats}"
+    assert all((one < NEWEST_FORMAT) == bool(late) for one in formats), f"with {late} on the old program, the disks have {formats}"
 
 
 def has_scripts(node):
@@ -379,6 +458,9 @@ try:
         node.start(OLD)
     wait_until_healthy(OLD)
     old_has_scripts = has_scripts(nodes[0])
+    old_is_atomic = json.loads(gyre(NEW, "status", "--json").stdout)["format"]["read_by_all"] >= TRANSACTIONS_FORMAT
+    heritage = Heritage("heritage")
+    heritage.leave()
     threads = [threading.Thread(target=client.run, daemon=True) for client in clients]
     for thread in threads:
         thread.start()
@@ -386,6 +468,7 @@ try:
     # The way back is open only while some member runs the old program.
     move("n1", NEW)
     move("n2", NEW)
+    heritage.expect_same()
     move("n1", OLD, signal.SIGKILL)
     move("n3", NEW)
     move("n2", OLD)
@@ -398,6 +481,9 @@ try:
     for thread in threads:
         thread.join()
     expect_no_way_back(nodes[2])
+    heritage.expect_same()
+    heritage.change()
+    heritage.reset_unseen()
     assert all(client.kept for client in clients), "a client has written nothing"
     for client in clients:
         for key in client.kept:

@@ -54,7 +54,7 @@ enum Members {
         return event
     }
 
-    private static func bits(_ reply: Reply) -> [Int]? {
+    static func bits(_ reply: Reply) -> [Int]? {
         RedisUser.value(reply).map { sum in (0..<Int.bitWidth).filter { sum[0] >> $0 & 1 == 1 } }
     }
 

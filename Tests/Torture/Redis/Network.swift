@@ -17,7 +17,7 @@ struct Network {
         let networks = try ["self", "\(getppid())"].map {
             try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/\($0)/ns/net")
         }
-        try demand(networks[0] != networks[1], "--cuts changes routes; start it with `unshare --net`")
+        try demand(networks[0] != networks[1], "cuts change routes; start it with `unshare --net`")
         try await self.ip(["link set lo up", "rule add pref 1000 lookup local", "rule del pref 0"])
         // A blackhole route would tell the sender; a device that nobody listens to does not.
         try await self.ip(["link add sink type veth peer name void", "link set sink arp off up", "link set void up"])
@@ -35,10 +35,15 @@ struct Network {
 
     /// Loses all packets between the two sides for that long.
     func cut(_ left: [Int], from right: [Int], for duration: Duration) async throws {
+        try await self.cut(left, from: right) { try await Task.sleep(for: duration) }
+    }
+
+    /// Loses them while `body` runs.
+    func cut(_ left: [Int], from right: [Int], during body: () async throws -> Void) async throws {
         let pairs = left.flatMap { one in right.flatMap { [(one, $0), ($0, one)] } }
         let rules = pairs.map { "pref 100 from \(Self.host($0)) to \(Self.host($1)) lookup \(Self.sink)" }
         try await self.ip(rules.map { "rule add \($0)" })
-        try await Task.sleep(for: duration)
+        try await body()
         try await self.ip(rules.map { "rule del \($0)" })
     }
 

@@ -166,7 +166,7 @@ struct RedisRun {
     }
 
     /// A read may time out on a busy machine, which says nothing about what is stored.
-    private static func readFinally(_ read: (RedisUser) -> [Event], _ user: RedisUser) {
+    static func readFinally(_ read: (RedisUser) -> [Event], _ user: RedisUser) {
         let deadline = ContinuousClock.now + Faults.patience
         while .now < deadline {
             let events = user.link.open() ? read(user) : []
