@@ -24,7 +24,18 @@ private final class AuditBench {
         self.options = AuditOptions(path: self.path, node: "n1")
     }
 
-    func open() throws -> AuditLog { try AuditLog(self.options) { [changes] in changes.add($0) } }
+    func openAtOnce() throws -> AuditLog { try AuditLog(self.options) { [changes] in changes.add($0) } }
+
+    /// A process that another test starts shares the lock until it runs its own program, which may be after the last log was closed.
+    func open() throws -> AuditLog {
+        for _ in 0..<1_000 {
+            do { return try self.openAtOnce() } catch {
+                guard "\(error)".contains("another process writes") else { throw error }
+                usleep(10_000)
+            }
+        }
+        return try self.openAtOnce()
+    }
 
     func lines(_ name: String = "audit.log") throws -> [String] {
         String(decoding: try self.workshop.bytes(name), as: UTF8.self).split(separator: "\n").map(String.init)
@@ -118,7 +129,7 @@ struct AuditLogTests {
         let bench = try AuditBench()
         for round in 0..<3 {
             let log = try bench.open()
-            #expect(throws: AuditError.self) { try bench.open() }
+            #expect(throws: AuditError.self) { try bench.openAtOnce() }
             try await log.record(AuditBench.event(round, .admin))
             await log.close()
         }

@@ -149,10 +149,7 @@ struct PasswordCheckerTests {
             return await group.reduce(into: Set()) { $0.insert($1) }
         }
         #expect(verdicts == [.right])
-        let (hashed, known) = (
-            Self.time { Self.quick.matches(password) }, await Self.time(checker, password, Self.quick)
-        )
-        #expect(known < hashed / 4, "\(known) \(hashed)")
+        #expect(Self.verdictAtOnce(checker, password, [Self.quick]) == .right)
         // With other secrets it is looked at anew.
         let other = try StoredSecret(hashing: "other")
         let patient = PasswordChecker()
@@ -184,11 +181,9 @@ struct PasswordCheckerTests {
         let password = ByteBuffer(string: "password")
         let users = [1, 2, 3].map { Self.quick(salt: $0) }
         for user in users { #expect(await checker.check(password, against: [user, Self.quick]) == .right) }
-        let (last, first) = (
-            await Self.time(checker, password, users[2], Self.quick),
-            await Self.time(checker, password, users[0], Self.quick)
-        )
-        #expect(last < first / 4, "\(last) \(first)")
+        #expect(Self.verdictAtOnce(checker, password, [users[2], Self.quick]) == .right)
+        #expect(Self.verdictAtOnce(checker, password, [users[0], Self.quick]) == nil)
+        #expect(await checker.check(password, against: [users[0], Self.quick]) == .right)
     }
 
     /// Another user's, which no password fits.
@@ -198,11 +193,15 @@ struct PasswordCheckerTests {
             hash: ByteBuffer(repeating: 0, count: 32))
     }
 
-    private static func time(_ body: () -> Bool) -> Duration { ContinuousClock().measure { #expect(body()) } }
-
-    private static func time(_ checker: PasswordChecker, _ password: ByteBuffer, _ secrets: StoredSecret...) async
-        -> Duration
-    {
-        await ContinuousClock().measure { #expect(await checker.check(password, against: secrets) == .right) }
+    /// What is answered within the call; nil when the password is hashed, which another thread does.
+    private static func verdictAtOnce(
+        _ checker: PasswordChecker, _ password: ByteBuffer, _ secrets: [StoredSecret]
+    ) -> PasswordChecker.Verdict? {
+        let caller = pthread_self()
+        let found = Mutex<PasswordChecker.Verdict?>(nil)
+        checker.check(password, against: secrets) { verdict in
+            if pthread_self() == caller { found.withLock { $0 = verdict } }
+        }
+        return found.withLock { $0 }
     }
 }

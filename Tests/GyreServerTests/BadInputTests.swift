@@ -159,12 +159,7 @@ struct BadInputTests {
             for tag in UInt64(2)..<40 {
                 try socket.send(.request(tag: tag, timeoutMilliseconds: 5_000, .get(GetRequest(name: name))))
             }
-            var waited = 0
-            while try test.counter("slow_readers") == 0, waited < 100 {
-                waited += 1
-                try await Task.sleep(for: .milliseconds(20))
-            }
-            #expect(try test.counter("slow_readers") == 1)
+            #expect(try await test.counter("slow_readers", awaiting: 1) == 1)
         }
     }
 

@@ -21,7 +21,8 @@ import Testing
     }
 
     private func wait(_ what: String, until isDone: () throws -> Bool) async throws {
-        for _ in 0..<500 {
+        // Several times `NodeOptions.spreadInterval`, after which a node that missed a change hears of it.
+        for _ in 0..<2_500 {
             if try isDone() { return }
             try await Task.sleep(for: .milliseconds(20))
         }

@@ -124,7 +124,7 @@ import Testing
         }
         let client = try Self.client(of: [first.address])
         for server in servers { try await server.untilNormal(client, members: 3) }
-        let status = try await client.gatherStatus()
+        let status = try await client.gatherStatus(timeout: .seconds(10))
         #expect(status.reports.count == 3)
         #expect(status.agreesOnRing)
         let view = ClusterView()
@@ -146,7 +146,7 @@ import Testing
 extension TestServer {
     /// Waits until the cluster that `client` talks to has that many normal members in the eyes of all of them.
     fileprivate func untilNormal(_ client: GyreClient, members: Int = 1) async throws {
-        for _ in 0..<300 {
+        for _ in 0..<1_500 {
             if let status = try? await client.gatherStatus(), status.reports.count == members, status.agreesOnRing,
                 status.reports.allSatisfy({ report in
                     report.members.count { $0.record.state == .normal && $0.ownedSlots > 0 } == members

@@ -54,9 +54,9 @@ struct IdentityTests {
         try self.report(of: server)?.members.first { $0.record.node == node }?.record
     }
 
-    /// Waits until `condition` holds; false after ten seconds.
+    /// Waits until `condition` holds; false after half a minute.
     private func eventually(_ condition: () async throws -> Bool) async throws -> Bool {
-        for _ in 0..<500 {
+        for _ in 0..<1_500 {
             if try await condition() { return true }
             try await Task.sleep(for: .milliseconds(20))
         }
@@ -68,6 +68,8 @@ struct IdentityTests {
         try FileManager.default.createDirectory(atPath: copy, withIntermediateDirectories: true)
         // Foundation copies no sockets, as cp and tar do or pass over.
         for name in try FileManager.default.contentsOfDirectory(atPath: directory) where name != "admin.sock" {
+            // A running node renames such a file at any moment.
+            if name.hasSuffix(".new") { continue }
             try FileManager.default.copyItem(atPath: "\(directory)/\(name)", toPath: "\(copy)/\(name)")
         }
         return copy

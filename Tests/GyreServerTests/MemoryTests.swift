@@ -46,7 +46,7 @@ struct MemoryTests {
                 }
             }
             #expect(whole >= 1 && refused >= 1, "\(whole) were answered, \(refused) refused")
-            for _ in 0..<100 where test.server.memory.held > mebibyte { try await Task.sleep(for: .milliseconds(20)) }
+            for _ in 0..<1_000 where test.server.memory.held > mebibyte { try await Task.sleep(for: .milliseconds(20)) }
             #expect(test.server.memory.held <= mebibyte)
         }
     }

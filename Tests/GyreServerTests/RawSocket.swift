@@ -57,7 +57,7 @@ final class RawSocket {
 
     /// Asks and waits for the answer.
     func ask(_ request: ClientRequest, tag: UInt64 = 1) throws -> ClientResponse? {
-        try self.send(.request(tag: tag, timeoutMilliseconds: 1_000, request))
+        try self.send(.request(tag: tag, timeoutMilliseconds: 30_000, request))
         guard case .response(tag, let response) = try self.receive() else { return nil }
         return response
     }

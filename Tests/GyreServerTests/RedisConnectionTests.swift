@@ -166,12 +166,8 @@ struct RedisConnectionTests {
             }
             let socket = try RedisSocket(port: test.resp)
             #expect(try socket.ask("SET", "k", "v") == .simple("OK"))
-            for _ in 0..<200 {
-                if try test.counter("connections") == 2 { break }
-                try await Task.sleep(for: .milliseconds(10))
-            }
             // This one, and the one that asks.
-            #expect(try test.counter("connections") == 2)
+            #expect(try await test.counter("connections", awaiting: 2) == 2)
         }
     }
 
@@ -215,10 +211,16 @@ struct RedisConnectionTests {
             let socket = try RedisSocket(port: test.resp)
             func integers(_ numbers: Int64...) -> Reply { .array(numbers.map { .integer($0) }) }
             _ = try socket.ask("HSET", "h", "-a", "1", "b", "2", "c", "3")
+            let began = ContinuousClock.now
             #expect(try socket.ask("HEXPIRE", "h", "100", "FIELDS", "2", "-a", "none") == integers(1, -2))
             #expect(try socket.ask("HEXPIRE", "h", "50", "GT", "FIELDS", "1", "-a") == integers(0))
             #expect(try socket.ask("HPEXPIREAT", "h", "4102444800000", "XX", "FIELDS", "1", "b") == integers(0))
-            #expect(try socket.ask("HTTL", "h", "FIELDS", "2", "-a", "b") == integers(100, -1))
+            let lives = try socket.ask("HTTL", "h", "FIELDS", "2", "-a", "b")
+            // The life runs while the disk syncs, and is rounded to the nearest second.
+            let passed: Duration = ContinuousClock.now - began + Duration.milliseconds(510)
+            let least: Int64 = 100 - passed.components.seconds
+            let possible: [Reply] = (least...100).map { integers($0, -1) }
+            #expect(possible.contains(lives), "\(lives)")
             #expect(try socket.ask("HPERSIST", "h", "FIELDS", "1", "-a") == integers(1))
             #expect(try socket.ask("HTTL", "h", "FIELDS", "1", "-a") == integers(-1))
             #expect(try socket.ask("HEXPIRE", "h", "0", "FIELDS", "1", "c") == integers(2))

@@ -131,12 +131,8 @@ struct RedisEndTests {
             let silent = try RedisSocket(port: test.resp, receiveBytes: 64 << 10)
             try silent.send("GET", "long")
             silent.finishSending()
-            for _ in 0..<500 {
-                if try test.counter("connections") == 2 { break }
-                try await Task.sleep(for: .milliseconds(10))
-            }
             // The other one, and the one that asks.
-            #expect(try test.counter("connections") == 2)
+            #expect(try await test.counter("connections", awaiting: 2) == 2)
         }
     }
 

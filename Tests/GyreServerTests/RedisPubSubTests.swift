@@ -56,8 +56,9 @@ struct RedisPubSubTests {
             #expect(try await heard == Self.message("pmessage", "__keyevent@*", "__keyevent@0__:del", "gone"))
             let listener = try RedisSocket(port: second.resp)
             _ = try listener.ask("PSUBSCRIBE", "__keyevent@0__:exp*")
-            for number in 0..<20 { _ = try speaker.ask("SET", "k\(number)", "v", "PX", "300") }
-            _ = try speaker.ask("SET", "last", "v", "PX", "2500")
+            // Longer than the disks take: an owner does not tell of a key that has expired before it arrives.
+            for number in 0..<20 { _ = try speaker.ask("SET", "k\(number)", "v", "PX", "3000") }
+            _ = try speaker.ask("SET", "last", "v", "PX", "5200")
             var ended: [String] = []
             while ended.last != "last" {
                 guard case .array(let parts) = try listener.receive(), case .bulk(let key) = parts[3] else { continue }

@@ -11,7 +11,7 @@ struct DataDirectoryTests {
     private var path: String { self.directory.path + "/deep/data" }
 
     private func open(cluster: String = "shop", name: String = "n1") throws -> DataDirectory {
-        try DataDirectory(path: self.path, cluster: cluster, name: name, options: LevelDBOptions())
+        try openReleased(self.path, cluster: cluster, name: name)
     }
 
     private func refusal(_ body: () throws -> DataDirectory) -> DataDirectoryError? {
@@ -34,7 +34,9 @@ struct DataDirectoryTests {
 
     @Test func aSecondOpenerIsToldThePidOfTheFirst() throws {
         let first = try self.open()
-        let error = self.refusal { try self.open() }
+        let error = self.refusal {
+            try DataDirectory(path: self.path, cluster: "shop", name: "n1", options: LevelDBOptions())
+        }
         #expect(error == .locked(path: self.path, pid: Int(getpid())))
         #expect(error?.description.contains("pid \(getpid())") == true)
         withExtendedLifetime(first) {}
@@ -112,8 +114,7 @@ struct DataDirectoryTests {
         #expect(self.refusal { try self.open() } == error)
         // Neither another note nor a start under another name makes it open to others again.
         for name in ["n1", "renamed"] {
-            let directory = try DataDirectory(
-                path: self.path, cluster: "shop", name: name, options: LevelDBOptions(), newest: newer)
+            let directory = try openReleased(self.path, cluster: "shop", name: name, newest: newer)
             #expect(directory.identity.format == newer)
             try directory.note { $0.replaces = NodeID(rawValue: 8) }
         }

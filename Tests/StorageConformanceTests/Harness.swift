@@ -24,6 +24,24 @@ final class TemporaryDirectory: Sendable {
     deinit { try? FileManager.default.removeItem(atPath: self.path) }
 }
 
+/// Opens a data directory that nobody uses any more.
+///
+/// A process that another test starts shares the lock until it runs its own program, which may be after the last user has let go.
+func openReleased(
+    _ path: String, cluster: String, name: String, newest: FormatVersion = .newest
+) throws -> DataDirectory {
+    for _ in 0..<1_000 {
+        do {
+            return try DataDirectory(
+                path: path, cluster: cluster, name: name, options: LevelDBOptions(), newest: newest)
+        } catch {
+            guard case DataDirectoryError.locked = error else { throw error }
+            usleep(10_000)
+        }
+    }
+    return try DataDirectory(path: path, cluster: cluster, name: name, options: LevelDBOptions(), newest: newest)
+}
+
 /// One store of either kind, driven batch by batch; every batch is durable when its replies are returned.
 final class Store {
     static let owner = NodeID(rawValue: 0xA1)
