@@ -5,7 +5,7 @@ import Testing
 struct ArgumentTests {
     @Test("a value that is alone behind its key is stored, whatever it begins with")
     func plainValues() async throws {
-        let node = try await ServedNode.start()
+        let node = try await ServedNode.startUnsynced()
         for value in ["-h", "-the end", "--help", "--version", "--", "--json", "---", "--file=/none", "-1", "help", ""]
         {
             let put = try await Command.run(["put", "k", value], environment: ["GYRE_NODES": node.address])

@@ -3,7 +3,7 @@ import Testing
 
 @Suite("gyre bench", .serialized, .timeLimit(.minutes(2)))
 struct BenchCommandTests {
-    /// Runs until `moment` holds for what standard output and error had, then sends `signal`.
+    /// Runs until the live line has counted an operation, then sends `signal`.
     private func interrupted(_ arguments: [String], by signal: Int32 = SIGINT) async throws -> (
         code: Int32, text: String
     ) {
@@ -12,8 +12,10 @@ struct BenchCommandTests {
         let out = Command.makePath()
         defer { try? FileManager.default.removeItem(atPath: out) }
         let seen = try await Command.onTerminal(
-            words + arguments, environment: ["GYRE_NODES": node.address], signal: signal
-        ) { $0.contains("operations/s") }
+            words + ["--timeout", "10s"] + arguments, environment: ["GYRE_NODES": node.address], signal: signal
+        ) { screen in
+            screen.split(separator: "\n").contains { $0.hasSuffix(" in all") && !$0.hasSuffix(" 0 in all") }
+        }
         return (seen.code, seen.screen)
     }
 
@@ -30,9 +32,14 @@ struct BenchCommandTests {
     @Test("with --json as well")
     func document() async throws {
         let node = try await ServedNode.start()
+        let options = "--timeout 10s --node \(node.address)"
+        // With more keys than clients, some client has had an answer.
         let script = """
-            $GYRE bench --json --duration 50s --keys 100 --workload put --node \(node.address) & pid=$!
-            sleep 2; kill -INT $pid; wait $pid; echo "code $?"
+            $GYRE bench --json --duration 50s --clients 64 --keys 100 --workload put \(options) & pid=$!
+            for _ in $(seq 200); do
+                test $($GYRE keys --bucket bench \(options) | wc -l) -gt 64 && break; sleep 0.1
+            done
+            kill -INT $pid; wait $pid; echo "code $?"
             """
         let outcome = try await Command.script(script)
         let lines = outcome.out.split(separator: "\n")

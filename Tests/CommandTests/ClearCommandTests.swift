@@ -34,8 +34,9 @@ struct ClearCommandTests {
         let whole = try await node.gyre(words + ["--load", "--ops", "1000"])
         #expect(whole.code == 0, "\(whole)")
         #expect(try await node.gyre(["keys", "--bucket", "bench"]).out == "keyring\n")
+        // A put that is given up may be stored after the cleaning.
         let stopped = try await Command.onTerminal(
-            words + ["--duration", "50s"], environment: ["GYRE_NODES": node.address], signal: SIGINT
+            words + ["--duration", "50s", "--timeout", "10s"], environment: ["GYRE_NODES": node.address], signal: SIGINT
         ) { $0.contains("operations/s") }
         #expect(stopped.code == 130, "\(stopped.screen)")
         #expect(try await node.gyre(["keys", "--bucket", "bench"]).out == "keyring\n")

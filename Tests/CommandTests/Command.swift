@@ -95,6 +95,9 @@ final class ServedNode: @unchecked Sendable {
         try await Command.waiting { try ServedNode(arguments) }
     }
 
+    /// A node whose puts wait for no sync: for commands that have no place for `--timeout`, and so get one second.
+    static func startUnsynced() async throws -> ServedNode { try await self.start(["--durability", "none"]) }
+
     private init(_ arguments: [String]) throws {
         let directory = Command.makePath()
         self.directory = directory
@@ -151,6 +154,24 @@ final class ServedNode: @unchecked Sendable {
         let deadline = ContinuousClock.now + .seconds(60)
         while case let status = try await self.gyre(["status"]), !status.out.contains(text) {
             try #require(ContinuousClock.now < deadline, "no '\(text)' in \(status)")
+            try await Task.sleep(for: .milliseconds(200))
+        }
+    }
+
+    /// Waits until this node knows `count` members, and each reaches all it knows. Gossip names a member earlier.
+    func waitForLinks(among count: Int) async throws {
+        let deadline = ContinuousClock.now + .seconds(60)
+        while true {
+            let status = try await self.gyre(["status", "--json"])
+            let rows = (try? status.json)?["nodes"] as? [[String: Any]] ?? []
+            let linked = rows.filter { row in
+                let counters = row["counters"] as? [String: Any]
+                // The number of members that the node cannot reach.
+                let missing = counters?["tombstones_wait_for"] as? Int
+                return missing == 0
+            }
+            if rows.count == count, linked.count == count { return }
+            try #require(ContinuousClock.now < deadline, "no links among \(count) nodes in \(status)")
             try await Task.sleep(for: .milliseconds(200))
         }
     }

@@ -61,7 +61,7 @@ struct CommandWordTests {
 
     @Test("words that other stores have for the same thing do it")
     func aliases() async throws {
-        let node = try await ServedNode.start()
+        let node = try await ServedNode.startUnsynced()
         #expect(try await node.gyre(["set", "k", "v"]).out.hasPrefix("ok "))
         #expect(try await node.gyre(["ls"]).out == "k\n")
         #expect(try await node.gyre(["list", "--bucket", "none"]).out == "")

@@ -118,8 +118,8 @@ struct DataCommandTests {
             #expect(try outcome.json["error"] as? String == "badRequest")
         }
         #expect(try await node.gyre(["keys"]).out.contains("k") == false)
-        let script =
-            "printf 'v\\377' | $GYRE put k - --node \(node.address) && $GYRE get k --raw --node \(node.address) | od -c"
+        let options = "--timeout 5s --node \(node.address)"
+        let script = "printf 'v\\377' | $GYRE put k - \(options) && $GYRE get k --raw \(options) | od -c"
         let outcome = try await Command.script(script)
         #expect(outcome.code == 0 && outcome.out.contains("v 377"), "\(outcome)")
     }

@@ -54,13 +54,18 @@ struct HealingCommandTests {
         let dots = (get["siblings"] as? [[String: Any]])?.map { $0["dot"] as? String }
         #expect((owner["dots"] as? [String])?.map(Optional.some) == dots)
 
-        #expect(try await node.gyre(["delete", "k"]).code == 0)
-        #expect(try await node.gyre(["explain", "k"]).out.contains("tombstone"))
         let never = try await node.gyre(["explain", "none", "--json"])
         #expect(never.code == 0)
         let nothing = try #require((try never.json["owners"] as? [[String: Any]])?.first)
         #expect(nothing["digest"] is NSNull && nothing["context"] is NSNull && nothing["bytes"] as? Int == 0)
         #expect(try never.json["in_sync"] as? Bool == true)
+
+        // No tombstone is collected while a member is away, even one that owns nothing.
+        let absent = try await ServedNode.start(["--name", "n2", "--seed", node.address, "--hold"])
+        try await node.waitForStatus("\nn2 ")
+        _ = try await absent.stop(SIGKILL)
+        #expect(try await node.gyre(["delete", "k"]).code == 0)
+        #expect(try await node.gyre(["explain", "k"]).out.contains("tombstone"))
     }
 
     @Test("repair prints an id that can be watched and cancelled, and with --wait a receipt")

@@ -33,7 +33,7 @@ struct KeysCommandTests {
 
     @Test("whatever a key contains, get, put, explain, ring and delete take it as keys prints it")
     func anyKey() async throws {
-        let node = try await ServedNode.start()
+        let node = try await ServedNode.startUnsynced()
         let plain = [
             "ordinary", "two words", " around ", "it's \"quoted\" $HOME `x` \\x0a %41 *", "schlüssel/ключ/鍵",
             "C1 \u{9B}2J",

@@ -22,7 +22,7 @@ struct LeaveClientTests {
         let resp = ["--resp", "127.0.0.1:0", "--io-threads", threads]
         let first = try await ServedNode.start(resp)
         let second = try await ServedNode.start(["--name", "n2", "--seed", first.address, "--hold"] + resp)
-        try await first.waitForStatus("\nn2 ")
+        try await first.waitForLinks(among: 2)
         #expect(try await first.gyre(["join", "n2", "--wait"]).code == 0)
         let port = second.port("resp")
         async let a = Self.count("a", port)

@@ -7,10 +7,13 @@ struct MemberCommandTests {
     func joinAndLeave() async throws {
         let first = try await ServedNode.start()
         let second = try await ServedNode.start(["--name", "n2", "--seed", first.address, "--hold"])
+        try await first.waitForLinks(among: 2)
         #expect(try await first.gyre(["put", "k", "v"]).code == 0)
         #expect(try await first.gyre(["join"]).out.contains("joining: n2"))
         #expect(try await first.gyre(["join", "n2", "--wait"]).out == "n2 has joined\n")
         #expect(try await first.gyre(["join"]).out.contains("no node is joining"))
+        // The change may be over on one node while the other still writes that to its disk.
+        try await first.waitForStatus("\nhealthy\n")
         #expect(try await first.gyre(["join", "n2"]).out == "n2 has joined already\n")
         let again = try await first.gyre(["join", "n2", "--json"]).json
         #expect(again["node"] as? String == "n2" && again["done"] as? Bool == true)

@@ -148,14 +148,20 @@ struct ServeCommandTests {
     func unknownSeeds() async throws {
         // A label of more than 63 letters is no name of a host, so that nobody is asked.
         let unknown = String(repeating: "x", count: 64) + ":7400"
-        func serve(_ seeds: String) async throws -> Command.Outcome {
-            let path = Command.makePath()
-            defer { try? FileManager.default.removeItem(atPath: path) }
-            return try await Command.script(
-                "timeout 3 $GYRE serve --name n1 --data \(path) --listen 127.0.0.1:0 --replicas 1 --seed \(seeds)")
+        func serve(_ seeds: String, until condition: String) async throws -> Command.Outcome {
+            try await Command.inDirectory(
+                """
+                touch out log
+                $GYRE serve --name n1 --data $PWD/data --listen 127.0.0.1:0 --replicas 1 --seed \(seeds) >out 2>log &
+                pid=$!
+                for _ in $(seq 600); do \(condition) && break; sleep 0.1; done
+                kill -KILL $pid; wait $pid; cat out; cat log >&2
+                """)
         }
-        async let waiting = serve(unknown)
-        async let serving = serve("\(unknown) --seed 127.0.0.1:1")
+        // A node that says it twice has waited in between.
+        async let waiting = serve(unknown, until: "test $(grep -c 'node waits until' log) -ge 2")
+        async let serving = serve(
+            "\(unknown) --seed 127.0.0.1:1", until: "test -s out && grep -q 'address cannot be resolved' log")
         #expect(try await waiting.out.isEmpty)
         #expect(try await waiting.error.contains("node waits until a seed can be resolved"))
         #expect(try await serving.out.hasPrefix("ready "))

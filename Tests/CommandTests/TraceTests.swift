@@ -64,7 +64,7 @@ struct TraceTests {
             process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
             process.arguments =
                 ["curl", "-sS", "-m", "20", "-o", "/dev/null", "-w", "%{http_code}"] + arguments
-                + ["http://\(http)\(path)"]
+                + ["http://\(http)\(path)?timeout=15000"]
             let out = Pipe()
             process.standardOutput = out
             try process.run()
@@ -89,13 +89,9 @@ struct TraceTests {
             nodes.append(try await ServedNode.start(arguments))
         }
         for node in nodes {
-            for attempt in 0... {
-                let outcome = try await node.gyre(["status", "--json"])
-                let rows = (try? outcome.json)?["nodes"] as? [[String: Any]] ?? []
-                if rows.count == 3, rows.allSatisfy({ $0["state"] as? String == "normal" }) { break }
-                try #require(attempt < 300, "the cluster did not form: \(outcome.out)")
-                try await Task.sleep(for: .milliseconds(100))
-            }
+            try await node.waitForLinks(among: 3)
+            // A node for which the ring is still changing also needs its quorum among the fewer owners from before.
+            try await node.waitForStatus("\nhealthy\n")
         }
         try await body(nodes)
         for node in nodes { #expect(try await node.stop() == 0) }

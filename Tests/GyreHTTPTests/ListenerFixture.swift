@@ -1,9 +1,11 @@
 import Foundation
+import GyreBase
 import GyreHTTP
 import GyreMembership
 import GyreMetrics
 import GyreServer
 import Logging
+import Testing
 
 /// A node in this process with an HTTP listener, both on free ports; N = R = W = 1 unless told.
 struct ListenerFixture {
@@ -25,6 +27,9 @@ struct ListenerFixture {
         options.partitionCount = 8
         (options.replicas, options.reads, options.writes) = (1, 1, 1)
         change(&options)
+        var limits = limits
+        // A busy disk takes more than the usual second for a large value, or for many writes of one key.
+        limits.requestTimeout = .seconds(30)
         let server = try await GyreServer.start(options, log: log)
         let listener = try await HTTPListener.start(
             server, on: PeerAddress(host: "127.0.0.1", port: 0), limits: limits,
@@ -41,6 +46,28 @@ struct ListenerFixture {
         try await self.server.stop()
         await self.listener.stop()
         try? FileManager.default.removeItem(atPath: self.directory)
+    }
+
+    /// Gives the cluster a member that owns nothing and is away: no tombstone is collected without it.
+    func keepTombstones() async throws {
+        let directory = self.directory + "-absent"
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        var options = ServerOptions(name: "absent", dataDirectory: directory)
+        options.listen = PeerAddress(host: "127.0.0.1", port: 0)
+        options.partitionCount = 8
+        (options.replicas, options.reads, options.writes) = (1, 1, 1)
+        options.seeds = [self.server.listen]
+        options.isHeld = true
+        let log = Logger(label: "absent") { _ in SwiftLogNoOpLogHandler() }
+        let absent = try await GyreServer.start(options, log: log)
+        let deadline = ContinuousClock.now + .seconds(60)
+        var isKnown = false
+        while !isKnown, ContinuousClock.now < deadline {
+            try await Task.sleep(for: .milliseconds(50))
+            isKnown = try await self.ask("GET", "/v1/status").text.contains(#""name":"absent""#)
+        }
+        try await absent.stop()
+        try #require(isKnown)
     }
 
     /// One request on a connection of its own.

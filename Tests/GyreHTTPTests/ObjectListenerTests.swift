@@ -68,6 +68,7 @@ struct ObjectListenerTests {
     @Test("deletes what is there, says 404 with the tombstone's context after it, and 404 for what never was")
     func deletes() async throws {
         try await ListenerFixture.with { listener in
+            try await listener.keepTombstones()
             #expect(try await listener.ask("DELETE", "/buckets/b/keys/none").status == 404)
             #expect(try await listener.ask("GET", "/buckets/b/keys/none")["x-riak-vclock"] == nil)
             _ = try await listener.ask("PUT", "/buckets/b/keys/k", body: "v".utf8)

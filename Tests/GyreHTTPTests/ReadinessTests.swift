@@ -12,7 +12,8 @@ struct ReadinessTests {
         try await ListenerFixture.with(seekNobody) { listener in
             #expect(try await listener.ask("GET", "/readyz").status == 503)
             var isReady = false
-            for _ in 0..<1_000 where !isReady {
+            let deadline = ContinuousClock.now + .seconds(45)
+            while !isReady, ContinuousClock.now < deadline {
                 isReady = try await listener.ask("GET", "/readyz").status == 200
                 let put = try await listener.ask("PUT", "/buckets/b/keys/k?timeout=10", body: "v".utf8)
                 // The short timeout shows that the put is begun at once. The disk may take longer than that.

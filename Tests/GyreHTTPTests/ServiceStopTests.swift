@@ -1,4 +1,5 @@
 import Foundation
+import GyreBase
 import GyreHTTP
 import GyreMembership
 import GyreServer
@@ -33,8 +34,11 @@ struct ServiceStopTests {
         (options.replicas, options.reads, options.writes) = (1, 1, 1)
         let log = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         let server = try await GyreServer.start(options, log: log)
+        var limits = HTTPLimits()
+        // A put that a busy disk makes late would be refused for another reason than the stop.
+        limits.requestTimeout = .seconds(30)
         let listener = try await HTTPListener.start(
-            server, on: options.listen, hosts: HostNames(allowed: ["test"]), exporter: nil, log: log)
+            server, on: options.listen, limits: limits, hosts: HostNames(allowed: ["test"]), exporter: nil, log: log)
         let group = ServiceGroup(
             configuration: ServiceGroupConfiguration(services: server.services(listeners: [listener]), logger: log))
         async let running: Void = group.run()
