@@ -23,6 +23,8 @@ struct Cancel {
         self.cluster.options = TestCluster.rareRounds
         try await self.cluster.startAll()
         _ = try await self.cluster.load(keys: 2_000)
+        // `stopOne` expects that nothing differs.
+        try await self.cluster.waitUntilHeld(keys: 2_000, by: [0, 1, 2])
         try await self.stopOne()
         try await self.killCoordinator()
         let client = try self.cluster.makeClient()

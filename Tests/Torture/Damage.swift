@@ -25,8 +25,8 @@ struct Damage {
 
     func run() async throws {
         say("damage: \(self.keys) keys of 100 bytes, three nodes, N=3, 3,072 pairs of owners")
-        // What hints would heal is what is counted here.
-        self.cluster.options = TestCluster.rareRounds + ["--hints", "0"]
+        // What hints and rounds would heal is counted here. Even rare rounds compare one partition at each start.
+        self.cluster.options = ["--anti-entropy", "off", "--hints", "0"]
         try await self.cluster.startAll()
         let took = try await self.cluster.load(keys: self.keys)
         try await self.cluster.waitUntilHeld(keys: self.keys, by: [0, 1, 2])
@@ -42,19 +42,14 @@ struct Damage {
         try demand(before.differing == size, "\(size) keys were to differ: \(before.line)")
         try await self.cluster.startAll()
 
-        // A node that starts compares one partition at once, which may have mended some.
-        let mended = try await self.cluster.counterSum("keys_repaired")
-        let expected = size - mended
-        try await self.dryRun(expected)
+        try await self.dryRun(size)
         let receipt = try await self.cluster.repair()
         let bytesMax = receipt.bytesMax(objectBytes: before.bytes / max(1, before.keys))
         say(
             "  d=\(size) differing=\(receipt.differing) repaired=\(receipt.repaired) bytes=\(receipt.bytes) "
-                + "bound=\(bytesMax) seconds=\(receipt.seconds)" + (mended > 0 ? " (\(mended) mended before)" : ""))
-        try demand(
-            (expected...2 * expected).contains(receipt.differing), "\(expected) keys differ: \(receipt.line)")
-        try demand(
-            (expected...receipt.differing).contains(receipt.repaired), "\(expected) are to be mended: \(receipt.line)")
+                + "bound=\(bytesMax) seconds=\(receipt.seconds)")
+        try demand((size...2 * size).contains(receipt.differing), "\(size) keys differ: \(receipt.line)")
+        try demand((size...receipt.differing).contains(receipt.repaired), "\(size) are to be mended: \(receipt.line)")
         try demand(receipt.bytes <= bytesMax, "\(receipt.bytes) bytes are more than \(bytesMax)")
         try await self.demandInSync()
         let after = try await self.stopAndScan()

@@ -26,6 +26,8 @@ struct Durability {
         let outcomes: Mutex<[[Outcome]]>
         let isOver = Atomic<Bool>(false)
         init(clients: Int) { self.outcomes = Mutex(Array(repeating: [], count: clients)) }
+        /// Whether each client has a put that was acknowledged.
+        var hasAckedAll: Bool { self.outcomes.withLock { lists in lists.allSatisfy { $0.contains(Outcome.acked) } } }
         func count(_ outcome: Outcome) -> Int {
             self.outcomes.withLock { $0.reduce(0) { $0 + $1.count { $0 == outcome } } }
         }
@@ -56,6 +58,8 @@ struct Durability {
             }
             // Whatever happens to the killing, the clients must end.
             defer { ledger.isOver.store(true, ordering: .relaxed) }
+            // The first puts may wait for the disk longer than a short run lasts, and `loseOnPurpose` needs them.
+            try await wait(.seconds(60), until: "a put of each client is acknowledged") { ledger.hasAckedAll }
             kills = try await self.killOneByOne(ledger)
             try await self.killAll(ledger)
             ledger.isOver.store(true, ordering: .relaxed)

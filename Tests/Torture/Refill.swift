@@ -26,6 +26,10 @@ struct Rebuild {
         try await self.cluster.startAll()
         let took = try await self.cluster.load(keys: self.keys)
         try await self.cluster.waitUntilHeld(keys: self.keys, by: [0, 1, 2])
+        // A replica that was slow leaves hints. They would bring keys to the new disk that no comparison counts.
+        try await wait(.seconds(600), every: .milliseconds(200), until: "all hints are handed over") {
+            try await self.cluster.hintsPending() == 0
+        }
         say("  loaded within \(milliseconds(took)) ms")
         let old = try self.cluster.identity(Self.victim)
         try await self.cluster.stop(Self.victim, SIGTERM)

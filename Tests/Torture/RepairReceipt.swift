@@ -100,13 +100,6 @@ extension TestCluster {
         return rows.reduce(0) { $0 + (($1["hints_pending"] as? NSNumber)?.intValue ?? 0) }
     }
 
-    /// A counter, summed over all nodes.
-    func counterSum(_ name: String) async throws -> Int {
-        try await self.statusRows().reduce(0) { sum, row in
-            sum + (((row["counters"] as? [String: Any])?[name] as? NSNumber)?.intValue ?? 0)
-        }
-    }
-
     /// Waits until each node says that it holds `keys` keys: the last replica of a put may come after its answer.
     func waitUntilHeld(keys: Int, by nodes: [Int]) async throws {
         var seen: [Int] = []

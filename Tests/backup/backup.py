@@ -82,7 +82,7 @@ class Cluster:
             process.wait(30)
 
     def run(self, *words: str, place: int = 0) -> subprocess.CompletedProcess[str]:
-        command = [*PLAIN_USER, GYRE, *words, "--node", f"127.0.0.1:{self.nodes[place]}"]
+        command = [*PLAIN_USER, GYRE, *words, "--timeout", "10s", "--node", f"127.0.0.1:{self.nodes[place]}"]
         return subprocess.run(command, check=False, input="", capture_output=True, text=True, timeout=300)
 
     def call(self, *commands: tuple[str, ...]) -> list:

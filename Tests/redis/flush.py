@@ -13,8 +13,6 @@ from nodes import Client
 
 BATCH = 128
 CLIENTS = 6
-# By then every node has heard what a flush deletes.
-SETTLED = 0.5
 
 
 def set_all(client, keys):
@@ -66,10 +64,11 @@ def flush(ports, keys, word):
     """Flushes while clients set new keys. Returns the keys a second that went and that were set, and the new keys that must be there."""
     done = threading.Event()
     took = []
-    new = [[] for _ in range(CLIENTS)]
+    written = [0] * CLIENTS
     client = Client(ports[0])
     began = time.monotonic()
-    sure = began + SETTLED
+    sample = keys[:BATCH]
+    due = []
 
     def end():
         answer = client("FLUSHDB", word)
@@ -80,19 +79,20 @@ def flush(ports, keys, word):
 
     def work(number):
         own = Client(ports[number % len(ports)])
-        batch = 0
+        batch, has_begun = 0, False
         while not done.is_set():
+            # Once an old key is gone, every node has heard what the flush deletes.
+            has_begun = has_begun or present(own, sample) < len(sample)
             part = [b"%b:%d:%d:%d" % (word.encode(), number, batch, index) for index in range(BATCH)]
-            sent = time.monotonic()
             set_all(own, part)
-            new[number].append((sent, part))
+            written[number] += len(part)
+            if has_begun:
+                due.extend(part)
             batch += 1
 
     threading.Thread(target=end).start()
     in_parallel(work)
-    written = sum(len(part) for batches in new for _, part in batches)
-    due = [key for batches in new for sent, part in batches if sent >= sure for key in part]
-    return len(keys) / took[0], written / took[0], due
+    return len(keys) / took[0], sum(written) / took[0], due
 
 
 def main():

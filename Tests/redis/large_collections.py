@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import signal
 import subprocess
 import sys
@@ -39,7 +40,8 @@ nodes = [Client(port) for port in ports]
 
 def gyre(*words):
     environment = os.environ | {"GYRE_NODES": f"127.0.0.1:{ports[0] - 2}"}
-    return subprocess.run([sys.argv[1], *words], env=environment, stdout=subprocess.PIPE, text=True, check=True).stdout
+    command = [sys.argv[1], *words, "--timeout=10s"]
+    return subprocess.run(command, env=environment, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
 def text_of(bulk):
@@ -51,6 +53,10 @@ def until(condition):
     while not condition():
         assert time.monotonic() < end, "it took too long"
         time.sleep(0.05)
+
+
+def blocked_clients():
+    return sum(int(re.search(rb"blocked_clients:(\d+)", node("INFO", "clients"))[1]) for node in nodes)
 
 
 def both(*words, through=nodes):
@@ -104,7 +110,7 @@ def a_pipeline_keeps_its_order():
 
 
 def other_clients_see_and_change_the_same():
-    address = f"http://127.0.0.1:{ports[1] - 1}/types/sets/buckets/redis/datatypes/s"
+    address = f"http://127.0.0.1:{ports[1] - 1}/types/sets/buckets/redis/datatypes/s?timeout=10000"
     urllib.request.urlopen(urllib.request.Request(address, b'{"add": "by-http"}', {"Content-Type": "application/json"}))
     both("SADD", "s", "by-redis")
     gyre("collection", "--bucket", "redis", "s", "--add", "by-gyre")
@@ -148,8 +154,10 @@ def a_node_that_was_away_catches_up():
 
 def clients_that_wait_are_served_in_order_on_all_nodes():
     waiting = [Client(ports[place]) for place in (2, 1, 0, 3, 1, 1, 0, 2)]
-    for client in waiting:
+    for count, client in enumerate(waiting, 1):
         client.socket.sendall(b"BLPOP turns 20\r\n")
+        # Its place in line is the time at which its node reads the command.
+        until(lambda count=count: blocked_clients() == count)
         time.sleep(0.1)
     for number, client in enumerate(waiting):
         nodes[0]("RPUSH", "turns", number)

@@ -191,12 +191,12 @@ def other_protocols_follow_the_same_rules(nodes):
     client, listener, most = nodes[0].client(), nodes[1].client(), 2**63 - 1
 
     def gyre(*words):
-        command = [GYRE, *words, "--bucket=redis", f"--node=127.0.0.1:{nodes[2].ports['listen']}"]
+        command = [GYRE, *words, "--bucket=redis", "--timeout=10s", f"--node=127.0.0.1:{nodes[2].ports['listen']}"]
         return subprocess.run(command, check=False, capture_output=True).returncode
 
     def http(method, path, body=None):
         connection = HTTPConnection("127.0.0.1", nodes[3].ports["http"], timeout=60)
-        connection.request(method, path, body, {"Content-Type": "application/json"})
+        connection.request(method, f"{path}?timeout=10000", body, {"Content-Type": "application/json"})
         return connection.getresponse().status
 
     client.pipeline([["SET", "o:ttl", 5, "EX", 1000], ["SET", "o:top", most], ["MSET", "o:a", 1, "o:b", 1]])
