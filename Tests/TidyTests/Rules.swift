@@ -63,7 +63,8 @@ enum Rules {
             for word in ["TODO", "FIXME", "XXX"] where line.containsWord(word) {
                 found.append(Finding(path: file.path, line: index + 1, advice: "'\(word)'; finish it or open an issue"))
             }
-            if line.contains(/architecture [D§]\d/) {
+            // The pattern is parsed anew each time, so the cheap look comes first.
+            if line.contains("architecture "), line.contains(/architecture [D§]\d/) {
                 let advice = "a number that no page explains; write the sentence that it stands for"
                 found.append(Finding(path: file.path, line: index + 1, advice: advice))
             }
