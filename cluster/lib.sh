@@ -87,7 +87,9 @@ swift_build() {
         "-fmodule-map-file=$cxx/common.modulemap" "--include=$cxx/common.h"; do
         flags+=(-Xcxx "$flag")
     done
-    swift_plainly build -debug-info-format none -Xswiftc -gline-tables-only \
+    # The compilers are an eighth faster with jemalloc on huge pages.
+    LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always,metadata_thp:always \
+        swift_plainly build -debug-info-format none -Xswiftc -gline-tables-only \
         -Xswiftc -index-ignore-system-modules -Xswiftc -index-ignore-clang-modules "${flags[@]}" "$@"
 }
 
