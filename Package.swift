@@ -318,14 +318,3 @@ if isFuzzing {
         )
     )
 }
-
-// Set by `Tests/steps/10-build`. Most of the tests' time is spent in these modules, so the debug build optimizes them, with their assertions on.
-if Context.environment["OPTIMIZE_CORE"] == "1" {
-    let core = [
-        "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMerkle", "GyreStorage", "GyreNode", "GyreWire",
-        "SwimWorld", "TidyTests",
-    ]
-    for target in package.targets where core.contains(target.name) {
-        target.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug"]))
-    }
-}
