@@ -161,22 +161,28 @@ struct PasswordCheckerTests {
     @Test("refuses at once what would wait too long, and forgets the oldest of too many")
     func limits() async throws {
         let checker = PasswordChecker(threadsMax: 1, queueMax: 2, waitingMax: 5, rememberedMax: 2)
-        let verdicts = Mutex<[PasswordChecker.Verdict]>([])
-        for number in 0..<10 {
-            checker.check(ByteBuffer(string: "wrong \(number)"), against: [Self.quick]) { verdict in
-                verdicts.withLock { $0.append(verdict) }
+        /// What is refused of these while the only thread is kept busy, and what comes of the others afterwards.
+        func check(_ passwords: [String]) async throws -> (refused: Int, wrong: Int) {
+            let verdicts = Mutex<[PasswordChecker.Verdict]>([])
+            let isHeld = Mutex(false)
+            let gate = DispatchSemaphore(value: 0)
+            checker.check(ByteBuffer(string: "first"), against: [Self.quick]) { _ in
+                isHeld.withLock { $0 = true }
+                gate.wait()
             }
+            while !isHeld.withLock({ $0 }) { try await Task.sleep(for: .milliseconds(5)) }
+            for password in passwords {
+                checker.check(ByteBuffer(string: password), against: [Self.quick]) { verdict in
+                    verdicts.withLock { $0.append(verdict) }
+                }
+            }
+            let refused = verdicts.withLock { $0 }.count { $0 == .busy }
+            gate.signal()
+            while verdicts.withLock({ $0.count }) < passwords.count { try await Task.sleep(for: .milliseconds(5)) }
+            return (refused, verdicts.withLock { $0 }.count { $0 == .wrong })
         }
-        // One is hashed and two wait; the others have their answers already.
-        #expect(verdicts.withLock { $0 }.filter { $0 == .busy }.count >= 6)
-        while verdicts.withLock({ $0.count }) < 10 { try await Task.sleep(for: .milliseconds(5)) }
-        #expect(Set(verdicts.withLock { $0 }) == [.busy, .wrong])
-        // The same one by more than may wait.
-        let same = await withTaskGroup(of: PasswordChecker.Verdict.self) { group in
-            for _ in 0..<50 { group.addTask { await checker.check(ByteBuffer(string: "same"), against: [Self.quick]) } }
-            return await group.reduce(into: [PasswordChecker.Verdict: Int]()) { $0[$1, default: 0] += 1 }
-        }
-        #expect(same[.right] == nil && same[.busy] != nil && same[.wrong] != nil, "\(same)")
+        #expect(try await check((0..<10).map { "wrong \($0)" }) == (refused: 8, wrong: 2))
+        #expect(try await check(Array(repeating: "same", count: 50)) == (refused: 45, wrong: 5))
         // Two are remembered, the last ones.
         let password = ByteBuffer(string: "password")
         let users = [1, 2, 3].map { Self.quick(salt: $0) }
