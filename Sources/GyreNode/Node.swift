@@ -155,7 +155,7 @@ package struct Node: ~Copyable {
         @inline(__always) get {
             self.puts.count - self.writes.answered + self.writes.silent + self.gets.count + self.forwards.count
                 + self.diskWork.count + self.healing.heals.count + self.lists.count + self.locks.count
-                + self.transactions.count
+                + self.transactions.count + self.early.count
         }
     }
 
@@ -240,7 +240,7 @@ package struct Node: ~Copyable {
     private mutating func noticeDrained() {
         let waiting =
             self.puts.count - self.writes.answered + self.gets.count + self.forwards.count + self.lists.count
-            + self.locks.count + self.clears.count + self.transactions.count
+            + self.locks.count + self.clears.count + self.transactions.count + self.early.count
         guard !self.drained, waiting == 0 else { return }
         self.drained = true
         self.event(.drained)

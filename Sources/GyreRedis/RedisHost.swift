@@ -11,6 +11,8 @@ package protocol RedisHost: Store {
     var peerCount: Int { get }
     /// Whether it is about to stop or to leave.
     var isStopping: Bool { get }
+    /// Whether it knows of a change of the ring that is not over.
+    var isRingChanging: Bool { get }
 
     /// Calls `body` later, unless what is returned is called before.
     @discardableResult

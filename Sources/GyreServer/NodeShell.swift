@@ -214,6 +214,7 @@ final class NodeShell {
 
     /// Whether the node is about to end: a stop was asked for, or it takes the last step out of its cluster.
     var isStopping: Bool { self.stop != nil || self.departingSince != nil }
+    var isRingChanging: Bool { self.node.isRingChanging }
 
     /// Whether the end was reached, after which nothing is answered any more.
     var isOver: Bool { self.stop?.isComplete ?? false }

@@ -70,6 +70,19 @@ struct StringTests {
             !cluster.takeRequests().contains { if case .get(let get) = $0.request { get.lock != nil } else { false } })
     }
 
+    /// The first may be refused by the owner of before, and reach the next one after the second.
+    @Test func setOneKeyInTurnWhileTheRingChanges() throws {
+        let cluster = try RedisCluster(nodes: 2)
+        func momentsOfThreeWrites() throws -> Int {
+            _ = cluster.takeRequests()
+            #expect(try cluster.ask(cluster.connect(1), ["SET k 1", "SET other 1", "SET k 2"]) == "+OK +OK +OK")
+            return Set(cluster.takeRequests().map(\.at)).count
+        }
+        #expect(try momentsOfThreeWrites() == 1)
+        try cluster.beginLeaving(1)
+        #expect(try momentsOfThreeWrites() == 2)
+    }
+
     @Test(arguments: [1, 3])
     func countAcrossAll64Bits(nodes: Int) throws {
         let (least, most) = (Int64.min, Int64.max)

@@ -93,6 +93,8 @@ struct LockOperation {
     var phase = Phase.looking(again: .start)
     /// Who locks the object, in the order in which everybody asks the owners of this object: so no two wait for each other.
     var owners: [NodeID] = []
+    /// The state of the ring by which they were chosen.
+    var generation: UInt64 = 0
     /// Whether they are fewer than would suffice, since all others are taken for dead.
     var isLockedByFew = false
     /// How many of them lock it so far.

@@ -112,7 +112,7 @@ extension Node {
         }
         self.locks[index].isLockedByFew = !suffices
         if self.locks[index].isLockedByFew { self.counters.lockedByFew += 1 }
-        self.locks[index].owners = owners
+        (self.locks[index].owners, self.locks[index].generation) = (owners, self.ringChange.generation)
         self.askNext(index)
     }
 

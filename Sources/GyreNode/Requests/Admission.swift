@@ -153,7 +153,8 @@ extension Node {
         let tag = self.forwards.insert(
             ForwardOperation(
                 target: target, request: request, to: owner, isSecond: refuser != nil, started: now, deadline: deadline,
-                resendAt: resendAt, lookAt: now.advanced(by: QuietPeers.patience), isWrite: isWrite, needed: needed))
+                resendAt: resendAt, lookAt: now.advanced(by: QuietPeers.patience), isWrite: isWrite, needed: needed,
+                generation: self.ringChange.generation))
         self.traces.keep(tag)
         self.counters.forwards += 1
         self.sendForward(tag, to: owner, request, deadline: deadline)
@@ -164,7 +165,8 @@ extension Node {
         let tag = self.forwards.insert(
             ForwardOperation(
                 target: target, request: request, to: node, isSecond: true, started: self.now.instant,
-                deadline: deadline, resendAt: .distantFuture, isWrite: false, needed: 1))
+                deadline: deadline, resendAt: .distantFuture, isWrite: false, needed: 1,
+                generation: self.ringChange.generation))
         self.sendForward(tag, to: node, request, deadline: deadline)
     }
 
@@ -243,6 +245,7 @@ extension Node {
             // What it does not know, or refuses, may be what it did when it was asked first.
             if case .unknown = failure {} else { response = .failed(.unknown(needed: operation.needed, got: 0)) }
         }
+        if response == .failed(.notMember), self.waitsForRing(operation, tag) { return }
         let isElsewhere = response == .failed(.notMember) || response == .failed(.diskFull)
         if isElsewhere, !operation.isSecond, let name = operation.request.name,
             self.now.instant < operation.deadline
@@ -259,6 +262,28 @@ extension Node {
         self.noteSlow(operation, isDone: isDone)
         if case .stored = response { self.announce(operation.request, operation.target) }
         self.answer(operation.target, response)
+    }
+
+    /// Lets a request begin again with the next tick when it was refused because the ring changes, and no other owner is left to ask. Until
+    /// two nodes have both kept a step of the change, each may take the other for the owner.
+    private mutating func waitsForRing(_ operation: ForwardOperation, _ tag: UInt64) -> Bool {
+        guard let name = operation.request.name,
+            operation.deadline.since(self.now.instant) > self.options.tickInterval * 5
+        else { return false }
+        let isChanging = self.otherRing != nil || self.ringChange.staged != self.ringChange.state
+        guard
+            operation.generation != self.ringChange.generation
+                || isChanging && self.allOwners(of: name.token).contains(operation.to)
+        else { return false }
+        let hasAnother = self.ring.owners(of: self.ring.partition(of: name.token)).contains {
+            $0 != self.me && $0 != operation.to && self.isReachable($0)
+        }
+        guard operation.isSecond || !hasAnother else { return false }
+        self.early.append(
+            EarlyRequest(
+                target: operation.target, request: operation.request, trace: self.traces.contexts[tag],
+                deadline: operation.deadline))
+        return true
     }
 
     /// Whether this node does nothing for clients: it does not know the ring yet, or is on its way out and gets no more answers.

@@ -107,6 +107,8 @@ struct ForwardOperation {
     var lookAt = Instant.distantFuture
     let isWrite: Bool
     let needed: UInt8
+    /// The state of the ring by which the owner was chosen.
+    let generation: UInt64
 
     /// What its client is told when no answer will come. A write may have reached the owner.
     var unanswered: Failure {

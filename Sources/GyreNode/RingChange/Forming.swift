@@ -6,7 +6,7 @@ import NIOCore
 
 /// A request that came before it was settled who owns what.
 struct EarlyRequest {
-    /// The most that wait. Their values count as those of other requests do: at the listener of the node whose client asked.
+    /// The most that wait for the founding. Their values count as those of other requests do: at the listener of the node whose client asked.
     static let countMax = 1_024
 
     let target: ReplyTarget
@@ -123,7 +123,7 @@ extension Node {
         return true
     }
 
-    /// Takes up what has waited for the founding, and refuses what waited too long.
+    /// Takes up what has waited for the founding or for a step of a change, and refuses what waited too long.
     mutating func answerEarly() {
         guard !self.early.isEmpty else { return }
         let waiting = self.early

@@ -53,7 +53,8 @@ extension Node {
         let tag = self.forwards.insert(
             ForwardOperation(
                 target: target, request: .admin(.ring(request)), to: subject, isSecond: true, started: self.now.instant,
-                deadline: deadline, resendAt: self.now.halfWay(to: deadline), isWrite: false, needed: 1))
+                deadline: deadline, resendAt: self.now.halfWay(to: deadline), isWrite: false, needed: 1,
+                generation: self.ringChange.generation))
         self.send(
             subject,
             .forward(

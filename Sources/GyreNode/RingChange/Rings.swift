@@ -13,6 +13,9 @@ extension Node {
     /// What is known of the ring and its change.
     package var ringState: RingState { self.ringChange.state }
 
+    /// Whether a change is known that is not over.
+    package var isRingChanging: Bool { self.ringChange.state.next != nil }
+
     /// Whether a node that asks may be sure that nothing is changing, and the cluster has formed.
     package var isRingSettled: Bool {
         self.ringState.version > 0 && self.ringState.next == nil && self.wantedOwners == nil
@@ -262,6 +265,7 @@ extension Node {
         var older: [Int] = []
         self.puts.indices(into: &older) { $0.generation < generation }
         self.gets.indices(into: &older) { $0.generation < generation }
+        self.locks.indices(into: &older) { $0.generation < generation && !$0.owners.isEmpty && $0.transaction == nil }
         self.handoff.deliveries.indices(into: &older) { $0.generation < generation }
         return older.isEmpty && self.transactions.coordinated.values.allSatisfy { $0.generation == generation }
     }

@@ -13,7 +13,7 @@ struct TraceTable {
     var incoming: TraceContext?
     /// The operations that have a trace, in the order they began.
     private(set) var tags: [UInt64] = []
-    private var contexts: [UInt64: TraceContext] = [:]
+    private(set) var contexts: [UInt64: TraceContext] = [:]
 
     /// Whether no operation has a trace.
     var isEmpty: Bool { self.tags.isEmpty }

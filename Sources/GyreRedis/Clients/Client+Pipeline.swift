@@ -73,6 +73,9 @@ extension Client {
             self.reply(.overloaded)
             return nil
         }
+        var access = access
+        // Two writes of one key may then go different ways, or one may be refused and sent again.
+        if access.mode == .write, self.service.host.isRingChanging { access.mode = .update }
         let command = PendingCommand(access, operation, bytes: bytes, of: self)
         (command.values, command.stages) = (values, self.filling)
         self.pipeline.append(command)

@@ -8,7 +8,7 @@ struct KeyAccess {
     /// What it does to a key.
     enum Mode {
         case none, read
-        /// Writes without a lock.
+        /// Writes without a lock, while the ring stands still.
         case write
         /// Writes one key, through that key's queue in the executor.
         case queued
@@ -18,7 +18,7 @@ struct KeyAccess {
         case publish
     }
 
-    let mode: Mode
+    var mode: Mode
     /// The token of its key; nil for several keys or all.
     let token: UInt64?
 

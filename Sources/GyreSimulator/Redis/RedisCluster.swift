@@ -77,6 +77,12 @@ package final class RedisCluster {
         self.host(node).service.receive(message, on: channel)
     }
 
+    /// Tells a node to leave, and lets time pass until it knows of the change of the ring.
+    package func beginLeaving(_ node: Int) throws {
+        _ = try self.ask(.admin(.ring(.leave(self.world.nodes[node].id, isForced: false))), at: node)
+        try self.wait(.seconds(30)) { self.host(node).isRingChanging }
+    }
+
     /// Ends a node at once.
     package func kill(_ node: Int) throws { try self.world.stop(node, losingPower: false) }
     /// Cuts the power of a node after so many messages and answers of its disk; false, without a cut, if it has fewer within `span`.

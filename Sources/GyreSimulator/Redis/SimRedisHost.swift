@@ -112,6 +112,7 @@ final class SimRedisHost: RedisHost {
     var nodeID: NodeID { self.machine.id }
     var peerCount: Int { self.peers.count }
     var isStopping: Bool { false }
+    var isRingChanging: Bool { self.machine.life?.node.isRingChanging ?? false }
 
     func schedule(after span: TimeSpan, _ body: @escaping () -> Void) -> () -> Void {
         var isCancelled = false
