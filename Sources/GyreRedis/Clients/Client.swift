@@ -13,6 +13,8 @@ package final class Client {
     private(set) var connection: (any Connection)?
     /// What the client has chosen.
     package var state: ClientState
+    /// Whom it has logged in as.
+    package var user = User()
     var pipeline = Pipeline()
     /// What its requests take of the node's memory.
     package let requests: Account

@@ -49,6 +49,10 @@ package final class Command: Sendable {
         static let perKey = Flags(rawValue: 1 << 20)
         /// Its first argument is a subcommand.
         static let container = Flags(rawValue: 1 << 21)
+        /// It concerns all users, so it needs `admin`.
+        static let admin = Flags(rawValue: 1 << 22)
+        /// It is about no key, and needs any grant on a database.
+        static let needsGrant = Flags(rawValue: 1 << 23)
     }
 
     /// Checks its arguments, and then reads and changes the keys of its command. It is the same alone, in `MULTI` and in a script.

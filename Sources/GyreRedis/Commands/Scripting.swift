@@ -16,7 +16,8 @@ enum Scripting {
         Command(
             "evalsha_ro", arity: -3, [Self.runs, .readOnly], keys: .counted(at: 2), handler: .script(isHash: true)),
         Command(
-            "script", arity: -2, .container, refine: { if $0.keyword(1) == "FLUSH" { $1.insert(.notIsolated) } },
+            "script", arity: -2, .container,
+            refine: { $1.formUnion($0.keyword(1) == "FLUSH" ? [.notIsolated, .admin] : .needsGrant) },
             handler: .client(Self.script)),
     ]
 

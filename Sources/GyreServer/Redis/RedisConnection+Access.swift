@@ -50,6 +50,17 @@ extension RedisConnection {
 
     // MARK: - Login
 
+    /// Asks as somebody else from now on.
+    func become(_ requester: Requester) {
+        self.access.become(requester, self.shell.access)
+        self.client.user = User(requester.user) { [unowned shell = self.shell] in
+            guard shell.access.mode == .on, requester != .owner else { return nil }
+            var access = ConnectionAccess()
+            access.become(requester, shell.access)
+            return access
+        }
+    }
+
     /// Checks a secret, and answers when that is done; what comes behind it in the pipeline waits.
     func logIn(_ login: Login) {
         let done = self.client.replyLater(version: login.version, holdsUp: true)
@@ -62,7 +73,7 @@ extension RedisConnection {
 
     private func answer(to login: Login, _ result: LoginResult) -> Reply {
         switch result {
-        case .user(let name): self.access.become(.user(name), self.shell.access)
+        case .user(let name): self.become(.user(name))
         case .busy: return .error("ERR too many passwords wait to be checked; try again")
         case .wrong:
             // As long as nobody has to log in, the user that every client of Redis takes for granted needs no password.
@@ -82,4 +93,15 @@ extension RedisConnection {
 extension AccessNeed {
     /// The bucket that it is about, if it is about one.
     var bucket: ByteBuffer? { if case .bucket(_, let bucket) = self { bucket } else { nil } }
+}
+
+extension ConnectionAccess: Rights {
+    var isAdmin: Bool { self.objection(to: .everywhere(.admin)) == nil }
+
+    func refusal(of command: Command, _ arguments: Arguments, in database: ByteBuffer) -> Reply? {
+        command.needs(arguments, database: database).lazy.compactMap(self.objection).first.map { .error("NOPERM \($0)") }
+    }
+
+    func sees(_ name: ObjectName) -> Bool { true }
+    func hears(_ message: ByteBuffer, on channel: ByteBuffer) -> Bool { true }
 }

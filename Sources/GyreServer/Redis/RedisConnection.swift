@@ -77,6 +77,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     func channelActive(context: ChannelHandlerContext) {
         self.shell.counters.connectionsAccepted += 1
         self.openedAt = self.shell.now.instant
+        self.become(self.certified)
         if self.shell.connections.count > self.shell.limits.connectionsMax {
             self.shell.counters.connectionsRefused += 1
             self.client.reply(.error("ERR max number of clients reached"))
@@ -124,7 +125,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         }
         if let security = event as? ConnectionSecurity {
             self.certified = self.shell.tls?.requester(security) ?? .unknown
-            self.access.become(self.certified, self.shell.access)
+            self.become(self.certified)
         }
         context.fireUserInboundEventTriggered(event)
     }
@@ -285,7 +286,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         case .clients(let arguments): return try self.reply(aboutClients: arguments)
         case .acl(let words): self.carryOut(acl: words)
         case .login(let login): self.logIn(login)
-        case .logOut: self.access.become(self.certified, self.shell.access)
+        case .logOut: self.become(self.certified)
         }
         return nil
     }

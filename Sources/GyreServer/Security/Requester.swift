@@ -16,7 +16,7 @@ package enum Requester: Hashable, Sendable {
 }
 
 /// Who asks over one connection, and what that user may do, so that a request needs no look into the table of all users. Pure value.
-struct ConnectionAccess {
+struct ConnectionAccess: Sendable {
     private(set) var requester = Requester.unknown
     private var rights = UserRights.removed
     /// What the user may do with the bucket that was asked for last: most clients ask for the same one again and again.

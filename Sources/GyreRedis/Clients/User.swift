@@ -1,0 +1,28 @@
+package import GyreBase
+package import GyreMessages
+package import NIOCore
+
+/// Whom a client has logged in as. Work that waits keeps it, and asks for the rights when it takes effect.
+package final class User {
+    /// Nil for a client that has not logged in, and for the owner of the node.
+    let name: UserName?
+    /// What the user may do now; nil where nothing is checked.
+    let rights: () -> (any Rights)?
+
+    /// Without arguments, somebody who may do everything.
+    package init(_ name: UserName? = nil, rights: @escaping () -> (any Rights)? = { nil }) {
+        (self.name, self.rights) = (name, rights)
+    }
+}
+
+/// What a user may do at one moment. A script takes it to its thread.
+package protocol Rights: Sendable {
+    /// Whether the user has `admin` on everything.
+    var isAdmin: Bool { get }
+    /// Why a command is refused where `database` is the bucket that its client has chosen; nil if it is not.
+    func refusal(of command: Command, _ arguments: Arguments, in database: ByteBuffer) -> Reply?
+    /// Whether a listing may show this key.
+    func sees(_ name: ObjectName) -> Bool
+    /// Whether a subscriber may get this message, which may be a keyspace notification.
+    func hears(_ message: ByteBuffer, on channel: ByteBuffer) -> Bool
+}
