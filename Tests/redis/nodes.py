@@ -75,7 +75,8 @@ class Node:
 
     def stop(self, how=signal.SIGTERM):
         self.process.send_signal(how)
-        self.process.communicate()
+        if not self.process.stdout.closed:
+            self.process.communicate()
 
     @contextlib.contextmanager
     def paused(self):

@@ -18,9 +18,9 @@ KEYS = [f"k{number}" for number in range(12)]
 # Long lives are multiples of this many seconds, so that a TTL can be compared after hours.
 LIFE_STEP = 100_000
 BRIEF_MILLISECONDS = 20
-# Each word in lower case is filled in by `Script.fill`.
+# Each word in lower case is filled in by `Script.fill`. INCRBYFLOAT makes no fraction: after an APPEND, Redis would round it in binary.
 TYPED = {
-    "string": "INCR key|INCR key|DECR key|INCRBY key number|INCRBY key number|DECRBY key number|INCRBYFLOAT key 0.5|APPEND key 1"
+    "string": "INCR key|INCR key|DECR key|INCRBY key number|INCRBY key number|DECRBY key number|INCRBYFLOAT key 2.0|APPEND key 1"
     "|GETSET key value|GETDEL key|GETEX key EX life|GETEX key PERSIST|SET key value GET|SETRANGE key 1 7|STRLEN key|GET key",
     "set": "SADD key member|SADD key member member|SREM key member|SREM key member member member|SCARD key|SISMEMBER key member"
     "|SMOVE key other member|SUNIONSTORE other key other|SDIFFSTORE other key key|SMEMBERS key",
