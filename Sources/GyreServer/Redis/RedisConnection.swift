@@ -23,6 +23,8 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     var access = ConnectionAccess()
     /// Who the client is by its certificate.
     private(set) var certified = Requester.unknown
+    /// Whether the connection is encrypted, and whose certificate was shown.
+    private(set) var security = ConnectionSecurity(isEncrypted: false)
     /// Whether it stands in the line of `LongCommands`.
     var waitsForTurn = false
     var parser: CommandParser
@@ -124,6 +126,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
             self.onInputClosed(context)
         }
         if let security = event as? ConnectionSecurity {
+            self.security = security
             self.certified = self.shell.tls?.requester(security) ?? .unknown
             self.become(self.certified)
         }
