@@ -1,50 +1,62 @@
-import FoundationEssentials
 import GyreBase
 import GyreCausality
 import GyreData
 import GyreMessages
+import GyreReports
 import NIOCore
 
 /// What a document of Riak's clients changes in a set or a map. Pure value.
 struct CollectionChanges {
     /// The whole document, or what it says of one field.
-    private struct Document: Decodable {
+    private struct Document {
         var text: String?
         var number: Int64?
         var added: [String] = []
         var removed: [String] = []
-        var updated: [String: Document] = [:]
+        /// By their names.
+        var updated: [(name: String, value: Document)] = []
         var context: String?
 
-        enum CodingKeys: String, CodingKey {
-            case add, remove, update, assign, increment, decrement, context
-            case addAll = "add_all"
-            case removeAll = "remove_all"
+        private struct Misfit: Error {}
+
+        /// Of fields with one name the first counts, and one that is null is not there.
+        init(_ value: JSONText, depth: Int) throws {
+            switch value {
+            case .text(let text): self.text = text
+            case .integer(let number): self.number = number
+            case .object(let fields) where depth <= MapField.depthMax: try self.read(fields, depth: depth)
+            default: throw Misfit()
+            }
         }
 
-        init(from decoder: any Decoder) throws {
-            guard decoder.codingPath.count <= 2 * MapField.depthMax,
-                let fields = try? decoder.container(keyedBy: CodingKeys.self)
-            else {
-                let value = try decoder.singleValueContainer()
-                self.text = try? value.decode(String.self)
-                if self.text == nil { self.number = try value.decode(Int64.self) }
-                return
+        private mutating func read(_ fields: [(String, JSONText)], depth: Int) throws {
+            func field<Value>(_ name: String, _ take: (JSONText) throws -> Value) rethrows -> Value? {
+                guard let value = fields.first(where: { $0.0 == name })?.1 else { return nil }
+                if case .null = value { return nil }
+                return try take(value)
+            }
+            func text(_ value: JSONText) throws -> String {
+                if case .text(let text) = value { text } else { throw Misfit() }
+            }
+            func number(_ value: JSONText) throws -> Int64 {
+                if case .integer(let number) = value { number } else { throw Misfit() }
             }
             // One name, or several.
-            func names(_ key: CodingKeys) throws -> [String] {
-                guard fields.contains(key) else { return [] }
-                return try (try? fields.decode(String.self, forKey: key)).map { [$0] }
-                    ?? fields.decodeIfPresent([String].self, forKey: key) ?? []
+            func names(_ name: String) throws -> [String] {
+                try field(name) { if case .list(let all) = $0 { try all.map(text) } else { [try text($0)] } } ?? []
             }
-            self.text = try fields.decodeIfPresent(String.self, forKey: .assign)
-            self.number =
-                try fields.decodeIfPresent(Int64.self, forKey: .increment)
-                ?? fields.decodeIfPresent(Int64.self, forKey: .decrement).map { 0 &- $0 }
-            self.added = try names(.add) + names(.addAll)
-            self.removed = try names(.remove) + names(.removeAll)
-            self.updated = try fields.decodeIfPresent([String: Document].self, forKey: .update) ?? [:]
-            self.context = try fields.decodeIfPresent(String.self, forKey: .context)
+            (self.text, self.context) = (try field("assign", text), try field("context", text))
+            self.number = try field("increment", number) ?? field("decrement", number).map { 0 &- $0 }
+            self.added = try names("add") + names("add_all")
+            self.removed = try names("remove") + names("remove_all")
+            self.updated =
+                try field("update") { value in
+                    guard case .object(let all) = value else { throw Misfit() }
+                    var seen: Set<String> = []
+                    return try all.filter { seen.insert($0.0).inserted }.sorted { $0.0 < $1.0 }.map {
+                        ($0.0, try Document($0.1, depth: depth + 1))
+                    }
+                } ?? []
         }
     }
 
@@ -68,7 +80,7 @@ struct CollectionChanges {
             ? "{\"add\":\"a\"}, {\"add_all\":[\"a\",\"b\"]}, \"remove\" or \"remove_all\""
             : "{\"update\":{\"name_register\":\"text\",\"name_counter\":1},\"remove\":[\"name_register\"]}, "
                 + "with maps at most \(MapField.depthMax) deep"
-        guard let document = try? JSONDecoder().decode(Document.self, from: Data(body.readableBytesView)) else {
+        guard let document = JSONReader.read(body).flatMap({ try? Document($0, depth: 0) }) else {
             throw .badRequest("the body must be a document such as \(help)")
         }
         self.seen = try ObjectRequest.seen(document.context, of: name, in: "context")
@@ -98,7 +110,7 @@ struct CollectionChanges {
                 try self.note(.removeAll, key + "\0")
             }
         }
-        for (name, value) in document.updated.sorted(by: { $0.key < $1.key }) {
+        for (name, value) in document.updated {
             let (field, key) = try Self.field(name, at: path)
             let count = self.steps.count
             switch (field, value.text, value.number) {

@@ -1,0 +1,99 @@
+import GyreReports
+import NIOCore
+
+/// Reads a JSON document in UTF-8 in one pass. `JSONDecoder` tells the type of a value only by an error, and each of those costs as much as the
+/// value is deep.
+struct JSONReader {
+    private static let depthMax = 128
+    private static let escapes = Dictionary(
+        uniqueKeysWithValues: zip("\"\\/bfnrt".utf8, "\"\\/\u{8}\u{C}\n\r\t".utf8))
+
+    private var rest: ArraySlice<UInt8>
+
+    /// Nil for bytes that are no document.
+    static func read(_ bytes: ByteBuffer) -> JSONText? {
+        var reader = JSONReader(rest: Array(buffer: bytes)[...])
+        _ = reader.take("\u{FEFF}")
+        let value = reader.value(depth: 0)
+        reader.skipSpace()
+        return reader.rest.isEmpty ? value : nil
+    }
+
+    private mutating func skipSpace() { self.rest = self.rest.drop { $0 == 32 || $0 == 9 || $0 == 10 || $0 == 13 } }
+
+    private mutating func take(_ word: StaticString) -> Bool {
+        self.skipSpace()
+        guard word.withUTF8Buffer({ self.rest.starts(with: $0) }) else { return false }
+        self.rest.removeFirst(word.utf8CodeUnitCount)
+        return true
+    }
+
+    private mutating func value(depth: Int) -> JSONText? {
+        guard depth <= Self.depthMax else { return nil }
+        if self.take("\"") { return self.text().map(JSONText.text) }
+        if self.take("{") {
+            return self.items(until: "}") { reader in
+                guard reader.take("\""), let name = reader.text(), reader.take(":") else { return nil }
+                return reader.value(depth: depth + 1).map { (name, $0) }
+            }.map(JSONText.object)
+        }
+        if self.take("[") { return self.items(until: "]") { $0.value(depth: depth + 1) }.map(JSONText.list) }
+        if self.take("null") { return .null }
+        if self.take("true") { return .bool(true) }
+        return self.take("false") ? .bool(false) : self.number()
+    }
+
+    /// A comma may follow the last one.
+    private mutating func items<Item>(until end: StaticString, _ item: (inout JSONReader) -> Item?) -> [Item]? {
+        var items: [Item] = []
+        while !self.take(end) {
+            guard let next = item(&self) else { return nil }
+            items.append(next)
+            if !self.take(",") { return self.take(end) ? items : nil }
+        }
+        return items
+    }
+
+    /// One such as `1.0` is whole, as far as a double tells that exactly.
+    private mutating func number() -> JSONText? {
+        let bytes = self.rest.prefix { (48...57).contains($0) || "+-.eE".utf8.contains($0) }
+        self.rest.removeFirst(bytes.count)
+        let text = String(decoding: bytes, as: UTF8.self)
+        if let whole = Int64(text) { return .integer(whole) }
+        return Double(text).map { abs($0) < 0x1p53 && $0 == $0.rounded() ? .integer(Int64($0)) : .number($0) }
+    }
+
+    /// What follows a quotation mark.
+    private mutating func text() -> String? {
+        var bytes: [UInt8] = []
+        while let byte = self.rest.popFirst(), byte >= 32 {
+            if byte == UInt8(ascii: "\"") { return String(validating: bytes, as: UTF8.self) }
+            if byte != UInt8(ascii: "\\") {
+                bytes.append(byte)
+            } else if let mark = self.rest.first, let meant = Self.escapes[mark] {
+                self.rest.removeFirst()
+                bytes.append(meant)
+            } else if let scalar = self.scalar() {
+                bytes += scalar.utf8
+            } else {
+                return nil
+            }
+        }
+        return nil
+    }
+
+    /// What `u` and four digits stand for, or two of those.
+    private mutating func scalar() -> Unicode.Scalar? {
+        guard let first = self.unit() else { return nil }
+        guard UTF16.isLeadSurrogate(first) else { return Unicode.Scalar(first) }
+        guard self.rest.popFirst() == UInt8(ascii: "\\"), let second = self.unit() else { return nil }
+        return String(validating: [first, second], as: UTF16.self)?.unicodeScalars.first
+    }
+
+    private mutating func unit() -> UInt16? {
+        guard self.rest.count >= 5, self.rest.popFirst() == UInt8(ascii: "u") else { return nil }
+        let digits = self.rest.prefix(4)
+        self.rest.removeFirst(4)
+        return digits.allSatisfy { $0 >= 48 } ? UInt16(String(decoding: digits, as: UTF8.self), radix: 16) : nil
+    }
+}
