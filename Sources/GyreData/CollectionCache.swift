@@ -24,7 +24,8 @@ final class CollectionCache {
 
     private unowned let store: any Store
     private let timeouts: Timeouts
-    private let bytesMax: Int
+    /// How much of the memory it takes at most.
+    let bytesMax: Int
     private var known: [ObjectName: Known] = [:]
     private var bytes = 0
     private var reservation: Reservation

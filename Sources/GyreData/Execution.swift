@@ -47,6 +47,10 @@ package final class Execution {
     /// The leases that were granted, by the place of their key in `names`.
     var locks: [(place: Int, id: RequestID)] = []
     private var reservation: Reservation
+    /// What the large collections among its keys take in memory.
+    private var journalBytes = 0
+    /// The part of the reservation that is for what its keys have grown by.
+    private var grownBytes = 0
     /// Its number among those that renew their locks.
     private var number: UInt64?
     private var (attempts, extensions) = (0, 0)
@@ -74,7 +78,9 @@ package final class Execution {
             return self.read(0, waits: true) { result in
                 self.takeQueued()
                 switch result {
-                case .success(let key): self.apply(to: CollectionOfOne(key))
+                case .success(let key):
+                    self.forwardAt = self.executor.store.instant
+                    self.apply(to: CollectionOfOne(key))
                 case .failure(let failure): self.end(.failed(failure))
                 }
             }
@@ -85,10 +91,7 @@ package final class Execution {
         guard self.way != .unlocked else { return self.readTogether() }
         guard self.names.count <= TransactionLimits.keysMax else { return self.end(.tooLarge) }
         self.renewAt = self.forwardAt.advanced(by: Self.renewInterval)
-        if self.number == nil {
-            let number = self.executor.nextID().sequence
-            (self.number, self.executor.renewing[number]) = (number, self)
-        }
+        self.keepLocks()
         // Joined work must not lose its guarantee for the keys of another.
         let mustBeAtomic = self.mode.contains(.atomic) || self.jobs.count > 1 && self.names.count > 1
         guard
@@ -112,6 +115,12 @@ package final class Execution {
                 }
             }
         }
+    }
+
+    private func keepLocks() {
+        guard self.number == nil else { return }
+        let number = self.executor.nextID().sequence
+        (self.number, self.executor.renewing[number]) = (number, self)
     }
 
     private func fail(_ failure: Failure) { if failure == .exists { self.retry() } else { self.end(.failed(failure)) } }
@@ -188,7 +197,8 @@ package final class Execution {
             found = []
             for lock in self.locks where lock.place >= keys.count { self.executor.store.release(lock.id) }
             self.locks.removeAll { $0.place >= keys.count }
-            self.reservation.bytes = keys.reduce(0) { $0 + Self.bytes(of: $1) }
+            (self.reservation.bytes, self.journalBytes) = (0, 0)
+            for key in keys { self.reservation.bytes += self.count(key) }
             self.readInOrder(after: keys.takeAll())
         }
     }
@@ -206,14 +216,18 @@ package final class Execution {
         }
     }
 
-    /// Journals are shared, and the cache counts them.
-    private static func bytes(of key: KeyState) -> Int {
-        key.name.key.readableBytes + 2 * Reservation.itemBytes + (key.wasJournal ? 0 : key.bytes)
+    /// What one more key takes. Journals are shared, and the cache counts them as far as it can hold them all.
+    private func count(_ key: KeyState) -> Int {
+        let bytes = key.name.key.readableBytes + 2 * Reservation.itemBytes
+        guard key.wasJournal else { return bytes + key.bytes }
+        let (before, cached) = (self.journalBytes, self.executor.cache.bytesMax)
+        self.journalBytes += min(key.footprint, cached)
+        return bytes + max(self.journalBytes, cached) - max(before, cached)
     }
 
     private func keep(_ key: KeyState) -> Result<KeyState, Failure> {
         self.forwardAt = self.executor.store.instant
-        return self.reservation.grow(by: Self.bytes(of: key)) ? .success(key) : .failure(.overloaded)
+        return self.reservation.grow(by: self.count(key)) ? .success(key) : .failure(.overloaded)
     }
 
     /// Reads keys under the locks of the node's transaction, or else without any.
@@ -294,26 +308,57 @@ package final class Execution {
             wantsEvents: self.executor.wantsEvents)
         for key in keys { transaction.add(key) }
         (self.transaction, self.applied, self.appliedAt) = (transaction, 0, self.forwardAt)
-        self.resume()
+        guard self.executor.store.isTurnOver else { return self.resume() }
+        // A single key is not counted unless it waits, and waiting must not take the room for its reply.
+        if self.reservation.bytes == 0, self.names.count == 1 {
+            let bytes = self.count(self.transaction.keys[0])
+            guard self.executor.memory.hasRoom(for: 4 * bytes) else { return self.resume() }
+            self.reservation.bytes = bytes
+        }
+        self.resumeLater()
+    }
+
+    /// Lets others be served first. The keys stay locked.
+    private func resumeLater() {
+        if self.way != .unlocked, self.number == nil {
+            self.renewAt = self.forwardAt.advanced(by: Self.renewInterval)
+            self.keepLocks()
+        }
+        self.executor.store.goOnLater {
+            self.forwardAt = self.executor.store.instant
+            self.resume()
+        }
     }
 
     /// Runs the work, or goes on with it after a pause.
     package func resume() {
         while self.applied < self.jobs.count {
             switch self.jobs[self.applied].work.apply(to: &self.transaction) {
-            case .done: self.applied += 1
+            case .done:
+                self.applied += 1
+                if let queue = self.queue, self.executor.store.instant.since(self.appliedAt) >= Self.turnMost {
+                    queue.waiting.insert(contentsOf: self.jobs[self.applied...], at: 0)
+                    self.jobs.removeSubrange(self.applied...)
+                }
+            case .unfinished: break
             case .abandoned: return self.abandon()
             case .paused(let elsewhere):
                 assert(self.mode.contains(.exclusive), "work that pauses cannot begin again")
                 self.forwardAt = self.executor.store.instant
                 return elsewhere(self)
             }
-            if self.number != nil, self.executor.store.instant.since(self.appliedAt) >= Self.turnMost {
-                self.queue?.waiting.insert(contentsOf: self.jobs[self.applied...], at: 0)
-                self.jobs.removeSubrange(self.applied...)
-            }
+            if self.mode.contains(.exclusive), let error = self.reserveGrowth() { return self.end(error) }
+            if self.applied < self.jobs.count, self.executor.store.isTurnOver { return self.resumeLater() }
         }
         if self.undeclared.isEmpty { self.commit() } else { self.validate(then: self.commit) }
+    }
+
+    private func reserveGrowth() -> ExecutionError? {
+        guard !self.transaction.isTooLarge else { return .tooLarge }
+        let more = max(0, self.transaction.growth.footprint - self.grownBytes)
+        guard self.reservation.grow(by: more) else { return .failed(.overloaded) }
+        self.grownBytes += more
+        return nil
     }
 
     /// Ends it without a write.
@@ -332,7 +377,7 @@ package final class Execution {
     private func commit() {
         switch self.way {
         case .unlocked: self.confirm()
-        case .leases: if self.number == nil { self.commitOnlyKey() } else { self.commitInStages() }
+        case .leases: if self.mode.contains(.exclusive) { self.commitInStages() } else { self.commitOnlyKey() }
         case .atomic(let id):
             var writes: [WriteRequest] = []
             do {
@@ -413,7 +458,7 @@ package final class Execution {
     }
 
     private func unlock() {
-        (self.reservation.bytes, self.isCommitting) = (0, false)
+        (self.reservation.bytes, self.journalBytes, self.grownBytes, self.isCommitting) = (0, 0, 0, false)
         for lock in self.locks.takeAll() { self.executor.store.release(lock.id) }
         guard case .atomic(let id) = self.way else { return }
         self.way = .leases

@@ -22,6 +22,8 @@ package enum Progress {
     case done
     /// Nothing is written, and the work knows why.
     case abandoned
+    /// It has made a step, and is called again for the next.
+    case unfinished
     /// It goes on elsewhere, as a script does, and then resumes or abandons the execution.
     case paused((Execution) -> Void)
 }

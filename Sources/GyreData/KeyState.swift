@@ -117,6 +117,8 @@ package struct KeyState: Sendable {
     package var ttl: UInt64? { self.expiry.map { $0 - min($0, self.now) } }
     /// About how many bytes the value is stored in.
     package var bytes: Int { self.exists ? self.members?.bytes ?? self.value?.readableBytes ?? 0 : 0 }
+    /// About what the value takes in memory.
+    var footprint: Int { self.bytes + (self.members?.count(at: 0) ?? 0) * Reservation.itemBytes }
     /// Names the value that was read: any write gives the key another stamp.
     package var stamp: Dot? {
         self.isHollow || self.stored?.version.metadata.isEnding ?? true ? nil : self.stored?.version.dot
@@ -173,8 +175,12 @@ package struct KeyState: Sendable {
     /// Writes `bytes` into a string at an offset, with zeros before them where it is shorter; returns its length.
     @discardableResult
     package mutating func write(_ bytes: ByteBuffer, at offset: Int64) throws(KeyError) -> Int {
-        var value = try self.string() ?? ByteBuffer()
-        guard offset <= Self.valueBytesMax - bytes.readableBytes else { throw .valueTooLarge }
+        guard self.kind == nil else { throw .wrongType }
+        guard offset <= Self.valueBytesMax - bytes.readableBytes, self.bytes <= Self.valueBytesMax else {
+            throw .valueTooLarge
+        }
+        // No other copy, or each change would make one.
+        var value = self.value.take() ?? ByteBuffer()
         value.writeRepeatingByte(0, count: max(0, Int(offset) + bytes.readableBytes - value.readableBytes))
         value.setBuffer(bytes, at: value.readerIndex + Int(offset))
         try self.put(value, expiry: self.expiry)

@@ -11,6 +11,10 @@ package protocol Store: AnyObject {
     var clusterTime: WallTime { get }
     /// When a flush last began, through whichever node.
     var lastFlush: Instant? { get }
+    /// Whether that event has had the thread for so long that work which can wait should `goOnLater`.
+    var isTurnOver: Bool { get }
+    /// Calls `body` when others have been served, and after those that were handed in before. It does at least one step of its work.
+    func goOnLater(_ body: @escaping () -> Void)
     /// Hands a request to the node; `then` is called once.
     func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void)
     /// The same about a transaction; `then` gets nil for success.

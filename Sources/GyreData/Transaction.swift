@@ -48,6 +48,8 @@ package struct Transaction: Sendable {
     package var fieldExpiries: [(name: ObjectName, expiry: UInt64)] = []
     /// All keys that were read.
     package private(set) var keys: [KeyState] = []
+    /// By how much commands have made them grow: in the bytes that they are stored in, and in memory.
+    package private(set) var growth = (bytes: 0, footprint: 0)
 
     private var places: [ObjectName: Int] = [:]
     /// The places of the keys of the command that runs.
@@ -101,6 +103,11 @@ package struct Transaction: Sendable {
             let place = self.bound[index]
             self.accesses += 1
             self.keys[place].access = self.accesses
+            let (bytes, footprint) = (self.keys[place].bytes, self.keys[place].footprint)
+            defer {
+                self.growth.bytes += self.keys[place].bytes - bytes
+                self.growth.footprint += self.keys[place].footprint - footprint
+            }
             yield &self.keys[place]
         }
     }
@@ -124,6 +131,9 @@ package struct Transaction: Sendable {
     }
 
     // MARK: - The commit
+
+    /// Whether its keys have grown by more than one transaction writes. No further command should run then.
+    package var isTooLarge: Bool { self.growth.bytes > TransactionLimits.bytesMax }
 
     /// Whether anything has to be written.
     package var hasWrites: Bool { self.keys.indices.contains { self.keys[$0].needsWrite } }

@@ -59,6 +59,14 @@ struct PatternTests {
         }
     }
 
+    @Test(
+        "has ranges of all bytes",
+        arguments: [(0, 255), (1, 63), (63, 64), (64, 127), (100, 200), (192, 192), (255, 128)])
+    func ranges(_ from: UInt8, _ to: UInt8) throws {
+        let pattern = try GlobPattern(ByteBuffer(bytes: [UInt8(ascii: "["), from, UInt8(ascii: "-"), to]))
+        #expect((0...255).filter { pattern.matches(ByteBuffer(bytes: [$0])) } == Array(min(from, to)...max(from, to)))
+    }
+
     @Test("has at most 4,096 bytes, and takes no longer for many stars or a long set")
     func isBounded() throws {
         #expect(throws: ReplyError.self) { try GlobPattern(ByteBuffer(repeating: UInt8(ascii: "a"), count: 4_097)) }
@@ -68,7 +76,10 @@ struct PatternTests {
         #expect(try GlobPattern(stars).matches(text) == false)
         let set = ByteBuffer(string: "*[" + String(repeating: "b", count: 4_093) + "]")
         #expect(try GlobPattern(set).filter([ByteBuffer](repeating: text, count: 500)) == [])
-        let costly = ByteBuffer(string: "*" + String(repeating: "a", count: 2_000) + "b")
+        let costly = ByteBuffer(string: "*" + String(repeating: "a", count: 2_000) + "b*")
         #expect(try GlobPattern(costly).filter([ByteBuffer](repeating: text, count: 5_000)) == nil)
+        #expect(try GlobPattern(costly).filter([ByteBuffer(repeating: UInt8(ascii: "a"), count: 1 << 20)]) == nil)
+        let ending = ByteBuffer(string: "*" + String(repeating: "a", count: 2_000) + "b")
+        #expect(try GlobPattern(ending).filter([ByteBuffer](repeating: text, count: 500)) == [])
     }
 }

@@ -161,7 +161,7 @@ struct RedisLimitTests {
             let socket = try RedisSocket(port: test.resp)
             let tail = String(repeating: "a", count: 4_000)
             for index in 0..<60 { #expect(try socket.ask("SET", "\(index)" + tail, "v") == .simple("OK")) }
-            let pattern = "*" + String(repeating: "a", count: 2_000) + "b"
+            let pattern = "*" + String(repeating: "a", count: 2_000) + "b*"
             let expected = Reply.error("ERR the pattern takes too long to match; use a shorter one")
             #expect(try socket.ask("KEYS", pattern) == expected)
             #expect(try socket.ask("KEYS", "*a*a*a*a*a*a*a*a*b") == .array([]))

@@ -68,10 +68,16 @@ struct RedisMemoryTests {
     func longWords(command: String) async throws {
         try await self.withCrowd { _, _, crowd in
             let refused = try crowd.map { socket in
-                try socket.send(command, self.long)
-                // A listener takes its answer, and what it listens to stays.
-                guard command == "SUBSCRIBE" else { return try socket.receiveLine().hasPrefix("-OVERLOADED") }
-                return try socket.receive() == .overloaded
+                guard command == "SUBSCRIBE" else {
+                    try socket.send(command, self.long)
+                    return try socket.receiveLine().hasPrefix("-OVERLOADED")
+                }
+                // A listener takes its answers, and what it listens to stays.
+                let channels = (0..<self.long.utf8.count / 60_000).map { "\($0)" + self.long.prefix(60_000) }
+                try socket.send(RedisSocket.command(([command] + channels).map { Array($0.utf8) }))
+                if try socket.receive() == .overloaded { return true }
+                for _ in channels.dropFirst() { _ = try socket.receive() }
+                return false
             }
             #expect(refused.contains(true) && !refused[0], "\(refused)")
         }

@@ -18,9 +18,14 @@ final class Batch: Work {
 
     /// The most scripts that run or wait for a thread.
     private static let scriptsMax = 4_096
+    /// How long its commands may run, while others wait for its keys.
+    private static let runMost = TimeSpan.seconds(30)
     private static let noScript = Reply.error("NOSCRIPT No matching script. Please use EVAL.")
 
     let parts: [Part]
+    /// What each of them was sent as, and by whom.
+    let calls: [Call]
+    let user: User
     /// The keys that are read first, and locked unless it is read-only.
     let names: [ObjectName]
     let watch: Watch?
@@ -33,7 +38,12 @@ final class Batch: Work {
     private var replies: [Reply] = []
     /// The reply in place of all, where nothing is written.
     private var refusal: Reply?
+    /// For the replies.
     private var reservation: Reservation
+    /// Bytes of the replies to earlier parts of its `EXEC`.
+    var earlierReplyBytes = 0
+    /// When its first command ran.
+    private var beganAt: Instant?
     private var done: ((Result<[Reply], Refusal>) -> Void)?
 
     /// The one reply of a batch that has not taken effect, or not for certain.
@@ -42,7 +52,10 @@ final class Batch: Work {
         var cause: ExecutionError?
     }
 
-    init(_ parts: [Part], watch: Watch? = nil, isReadOnly: Bool = false, _ service: RedisService) {
+    init(
+        _ parts: [Part], _ calls: [Call], of user: User, watch: Watch? = nil, isReadOnly: Bool = false,
+        _ service: RedisService
+    ) {
         var names = watch?.names ?? []
         var scripts: [Script] = []
         for part in parts {
@@ -55,6 +68,7 @@ final class Batch: Work {
             }
         }
         (self.parts, self.names, self.scripts) = (parts, names.sorted(), scripts)
+        (self.calls, self.user) = (calls, user)
         (self.watch, self.isReadOnly, self.service) = (watch, isReadOnly, service)
         self.reservation = Reservation(in: service.memory)
     }
@@ -115,30 +129,50 @@ final class Batch: Work {
 
     // MARK: - Work
 
+    /// Runs one command.
     func apply(to transaction: inout Transaction) -> Progress {
-        if self.replies.isEmpty, let watch = self.watch, watch.isChanged(transaction.keys) {
-            self.refusal = .nullArray
-            return .done
-        }
-        while self.replies.count < self.parts.count {
-            switch self.parts[self.replies.count] {
-            case .command(let command, let arguments, let names):
-                let reply = command.apply(arguments, on: names, in: &transaction)
-                // A limit is nothing that a client of Redis expects of one command, so none takes effect.
-                if reply.isFailure { return self.abandon(reply) }
-                self.replies.append(reply)
-            case .script(let script):
-                self.scriptsRun += 1
-                if let body = self.bodies[self.scriptsRun - 1] { return .paused { self.run(script, body, in: $0) } }
-                self.replies.append(Self.noScript)
-            case .publish(let arguments):
-                transaction.messages.append((arguments[2], arguments[1]))
-                self.replies.append(.count(self.service.subscribers(of: arguments[1])))
-            case .later: self.replies.append(.null)
-            case .refused(let reply): self.replies.append(reply)
+        let now = self.service.host.instant
+        if self.beganAt == nil {
+            if let refusal = self.calls.refusal { return self.abandon(refusal) }
+            if self.watch?.isChanged(transaction.keys) ?? false {
+                self.refusal = .nullArray
+                return .done
             }
+            self.beganAt = now
         }
-        return .done
+        let took = now.since(self.beganAt ?? now)
+        guard self.replies.count < self.parts.count else {
+            // Rights may have been taken away while it has paused.
+            return (took > .zero ? self.calls.refusal : nil).map(self.abandon) ?? .done
+        }
+        guard took < Self.runMost else {
+            return self.abandon(.error("TOOLARGE a transaction runs for at most 30 s; nothing was changed"))
+        }
+        let reply: Reply
+        switch self.parts[self.replies.count] {
+        case .command(let command, let arguments, let names):
+            reply = command.apply(arguments, on: names, in: &transaction)
+            // A limit is nothing that a client of Redis expects of one command, so none takes effect.
+            if reply.isFailure { return self.abandon(reply) }
+        case .script(let script):
+            self.scriptsRun += 1
+            if let body = self.bodies[self.scriptsRun - 1] { return .paused { self.run(script, body, in: $0) } }
+            reply = Self.noScript
+        case .publish(let arguments):
+            transaction.messages.append((arguments[2], arguments[1]))
+            reply = .count(self.service.subscribers(of: arguments[1]))
+        case .later: reply = .null
+        case .refused(let refusal): reply = refusal
+        }
+        return self.keep(reply, bytes: reply.bytesExpected).map(self.abandon) ?? .unfinished
+    }
+
+    /// Keeps a reply; returns the refusal where there is no room for it.
+    private func keep(_ reply: Reply, bytes: Int) -> Reply? {
+        guard self.earlierReplyBytes + self.reservation.bytes + bytes <= Reply.bytesMax else { return .tooLong }
+        guard self.reservation.grow(by: bytes) else { return .overloaded }
+        self.replies.append(reply)
+        return nil
     }
 
     private func abandon(_ reply: Reply) -> Progress {
@@ -155,13 +189,15 @@ final class Batch: Work {
                 let bytes = execution.transaction.messages[published...].reduce(reply.bytesExpected) {
                     $0 + $1.message.readableBytes
                 }
-                if self.reservation.grow(by: bytes) { self.replies.append(reply) } else { self.refusal = .overloaded }
+                self.refusal = self.keep(reply, bytes: bytes)
             }
             if self.refusal == nil { execution.resume() } else { execution.abandon() }
         }
     }
 
-    func restart() { (self.replies, self.refusal, self.scriptsRun, self.reservation.bytes) = ([], nil, 0, 0) }
+    func restart() {
+        (self.replies, self.refusal, self.scriptsRun, self.beganAt, self.reservation.bytes) = ([], nil, 0, nil, 0)
+    }
 
     func finish(_ error: ExecutionError?) {
         self.reservation.bytes = 0

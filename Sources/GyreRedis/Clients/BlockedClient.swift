@@ -19,8 +19,7 @@ final class BlockedClient: Work {
     private(set) var hasWaited = false
 
     private let service: RedisService
-    private let command: Command
-    private let arguments: Arguments
+    private let call: Call
     /// Where it puts what it takes, if anywhere.
     private let destination: ObjectName?
     /// Nil while its client waits for ever.
@@ -40,13 +39,13 @@ final class BlockedClient: Work {
 
     /// `done` is called once; without a reply when the client has left, or waits for ever and the node stops.
     init(
-        _ command: Command, _ arguments: Arguments, _ names: [ObjectName], seconds: Double, _ service: RedisService,
+        _ call: Call, _ names: [ObjectName], seconds: Double, _ service: RedisService,
         done: @escaping (Reply?) -> Void
     ) {
         // Only those with two fixed keys move something.
-        let moves = command.keys.last == 2
+        let moves = call.command.keys.last == 2
         (self.sources, self.destination) = moves ? ([names[0]], names[1]) : (names, nil)
-        (self.command, self.arguments, self.service, self.done) = (command, arguments, service, done)
+        (self.call, self.service, self.done) = (call, service, done)
         (self.since, self.isForever) = (service.host.clusterTime.milliseconds, seconds == 0)
         // A hundred years are for ever.
         let span = TimeSpan(nanoseconds: Int64(min(seconds, 3_000_000_000) * 1_000_000_000))
@@ -109,8 +108,10 @@ final class BlockedClient: Work {
         guard self.done != nil, !(self.hasLeft && self.hasWaited) else { return .done }
         transaction.bind(names)
         let length = Self.length(of: &transaction.key)
-        if length == 0 || self.mayTake(from: names[0], length: length) {
-            let reply = self.command.apply(self.arguments, on: names, in: &transaction)
+        if let refusal = self.call.refusal {
+            self.reply = refusal
+        } else if length == 0 || self.mayTake(from: names[0], length: length) {
+            let reply = self.call.command.apply(self.call.arguments, on: names, in: &transaction)
             if reply != .null, reply != .nullArray { self.reply = reply }
         }
         self.service.blocked.note(names[0], length: Self.length(of: &transaction.key))
@@ -192,10 +193,11 @@ extension Client {
         let access = KeyAccess(names.isOneKey ? .queued : .update, names)
         guard let pending = self.admit(access, .other, bytes: arguments.keptBytes, values: 0) else { return }
         self.isHeldUp = true
+        let call = self.call(command, arguments)
         self.schedule(
             pending,
             .job { done in
-                let blocked = BlockedClient(command, arguments, names, seconds: seconds, self.service) { reply in
+                let blocked = BlockedClient(call, names, seconds: seconds, self.service) { reply in
                     (self.blocked, self.isHeldUp) = (nil, false)
                     if reply == nil {
                         pending.isSilent = true

@@ -48,6 +48,7 @@ extension Client {
     ) {
         guard let command = self.admit(access, operation, bytes: bytes, values: values) else { return }
         self.schedule(command, .job(job))
+        if command.start != nil { command.call = self.dispatched.map(self.call) }
     }
 
     /// The same for a plain `GET` or `SET`.
@@ -58,7 +59,9 @@ extension Client {
             return
         }
         if isWrite, arguments.count == 3 { command.written = arguments[2] }
-        guard let written = self.schedule(command, .plain(request, row, arguments))?.written, !isWrite else { return }
+        let blocker = self.schedule(command, .plain(request, row, arguments))
+        if command.start != nil { command.call = self.call(row, arguments) }
+        guard let written = blocker?.written, !isWrite, command.stages == nil else { return }
         // It shows what that `SET` writes, and so nothing has to wait for it.
         self.pipeline.touch(command, .none)
         (command.readsEarlierWrite, command.replyBytes, command.values) = (true, written.readableBytes, 0)
@@ -124,6 +127,11 @@ extension Client {
         guard command.start != nil else { return }
         if let next = self.pipeline.blocker(of: command) { return next.followers.append(command) }
         command.startedAt = self.service.host.instant
+        if let refusal = command.call.take()?.refusal {
+            // Not from within, or the refusals of a whole pipeline would nest.
+            command.start = nil
+            return self.service.host.goOnLater { self.complete(command, refusal) }
+        }
         if let start = command.start.take() { self.start(command, start) }
     }
 
@@ -138,7 +146,7 @@ extension Client {
         host.record(
             command.operation, response, isError: reply.isError, bytes: command.request.bytes,
             took: host.instant.since(command.startedAt))
-        (command.request.bytes, command.start) = (0, nil)
+        (command.request.bytes, command.start, command.call) = (0, nil, nil)
         let written = command.written.take()
         if command === self.pipeline.first {
             self.send(reply, of: command)

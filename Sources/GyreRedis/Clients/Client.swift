@@ -20,8 +20,15 @@ package final class Client {
     package let requests: Account
     /// For commands that wait for `EXEC`, and watched keys.
     private var queued: Reservation
+    /// Calls off the end of a large transaction that is left open.
+    private var cancelExpiry: (() -> Void)?
     /// Bytes of replies that are known and wait for an earlier one.
-    package internal(set) var heldBytes = 0
+    package internal(set) var heldBytes = 0 {
+        didSet { self.held.bytes = self.heldBytes > Reservation.freeBytes ? self.heldBytes : 0 }
+    }
+    private var held: Reservation
+    /// Bytes of replies that its connection keeps, as far as they count in the memory.
+    package var unreadBytes = 0
     /// Values that are likely to be in the replies that are waited for.
     package internal(set) var expectedValues = 0 {
         didSet {
@@ -38,6 +45,8 @@ package final class Client {
     package private(set) var last: (command: Command?, at: Instant)
     /// What followed its last command, if that takes subcommands.
     private var subcommand: String?
+    /// The command that is being begun.
+    private(set) var dispatched: (Command, Arguments)?
     /// The `EXEC` whose commands are being entered, where each runs by itself.
     var filling: ExecStages?
     /// Commands that are not over and are done though the client is gone.
@@ -55,6 +64,7 @@ package final class Client {
         self.state = ClientState(number: number, client: service.clientNumber)
         self.requests = Account(most: .max, of: service.requests)
         self.queued = Reservation(in: self.requests)
+        self.held = Reservation(in: service.memory)
     }
 
     var isConnected: Bool { self.connection != nil }
@@ -126,8 +136,15 @@ package final class Client {
         self.heldBytes += Reply.overloaded.bytesExpected
     }
 
-    /// Counts what waits for `EXEC`, and the watched keys.
-    func chargeQueue() { self.queued.bytes = (self.state.queue?.keptBytes ?? 0) + (self.state.watch?.keptBytes ?? 0) }
+    /// Counts what waits for `EXEC`, and the watched keys. Much of that is kept for a while only.
+    func chargeQueue() {
+        self.queued.bytes = (self.state.queue?.keptBytes ?? 0) + (self.state.watch?.keptBytes ?? 0)
+        guard self.queued.bytes > Reservation.freeBytes else { return self.cancelExpiry.take()?() ?? () }
+        guard self.cancelExpiry == nil else { return }
+        self.cancelExpiry = self.service.host.schedule(after: QueuedCommands.openMost) { [weak self] in
+            self?.expireTransaction()
+        }
+    }
 
     private static func unknown(_ arguments: Arguments) -> ReplyError {
         let shown = (1..<max(1, min(arguments.count, 20))).map { "'\(arguments.shown($0, 128))' " }
@@ -137,6 +154,8 @@ package final class Client {
 
     /// Begins a command whose arity is right, by the kind of its handler.
     func dispatch(_ command: Command, _ arguments: Arguments) throws {
+        self.dispatched = (command, arguments)
+        defer { self.dispatched = nil }
         switch command.handler {
         case .data: try self.dispatchData(command, arguments)
         case .client(let run): if let reply = try run(arguments, self) { self.reply(self.bounded(reply)) }
@@ -157,9 +176,12 @@ package final class Client {
             let script = try Script(
                 arguments, isHash: isHash, isReadOnly: command.flags.contains(.readOnly), self.state)
             self.enter(
-                Batch([.script(script)], isReadOnly: script.isReadOnly, self.service), isExec: false,
+                Batch(
+                    [.script(script)], [self.call(command, arguments)], of: self.user, isReadOnly: script.isReadOnly,
+                    self.service), isExec: false,
                 bytes: arguments.keptBytes)
         case .publish:
+            try Channel.check(arguments[1])
             let (service, arguments) = (self.service, arguments)
             func publish() -> Reply {
                 defer { service.publish(arguments[2], on: arguments[1]) }
@@ -222,9 +244,7 @@ package final class Client {
     }
 
     /// The reply of a command that has changed nothing, if there is memory for it.
-    private func bounded(_ reply: Reply) -> Reply {
-        self.service.memory.hasRoom(for: reply.bytesExpected) ? reply : .overloaded
-    }
+    private func bounded(_ reply: Reply) -> Reply { self.service.memory.refusal(ofReply: reply.bytesExpected) ?? reply }
 
     // MARK: - The end
 

@@ -16,7 +16,7 @@ final class CommandWork: Work {
     private let memory: any Memory
     private let done: (Outcome) -> Void
     private var reply = Reply.null
-    /// For a long reply, until the write is done.
+    /// For a long reply, until it is handed over.
     private var reservation: Reservation?
 
     private init(
@@ -50,10 +50,10 @@ final class CommandWork: Work {
         self.reply = self.command.apply(self.arguments, on: self.names, in: &transaction)
         if isRead || value > Reservation.freeBytes {
             let bytes = self.reply.bytesExpected
-            if !self.memory.hasRoom(for: bytes), isRead || before != nil {
-                self.reply = .overloaded
+            if let refusal = self.memory.refusal(ofReply: bytes), isRead || before != nil {
+                self.reply = refusal
                 if let before { transaction = before }
-            } else if !isRead {
+            } else if !isRead || bytes > Reservation.freeBytes {
                 self.reservation = Reservation(bytes, in: self.memory)
             }
         }

@@ -64,9 +64,11 @@ final class ExecStages {
     /// A command of the current stage is over.
     func noteEnd() { self.running -= 1 }
 
-    /// The commands of the next stage, when the current one is over.
-    func next() -> [PendingCommand]? {
-        guard self.running == 0, !self.hasBegunAll else { return nil }
+    /// Whether the current stage is over, and another one follows.
+    var isNextDue: Bool { self.running == 0 && !self.hasBegunAll }
+
+    /// The commands of the stage that is due.
+    func next() -> [PendingCommand] {
         self.current += 1
         self.running = self.stages[self.current].count
         return self.stages[self.current].takeAll()

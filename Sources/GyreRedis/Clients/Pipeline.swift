@@ -74,6 +74,8 @@ final class PendingCommand {
     var startedAt: Instant
     /// Nil once it has begun.
     var start: Start?
+    /// What its user must still be allowed when it has waited; nil where its job asks by itself.
+    var call: Call?
     /// Commands that wait until this one is over.
     var followers: [PendingCommand] = []
     /// What a plain `SET` writes, for reads that come behind it.

@@ -9,7 +9,8 @@ final class SplitExec {
     /// A part for which the node has no room is tried again after this pause, so many times.
     private static let (pause, triesMax) = (TimeSpan.milliseconds(50), 200)
 
-    private let parts: [Batch.Part]
+    private let whole: Batch
+    private var parts: [Batch.Part] { self.whole.parts }
     private let service: RedisService
     private let done: (Result<[Reply], Batch.Refusal>) -> Void
     private var replies: [Reply] = []
@@ -18,10 +19,10 @@ final class SplitExec {
     private var tries = 0
 
     private init(
-        _ parts: [Batch.Part], _ service: RedisService, _ done: @escaping (Result<[Reply], Batch.Refusal>) -> Void
+        _ whole: Batch, _ service: RedisService, _ done: @escaping (Result<[Reply], Batch.Refusal>) -> Void
     ) {
-        (self.parts, self.service, self.done) = (parts, service, done)
-        self.size = min(Self.commandsMax, parts.count / 2)
+        (self.whole, self.service, self.done) = (whole, service, done)
+        self.size = min(Self.commandsMax, whole.parts.count / 2)
         self.reservation = Reservation(in: service.memory)
     }
 
@@ -33,28 +34,32 @@ final class SplitExec {
             else { return done(result) }
             service.host.count(.split)
             service.outliving += 1
-            SplitExec(batch.parts, service, done).runNext()
+            SplitExec(batch, service, done).runNext()
         }
     }
 
     private func runNext() {
         let parts = Array(self.parts[self.replies.count...].prefix(self.size))
         guard !parts.isEmpty else { return self.end(.success(self.replies)) }
-        Batch(parts, self.service).run { result in
+        let calls = Array(self.whole.calls[self.replies.count...].prefix(self.size))
+        let batch = Batch(parts, calls, of: self.whole.user, self.service)
+        batch.earlierReplyBytes = self.reservation.bytes
+        batch.run { result in
             switch result {
             case .success(let replies):
                 self.replies += replies
                 self.reservation.bytes += replies.reduce(0) { $0 + $1.bytesExpected }
                 self.tries = 0
             case .failure(let refusal) where refusal.cause == .tooLarge && parts.count > 1: self.size = parts.count / 2
-            case .failure(let refusal) where refusal.cause == .failed(.overloaded) && self.tries < Self.triesMax:
+            case .failure(let refusal) where refusal.reply == .overloaded && self.tries < Self.triesMax:
                 self.tries += 1
             case .failure(let refusal):
                 guard !self.replies.isEmpty else { return self.end(result) }
                 self.replies += Array(repeating: refusal.reply, count: parts.count)
                 self.replies += Array(repeating: .earlierWriteFailed, count: self.parts.count - self.replies.count)
             }
-            self.service.host.schedule(after: self.tries == 0 ? .zero : Self.pause, self.runNext)
+            guard self.tries > 0 else { return self.service.host.goOnLater(self.runNext) }
+            self.service.host.schedule(after: Self.pause, self.runNext)
         }
     }
 

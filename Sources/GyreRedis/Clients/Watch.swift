@@ -11,6 +11,8 @@ final class Watch {
     fileprivate var versions: [ObjectName: KeyVersion] = [:]
     /// Whether a `WATCH` was refused, or a key is known to have changed. `EXEC` must not run then.
     var isBroken = false
+    /// Whether it stands for one that was let go, since it was open for too long.
+    var isExpired = false
     /// What it takes in memory.
     private(set) var keptBytes = 0
 
@@ -25,14 +27,15 @@ final class Watch {
     func add(_ keys: [ByteBuffer], in bucket: ByteBuffer) throws -> [ObjectName] {
         let wasBroken = self.isBroken
         self.isBroken = true
-        let new = Set(try keys.map { try Database.name(bucket, $0) }).subtracting(self.names).sorted()
+        let new = Set(try keys.map { try Database.name(bucket, $0) }.filter { !self.names.contains($0) })
         guard self.names.count + new.count <= TransactionLimits.keysMax else {
             throw ReplyError("ERR at most \(TransactionLimits.keysMax) keys can be watched")
         }
-        self.names.formUnion(new)
+        let kept = new.sorted().map(\.copied)
+        self.names.formUnion(kept)
         self.keptBytes += new.reduce(0) { $0 + $1.key.readableBytes + Reservation.itemBytes }
         self.isBroken = wasBroken
-        return new
+        return kept
     }
 
     /// `WATCH` or a later read has found these keys. All must find the same: reads of a pipeline run side by side, and reads without a lock may go

@@ -43,12 +43,12 @@ enum Bits {
         let places = Range(from: from, to: to, inStringOf: isInBits ? bytes.count * 8 : bytes.count)
         let range = isInBits ? places : places.lowerBound * 8..<places.upperBound * 8
         guard !range.isEmpty else { return .integer(0) }
-        var sum = 0
-        for index in range.lowerBound / 8...(range.upperBound - 1) / 8 {
-            var byte = bytes[bytes.startIndex + index]
-            if index == range.lowerBound / 8 { byte &= 0xFF >> (range.lowerBound % 8) }
-            if index == (range.upperBound - 1) / 8 { byte &= 0xFF << (7 - (range.upperBound - 1) % 8) }
-            sum += byte.nonzeroBitCount
+        let (first, last) = (range.lowerBound / 8, (range.upperBound - 1) / 8)
+        let sum = bytes.withUnsafeBytes { bytes in
+            let before = bytes[first] & ~(0xFF >> (range.lowerBound % 8))
+            let behind = bytes[last] & ~(0xFF << (7 - (range.upperBound - 1) % 8))
+            return bytes[first...last].reduce(0) { $0 + $1.nonzeroBitCount } - before.nonzeroBitCount
+                - behind.nonzeroBitCount
         }
         return .count(sum)
     }

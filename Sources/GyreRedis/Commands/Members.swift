@@ -40,10 +40,13 @@ enum Members {
         let (all, now) = (try transaction.key.collection(kind), transaction.key.now)
         let length = all.count(at: now)
         guard length > 0 else { return [] }
+        guard count >= -Int64(Self.drawnMax) else {
+            throw ReplyError(limit: "TOOLARGE at most \(Self.drawnMax) members are drawn with a negative count")
+        }
         let living = length == all.count(at: 0) ? nil : all.pairs(at: now)
         // A shuffle that stops early, with only the places noted that it has moved.
         var moved: [Int: Int] = [:]
-        return (0..<Int(min(count.magnitude, UInt64(count < 0 ? Self.drawnMax : length)))).map { drawn in
+        return (0..<(count < 0 ? Int(-count) : min(Int(count), length))).map { drawn in
             let first = count < 0 ? 0 : drawn
             var place = first + Int(transaction.random.below(UInt64(length - first)))
             if count > 1 { place = moved.updateValue(moved[first] ?? first, forKey: place) ?? place }
@@ -80,12 +83,20 @@ enum Members {
                 }
             }
             var found: [Reply] = []
+            // An ordinary pattern takes a step or two for each byte, in a collection of any size.
+            var (steps, isTold) = (GlobPattern.stepsMax + 2 * transaction.key.bytes, true)
             try transaction.key.collection(kind).forEach(at: transaction.key.now) { key, value in
-                guard cursor == 0, pattern?.matches(key) ?? true else { return cursor == 0 }
+                guard cursor == 0 else { return false }
+                if let pattern {
+                    let isMatch = pattern.matches(key, within: &steps)
+                    isTold = isMatch != nil
+                    guard isMatch == true else { return isTold }
+                }
                 found.append(.bulk(key))
                 if hasValues { found.append(kind == .sorted ? .text((Double(text: value) ?? 0).text) : .bulk(value)) }
                 return true
             }
+            guard isTold else { throw GlobPattern.tooCostly }
             return .array([.text("0"), .array(found)])
         }
     }

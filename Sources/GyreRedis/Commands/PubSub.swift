@@ -1,3 +1,4 @@
+import GyreCausality
 import GyreData
 import NIOCore
 
@@ -12,11 +13,17 @@ enum PubSub {
         .client("unsubscribe", arity: -1, Self.flags) { $1.unsubscribe($0, isPattern: false) },
         .client("punsubscribe", arity: -1, Self.flags) { $1.unsubscribe($0, isPattern: true) },
         .client("pubsub", arity: -2, .container) { arguments, client in
-            let all = client.service.subscriptions
+            let (all, rights) = (client.service.subscriptions, client.user.rights())
+            func hears(_ channel: ByteBuffer) -> Bool { rights?.hears(ByteBuffer(), on: channel) ?? true }
             switch (arguments.keyword(1), arguments.count) {
-            case ("CHANNELS", 2): return .bulks(all.channelNames)
-            case ("CHANNELS", 3): return .bulks(all.channelNames.filter(try GlobPattern(arguments[2]).matches))
-            case ("NUMSUB", _): return .array(arguments.from(2).flatMap { [.bulk($0), .count(all.count(of: $0))] })
+            case ("CHANNELS", 2...3):
+                let names = all.channelNames.filter(hears)
+                guard let found = arguments.count == 2 ? names : try GlobPattern(arguments[2]).filter(names) else {
+                    throw GlobPattern.tooCostly
+                }
+                return .bulks(found)
+            case ("NUMSUB", _):
+                return .array(arguments.from(2).flatMap { [.bulk($0), .count(hears($0) ? all.count(of: $0) : 0)] })
             case ("NUMPAT", 2): return .count(all.patternCount)
             default: throw ReplyError.subcommand(arguments)
             }
@@ -53,9 +60,18 @@ extension Client {
     }
 
     fileprivate func subscribe(_ arguments: Arguments, isPattern: Bool) throws -> Reply? {
-        if isPattern { for name in arguments.from(1) { _ = try GlobPattern(name) } }
+        let names = arguments.from(1)
+        for name in names { if isPattern { try GlobPattern.check(name) } else { try Channel.check(name) } }
         let subscriber = self.subscriber ?? Subscriber(self.service.memory)
         self.subscriber = subscriber
+        let new = Set(
+            names.lazy.map { Subscription(name: $0, isPattern: isPattern) }.filter {
+                !subscriber.subscriptions.contains($0)
+            })
+        guard subscriber.subscriptions.count + new.count <= Subscriber.countMax else {
+            return .error("ERR at most \(Subscriber.countMax) channels and patterns")
+        }
+        guard subscriber.reservation.grow(by: new.reduce(0) { $0 + $1.bytes }) else { return .overloaded }
         subscriber.holds += 1
         defer {
             self.service.subscriptions.sendChanges()
@@ -63,12 +79,7 @@ extension Client {
         }
         for name in arguments.copied.from(1) {
             let subscription = Subscription(name: name, isPattern: isPattern)
-            if !subscriber.subscriptions.contains(subscription) {
-                guard subscriber.subscriptions.count < Subscriber.countMax else {
-                    return .error("ERR at most \(Subscriber.countMax) channels and patterns")
-                }
-                guard subscriber.reservation.grow(by: subscription.bytes) else { return .overloaded }
-                subscriber.subscriptions.insert(subscription)
+            if subscriber.subscriptions.insert(subscription).inserted {
                 self.service.subscriptions.set(self, subscription, isSubscribed: true)
             }
             self.confirm(arguments, name)
@@ -81,7 +92,7 @@ extension Client {
         let own = (self.subscriber?.subscriptions ?? []).lazy.filter { $0.isPattern == isPattern }.map(\.name)
         let names =
             arguments.count > 1
-            ? arguments.from(1) : own.sorted { $0.readableBytesView.lexicographicallyPrecedes($1.readableBytesView) }
+            ? arguments.from(1) : own.sorted { Collection.order($0, $1) < 0 }
         for name in names {
             self.end(Subscription(name: name, isPattern: isPattern))
             self.confirm(arguments, name)
@@ -94,7 +105,7 @@ extension Client {
     /// The connection has ended, or begins anew.
     func unsubscribeFromAll() {
         guard let subscriber = self.subscriber else { return }
-        for subscription in subscriber.subscriptions.sorted(by: { $0.digest(count: 1) < $1.digest(count: 1) }) {
+        for subscription in subscriber.subscriptions.ordered {
             self.end(subscription)
         }
         (subscriber.held, subscriber.heldBytes.bytes) = ([], 0)

@@ -76,7 +76,9 @@ enum Sets {
         -> [ByteBuffer]
     {
         var result: Set<ByteBuffer> = []
-        for key in first..<transaction.count {
+        // A key that is named again changes nothing, unless it is the first one of a difference.
+        var seen: Set<ObjectName> = []
+        for key in first..<transaction.count where key == first || seen.insert(transaction[key].name).inserted {
             let members = Set(try transaction[key].pairs(.set).map(\.key))
             if key == first { result = members } else { operation(&result, members) }
         }

@@ -85,6 +85,14 @@ enum SortedSetAlgebra {
     private static func combine(_ operation: Operation, _ options: Options, in transaction: inout Transaction) throws
         -> [Scored]
     {
+        // A key counts each time that it is named, so it is gone through as often.
+        var (seen, repeatedBytes) = (Set<ObjectName>(), 0)
+        for key in transaction.count - options.weights.count..<transaction.count
+        where !seen.insert(transaction[key].name).inserted { repeatedBytes += transaction[key].bytes }
+        guard repeatedBytes <= Collection.bytesMax else {
+            throw ReplyError(
+                limit: "TOOLARGE keys that are named again have at most \(Collection.bytesMax >> 20) MiB together")
+        }
         var result: [ByteBuffer: Double] = [:]
         for (number, weight) in options.weights.enumerated() {
             let key = transaction.count - options.weights.count + number

@@ -44,13 +44,17 @@ enum Transactions {
             let watch = client.state.watch.take()
             // What has waited for `EXEC` counts for its commands from now on.
             client.chargeQueue()
+            guard watch?.isExpired != true else {
+                throw ReplyError("EXECABORT Transaction discarded because it held over 64 KiB for more than 60 s.")
+            }
             guard !queue.isBroken else {
                 throw ReplyError("EXECABORT Transaction discarded because of previous errors.")
             }
+            if let refusal = queue.commands.refusal { return refusal }
             if let batch = try client.isolate(queue.commands, watch) {
                 client.enter(batch, isExec: true, bytes: queue.keptBytes + (watch?.keptBytes ?? 0))
             } else {
-                client.runEach(queue.commands)
+                client.runEach(queue.commands, bytes: queue.keptBytes)
             }
             return nil
         },
@@ -61,8 +65,10 @@ enum Transactions {
 package struct QueuedCommands {
     fileprivate static let countMax = 65_536
     fileprivate static let bytesMax = 64 << 20
+    /// How long they and the watched keys are kept once they take more than `Reservation.freeBytes`.
+    static let openMost = TimeSpan.seconds(60)
 
-    fileprivate var commands: [(command: Command, arguments: Arguments)] = []
+    fileprivate var commands: [Call] = []
     fileprivate var bytes = 0
     /// What they take in memory.
     private(set) var keptBytes = 0
@@ -74,13 +80,16 @@ package struct QueuedCommands {
     /// How many there are.
     package var count: Int { self.commands.count }
 
-    fileprivate mutating func append(_ command: Command, _ arguments: Arguments) throws(ReplyError) {
+    fileprivate mutating func append(_ call: Call) throws(ReplyError) {
+        let (command, arguments) = (call.command, call.arguments)
         guard self.count < Self.countMax, self.bytes + arguments.bytes <= Self.bytesMax else {
             throw ReplyError("TOOLARGE a transaction has at most \(Self.countMax) commands and 64 MiB")
         }
-        if let database = command.selects(arguments) { self.bucket = Database.buckets[database] }
+        let database = self.bucket ?? call.database
+        if let next = command.selects(arguments) { self.bucket = Database.buckets[next] }
         guard !self.isBroken else { return }
-        self.commands.append((command, arguments.copied))
+        self.commands.append(
+            Call(command: command, arguments: arguments.copied, database: database, user: call.user))
         self.bytes += arguments.bytes
         self.keptBytes += arguments.keptBytes
     }
@@ -109,21 +118,31 @@ extension Client {
         guard self.state.watch == nil || !command.flags(for: arguments).contains(.notIsolated) else {
             throw ReplyError("ERR \(command.name.uppercased()) cannot be isolated, so it is not allowed after WATCH")
         }
-        try self.state.queue?.append(command, arguments)
+        let call = self.call(command, arguments)
+        try self.state.queue?.append(call)
         self.reply(.simple("QUEUED"))
+    }
+
+    /// Lets go of what it has queued and watched. The watch that is left in its place makes `EXEC` fail.
+    func expireTransaction() {
+        self.state.queue?.isBroken = true
+        self.state.watch = nil
+        self.watch.isExpired = true
+        self.chargeQueue()
     }
 
     // MARK: - In isolation
 
     /// The commands as one transaction; nil where each runs by itself, which is never so with a watch.
-    fileprivate func isolate(_ commands: [(command: Command, arguments: Arguments)], _ watch: Watch?) throws -> Batch? {
+    fileprivate func isolate(_ commands: [Call], _ watch: Watch?) throws -> Batch? {
         guard !commands.contains(where: { $0.command.flags(for: $0.arguments).contains(.notIsolated) }) else {
             precondition(watch == nil, "a command that cannot be isolated was queued after WATCH")
             if commands.count > 1 { self.service.host.count(.notAtomic) }
             return nil
         }
         var state = self.state
-        let parts = commands.map { command, arguments -> Batch.Part in
+        let parts = commands.map { call -> Batch.Part in
+            let (command, arguments) = (call.command, call.arguments)
             if let database = command.selects(arguments) { state.select(database) }
             do {
                 switch command.handler {
@@ -131,12 +150,14 @@ extension Client {
                 case .script(let isHash):
                     return .script(
                         try Script(arguments, isHash: isHash, isReadOnly: command.flags.contains(.readOnly), state))
-                case .publish: return .publish(arguments)
+                case .publish:
+                    try Channel.check(arguments[1])
+                    return .publish(arguments)
                 case .client, .server: return .later(command, arguments)
                 }
             } catch { return .refused(Reply(thrown: error)) }
         }
-        let batch = Batch(parts, watch: watch, self.service)
+        let batch = Batch(parts, commands, of: self.user, watch: watch, self.service)
         guard watch == nil else {
             guard batch.names.count > TransactionLimits.keysMax else { return batch }
             throw ReplyError("EXECABORT a transaction after WATCH locks at most \(TransactionLimits.keysMax) keys")
@@ -165,75 +186,118 @@ extension Client {
             pending,
             .job { done in
                 SplitExec.run(batch, self.service) { result in
+                    func end() {
+                        guard hasLater else { return }
+                        if holdsMessages { self.releaseMessagesBehindReplies() }
+                        self.isHeldUp = false
+                        self.connection?.wake()
+                    }
                     switch result {
                     case .failure(let refusal): done(refusal.reply)
                     case .success(let replies) where hasLater && self.isConnected:
                         done(.header(replies.count))
-                        self.reply(to: batch.parts, replies)
+                        return self.reply(to: batch, replies, bytes: bytes, then: end)
                     case .success(let replies): done(isExec ? .array(replies) : replies[0])
                     }
-                    guard hasLater else { return }
-                    if holdsMessages { self.releaseMessagesBehindReplies() }
-                    self.isHeldUp = false
-                    self.connection?.wake()
+                    end()
                 }
             })
     }
 
     /// Replies to the commands of an isolated `EXEC`, and runs those that were left for afterwards.
-    private func reply(to parts: [Batch.Part], _ replies: [Reply]) {
-        for (part, reply) in zip(parts, replies) {
-            if case .later(let command, let arguments) = part {
-                self.dispatchQueued(command, arguments)
+    private func reply(to batch: Batch, _ replies: [Reply], bytes: Int, then: @escaping () -> Void) {
+        self.walk(replies.indices, keeping: replies.reduce(bytes) { $0 + $1.bytesExpected }, then: then) { place in
+            if case .later = batch.parts[place] {
+                self.dispatchQueued(batch.calls[place])
             } else if self.pipeline.isEmpty {
-                self.reply(reply)
+                self.reply(replies[place])
             } else {
-                self.append(reply)
+                self.append(replies[place])
             }
         }
     }
 
-    private func dispatchQueued(_ command: Command, _ arguments: Arguments) {
-        do { try self.dispatch(command, arguments) } catch { self.reply(Reply(thrown: error)) }
+    private func dispatchQueued(_ call: Call) {
+        if let refusal = call.refusal {
+            self.filling?.hasFailed = true
+            return self.reply(refusal)
+        }
+        do { try self.dispatch(call.command, call.arguments) } catch { self.reply(Reply(thrown: error)) }
+    }
+
+    // MARK: - In steps
+
+    /// Whether it has left more replies unread than there is memory left. It is disconnected if it reads none.
+    private var isBehind: Bool { self.isConnected && self.unreadBytes > self.service.memory.left }
+
+    /// Goes on when others have been served, and the client is not behind. So many bytes count in the memory until then.
+    private func pause(keeping bytes: Int = 0, then: @escaping () -> Void) {
+        let service = self.service
+        func look() {
+            service.memory.count(-bytes)
+            guard !self.isBehind else {
+                service.memory.count(bytes)
+                service.host.schedule(after: .milliseconds(10), look)
+                return
+            }
+            service.outliving -= 1
+            then()
+        }
+        service.outliving += 1
+        service.memory.count(bytes)
+        service.host.goOnLater(look)
+    }
+
+    /// Does a step for each command of an `EXEC`, with pauses where that takes long or its replies pile up.
+    private func walk(
+        _ places: Range<Int>, keeping bytes: Int, then: @escaping () -> Void, step: @escaping (Int) -> Void
+    ) {
+        for place in places {
+            step(place)
+            let rest = place + 1..<places.upperBound
+            guard !rest.isEmpty, self.isBehind || self.service.host.isTurnOver else { continue }
+            return self.pause(keeping: bytes) { self.walk(rest, keeping: bytes, then: then, step: step) }
+        }
+        then()
     }
 
     // MARK: - Each by itself
 
     /// Begins the commands of an `EXEC` that is not isolated, and replies to them together.
-    fileprivate func runEach(_ commands: [(command: Command, arguments: Arguments)]) {
+    fileprivate func runEach(_ commands: [Call], bytes: Int) {
         let (stages, holdsMessages) = (ExecStages(), self.holdMessages())
         self.reply(.header(commands.count))
-        self.filling = stages
-        for (command, arguments) in commands {
-            stages.feedsConsumers = command.flags.contains(.feedsConsumers)
-            self.dispatchQueued(command, arguments)
-        }
-        (self.filling, stages.isBusy) = (nil, false)
-        if holdsMessages { self.releaseMessagesBehindReplies() }
-        self.advance(stages)
         // A later command must not overtake one that waits for its stage.
-        if !stages.hasBegunAll { self.isHeldUp = true }
+        (self.filling, self.isHeldUp) = (stages, true)
+        self.walk(commands.indices, keeping: bytes) {
+            self.filling = nil
+            if holdsMessages { self.releaseMessagesBehindReplies() }
+            self.advance(stages)
+        } step: { place in
+            stages.feedsConsumers = commands[place].command.flags.contains(.feedsConsumers)
+            self.dispatchQueued(commands[place])
+        }
     }
 
     /// A command of such an `EXEC` is over.
     func noteEnd(of command: PendingCommand, _ reply: Reply, in stages: ExecStages) {
         if command.access.isWrite, reply.isFailure { stages.hasFailed = true }
         stages.noteEnd()
-        guard !stages.isBusy, !stages.hasBegunAll else { return }
-        self.advance(stages)
-        guard stages.hasBegunAll else { return }
-        self.isHeldUp = false
-        self.connection?.wake()
+        if !stages.isBusy, stages.isNextDue { self.advance(stages) }
     }
 
     private func advance(_ stages: ExecStages) {
         stages.isBusy = true
-        defer { stages.isBusy = false }
-        while let commands = stages.next() {
+        while stages.isNextDue {
+            guard !self.isBehind else { return self.pause { self.advance(stages) } }
             let hasFailed = stages.hasFailed
-            for command in commands {
+            for command in stages.next() {
                 if hasFailed { self.complete(command, .earlierWriteFailed) } else { self.resume(command) }
             }
         }
+        stages.isBusy = false
+        guard stages.hasBegunAll else { return }
+        self.isHeldUp = false
+        self.connection?.wake()
     }
 }

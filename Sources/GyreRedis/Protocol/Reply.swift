@@ -99,6 +99,13 @@ package enum Reply: Equatable, Sendable {
     }
 }
 
+extension Memory {
+    /// Why a reply of so many bytes is not kept for its client; nil if it is.
+    func refusal(ofReply bytes: Int) -> Reply? {
+        bytes > Reply.bytesMax ? .tooLong : self.hasRoom(for: bytes) ? nil : .overloaded
+    }
+}
+
 /// A command that cannot be carried out as it stands.
 package struct ReplyError: Error, Sendable {
     /// Begins with a code, which is `ERR` for most.
@@ -136,6 +143,11 @@ package struct ReplyError: Error, Sendable {
 extension Reply {
     /// Nothing was done, since the node has no room for it.
     package static let overloaded = Reply(Failure.overloaded)
+
+    /// The most bytes of one reply, however much memory there is: it is encoded in one buffer.
+    package static let bytesMax = 512 << 20
+    /// That in place of a longer one.
+    static let tooLong = Reply.error("TOOLARGE a reply has at most \(Self.bytesMax >> 20) MiB; nothing was changed")
 
     /// What a handler has thrown.
     package init(thrown error: any Error) {

@@ -1,6 +1,18 @@
 import GyreBase
+import GyreCausality
 import GyreData
 import NIOCore
+
+/// The names that messages are published under.
+enum Channel {
+    /// The longest one; each is matched against all patterns.
+    private static let bytesMax = 64 << 10
+
+    static func check(_ name: ByteBuffer) throws(ReplyError) {
+        guard name.readableBytes > Self.bytesMax else { return }
+        throw ReplyError(limit: "ERR a channel has at most \(Self.bytesMax) bytes, not \(name.readableBytes)")
+    }
+}
 
 /// A channel or a pattern that a client has subscribed to.
 struct Subscription: Hashable {
@@ -8,12 +20,20 @@ struct Subscription: Hashable {
     let isPattern: Bool
 
     /// About what it takes to keep it.
-    var bytes: Int { self.name.readableBytes + 4 * Reservation.itemBytes }
+    var bytes: Int {
+        self.name.readableBytes + 4 * Reservation.itemBytes
+            + (self.isPattern ? GlobPattern.keptBytes(of: self.name) : 0)
+    }
 
     /// The share of so many subscribers in the digest of a node.
     func digest(count: Int) -> UInt64 {
         count == 0 ? 0 : StableHash.xxh3(self.name, seed: UInt64(count) << 1 | (self.isPattern ? 1 : 0))
     }
+}
+
+extension Sequence<Subscription> {
+    /// In an order that is the same in every run.
+    var ordered: [Subscription] { self.map { ($0.digest(count: 1), $0) }.sorted { $0.0 < $1.0 }.map(\.1) }
 }
 
 /// Who has subscribed to what: the clients of this node, and how many there are on others. A message is kept for nobody.
@@ -56,6 +76,8 @@ final class Subscriptions {
     /// The counts of a node that has said nothing for so long are forgotten; as often a node is asked for its counts at most.
     private static let silenceMost = TimeSpan.seconds(3)
     private static let messageBytesMax = 32 << 10
+    /// What it takes to look at a pattern and to hand a client a message, in steps of matching.
+    private static let (lookSteps, pushSteps) = (16, 128)
 
     private unowned let service: RedisService
     private var channels: [ByteBuffer: Entry] = [:]
@@ -65,8 +87,17 @@ final class Subscriptions {
     private var digest: UInt64 = 0
     /// Those of this node that others do not know yet.
     private var unsent: [Subscription] = []
+    /// The steps that deliveries have taken in one event.
+    private var spent = (at: Instant.start, steps: 0)
+    /// Messages for which that event had no steps left, and those behind them.
+    private var backlog = CircularBuffer<(message: ByteBuffer, channel: ByteBuffer)>()
+    private var backlogBytes: Reservation
+    private var isBacklogDue = false
 
-    init(_ service: RedisService) { self.service = service }
+    init(_ service: RedisService) {
+        self.service = service
+        self.backlogBytes = Reservation(in: service.memory)
+    }
 
     var isEmpty: Bool { self.channels.isEmpty && self.patterns.isEmpty }
 
@@ -99,32 +130,106 @@ final class Subscriptions {
         self.service.notifications.note(subscription, isSubscribed: isSubscribed)
     }
 
-    /// Hands a message to the subscribers of this node.
+    /// Hands a message to the subscribers of this node: at once, unless many messages meet many patterns or subscribers.
     func deliver(_ message: ByteBuffer, on channel: ByteBuffer) {
-        for client in (self.channels[channel]?.clients ?? [:]).values {
-            client.push([.text("message"), .bulk(channel), .bulk(message)])
+        guard !self.isEmpty else { return }
+        guard !self.backlog.isEmpty || !self.hasStepsLeft else { return self.push(message, on: channel) }
+        // Without memory the oldest go out now.
+        while !self.backlogBytes.grow(by: Self.bytes(message, channel)) {
+            guard !self.backlog.isEmpty else { return self.push(message, on: channel) }
+            self.pushOldest()
         }
-        for (name, entry) in self.patterns where !entry.clients.isEmpty && entry.pattern?.matches(channel) ?? false {
-            for client in entry.clients.values {
-                client.push([.text("pmessage"), .bulk(name), .bulk(channel), .bulk(message)])
+        self.backlog.append((message, channel))
+        self.deliverLater()
+    }
+
+    private var hasStepsLeft: Bool {
+        self.spent.at != self.service.host.instant || self.spent.steps < GlobPattern.stepsMax
+    }
+
+    private static func bytes(_ message: ByteBuffer, _ channel: ByteBuffer) -> Int {
+        message.readableBytes + channel.readableBytes + Reservation.itemBytes
+    }
+
+    private func deliverLater() {
+        guard !self.backlog.isEmpty, !self.isBacklogDue else { return }
+        self.isBacklogDue = true
+        self.service.host.goOnLater {
+            while !self.backlog.isEmpty, self.hasStepsLeft { self.pushOldest() }
+            self.isBacklogDue = false
+            self.deliverLater()
+        }
+    }
+
+    private func pushOldest() {
+        let (message, channel) = self.backlog.removeFirst()
+        self.backlogBytes.bytes -= Self.bytes(message, channel)
+        self.push(message, on: channel)
+    }
+
+    private func push(_ message: ByteBuffer, on channel: ByteBuffer) {
+        let (found, now) = (self.patterns(matching: channel), self.service.host.instant)
+        self.spent = (now, (self.spent.at == now ? self.spent.steps : 0) + found.steps)
+        func push(_ head: [Reply], to entry: Entry?) {
+            for client in (entry?.clients ?? [:]).values {
+                self.spent.steps += Self.pushSteps
+                guard client.user.rights()?.hears(message, on: channel) ?? true else { continue }
+                client.push(head + [.bulk(channel), .bulk(message)])
             }
         }
+        if let entry = self.channels[channel] { push([.text("message")], to: entry) }
+        for (name, entry) in found.matching { push([.text("pmessage"), .bulk(name)], to: entry) }
+        // A subscriber must not miss a message and go on.
+        for entry in found.untold {
+            for (_, client) in entry.clients.sorted(by: { $0.key < $1.key }) {
+                self.service.host.warn("subscriber's connection closed", reason: "its patterns take too long to match")
+                client.unsubscribeFromAll()
+                client.connection?.endAfterReplies()
+            }
+        }
+    }
+
+    /// Each pattern has an equal share of the steps. Those that need more share as many again, the shortest first; `untold` are those for which
+    /// none were left.
+    private func patterns(matching channel: ByteBuffer) -> (
+        matching: [(ByteBuffer, Entry)], untold: [Entry], steps: Int
+    ) {
+        guard !self.patterns.isEmpty else { return ([], [], 0) }
+        var (matching, costly, untold) = ([(ByteBuffer, Entry)](), [(ByteBuffer, Entry)](), [Entry]())
+        var taken = 0
+        let share = GlobPattern.stepsMax / self.patterns.count
+        for (name, entry) in self.patterns {
+            guard let pattern = entry.pattern else { continue }
+            var steps = share
+            let isMatch = pattern.matches(channel, within: &steps)
+            if isMatch == nil {
+                costly.append((name, entry))
+            } else if isMatch == true {
+                matching.append((name, entry))
+            }
+            taken += Self.lookSteps + share - steps
+        }
+        var steps = GlobPattern.stepsMax
+        let order = costly.map { (($0.0.readableBytes, StableHash.xxh3($0.0)), $0) }.sorted { $0.0 < $1.0 }
+        for (_, (name, entry)) in order {
+            let isMatch = entry.pattern?.matches(channel, within: &steps)
+            if isMatch == nil { untold.append(entry) } else if isMatch == true { matching.append((name, entry)) }
+        }
+        return (matching, untold, taken + GlobPattern.stepsMax - steps)
     }
 
     // MARK: - The cluster's
 
     /// How many get a message on a channel, by its name or by a pattern.
     func receivers(of channel: ByteBuffer) -> Int {
-        self.patterns.values.reduce(self.count(of: channel)) {
-            $0 + ($1.pattern?.matches(channel) ?? false ? $1.count : 0)
-        }
+        self.patterns(matching: channel).matching.reduce(self.count(of: channel)) { $0 + $1.1.count }
     }
 
     func count(of channel: ByteBuffer) -> Int { self.channels[channel]?.count ?? 0 }
     var patternCount: Int { self.patterns.count }
     /// Channels with subscribers, in the order of their bytes.
     var channelNames: [ByteBuffer] {
-        self.channels.keys.sorted { $0.readableBytesView.lexicographicallyPrecedes($1.readableBytesView) }
+        self.channels.keys.sorted { Collection.order($0, $1) < 0 }
     }
 
     // MARK: - Between nodes
@@ -204,7 +309,7 @@ final class Subscriptions {
                 + self.patterns.filter { !$0.value.clients.isEmpty }.keys.map {
                     Subscription(name: $0, isPattern: true)
                 }
-            self.send(all.sorted { $0.digest(count: 1) < $1.digest(count: 1) }, as: .allCounts, to: node)
+            self.send(all.ordered, as: .allCounts, to: node)
         }
     }
 

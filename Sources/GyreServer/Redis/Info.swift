@@ -129,7 +129,6 @@ struct Info {
     /// The settings whose names match one of the patterns.
     func settings(_ patterns: [ByteBuffer]) throws -> Reply {
         let settings = self.settings
-        // One pattern at a time: as it is matched, it takes forty times its bytes.
         var shown = [Bool](repeating: false, count: settings.count)
         for bytes in patterns {
             let name = bytes.readableBytesView.map { (65...90).contains($0) ? $0 + 32 : $0 }

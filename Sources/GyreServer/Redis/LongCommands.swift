@@ -9,6 +9,8 @@ final class LongCommands {
     /// So long after a short command others are likely to follow.
     private static let sharedFor = TimeSpan.milliseconds(10)
 
+    /// Where they go on that take long to run.
+    let turns: Turns
     private unowned let shell: NodeShell
     private var sharedUntil = Instant.start
     private var stepEnds = Instant.start
@@ -16,7 +18,7 @@ final class LongCommands {
     /// Who is read next; a step is due while anybody is here.
     private var line = CircularBuffer<RedisConnection>()
 
-    init(_ shell: NodeShell) { self.shell = shell }
+    init(_ shell: NodeShell) { (self.shell, self.turns) = (shell, Turns(shell)) }
 
     /// Whole commands have come in one piece.
     func noteShort() { self.sharedUntil = self.shell.now.instant.advanced(by: Self.sharedFor) }

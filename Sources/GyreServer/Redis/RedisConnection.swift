@@ -25,7 +25,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     private(set) var certified = Requester.unknown
     /// Whether the connection is encrypted, and whose certificate was shown.
     private(set) var security = ConnectionSecurity(isEncrypted: false)
-    /// Whether it stands in the line of `LongCommands`.
+    /// Whether it stands in the line of `LongCommands` or of `Turns`.
     var waitsForTurn = false
     var parser: CommandParser
     private(set) var context: ChannelHandlerContext?
@@ -41,7 +41,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     private var isInputClosed = false
     /// What the channel says, kept here since every command asks for it.
     private(set) var isWritable = false
-    var countedBytes = 0
+    var countedBytes = 0 { didSet { self.client.unreadBytes = self.countedBytes } }
     private var farewell: Scheduled<Void>?
     var outputWatch: StallWatch?
 
@@ -180,7 +180,8 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         return client.requests.bytes < self.shell.limits.requestBytesPause && replyBytes < room
     }
 
-    var answerBytes: Int { self.output.bytes.readableBytes + self.client.heldBytes }
+    /// Replies that wait for an earlier one are counted by the client.
+    var answerBytes: Int { self.output.bytes.readableBytes }
 
     /// Begins the commands that are there, as far as there is room.
     func readOn() {
@@ -194,9 +195,18 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
                     return self.isInputClosed ? self.endAfterReplies() : self.watchCommand()
                 }
                 self.runCommand()
+                if self.parser.bytesHeld > 0, self.shell.isTurnOver { self.readOnLater() }
             }
         } catch {
             self.refuseBytes("\(error)")
+        }
+    }
+
+    private func readOnLater() {
+        self.waitsForTurn = true
+        self.shell.goOnLater {
+            self.waitsForTurn = false
+            self.resumeReading()
         }
     }
 
@@ -253,7 +263,9 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
             self.pass(value)
             return ReplyEncoder.endLine(&self.output.bytes)
         }
-        self.note(self.output.append(reply, version))
+        let added = self.output.append(reply, version)
+        self.note(added)
+        if added.hasPiece { self.countMemory() }
     }
 
     func writeOverloaded(times: Int) { self.note(self.output.append(Self.overloaded, times: times)) }

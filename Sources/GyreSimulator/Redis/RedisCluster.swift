@@ -26,6 +26,7 @@ package final class RedisCluster {
             bucketRandom: SeededRandom(seed: seed))
         self.world.told = Told()
         try self.world.boot()
+        self.splitWork(false)
         // A node grants no locks until those of an earlier life have run out.
         try self.wait(.seconds(4))
     }
@@ -33,6 +34,11 @@ package final class RedisCluster {
     private func host(_ node: Int) -> SimRedisHost {
         guard let host = self.world.nodes[node].life?.redis else { preconditionFailure("node \(node) is down") }
         return host
+    }
+
+    /// Lets the nodes that run end a turn of 1 ms wherever they can, or nowhere.
+    package func splitWork(_ splits: Bool = true) {
+        for node in self.world.nodes { node.life?.redis?.turnOdds = splits ? 1 : 0 }
     }
 
     /// A new client of a node that runs.
@@ -123,5 +129,8 @@ package final class RedisCluster {
     }
 
     /// Starts it again.
-    package func start(_ node: Int) throws { try self.world.start(node) }
+    package func start(_ node: Int) throws {
+        try self.world.start(node)
+        self.host(node).turnOdds = 0
+    }
 }

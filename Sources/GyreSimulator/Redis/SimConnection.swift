@@ -1,5 +1,5 @@
 import GyreBase
-import GyreRedis
+package import GyreRedis
 import NIOCore
 
 /// A Redis client's connection to a simulated node. Commands are lines, as a person types them.
@@ -27,7 +27,8 @@ package final class SimConnection {
     }
 
     private let host: SimRedisHost
-    let client: Client
+    /// The node's side of it.
+    package let client: Client
     private var parser = CommandParser()
     /// What has come and was not taken yet, as values and as bytes.
     private(set) var replies: [Reply] = []
@@ -69,7 +70,9 @@ package final class SimConnection {
     }
 
     /// Whether every command has its reply.
-    package var isAnswered: Bool { !self.isAwake && self.parser.bytesHeld == 0 && self.client.pendingCount == 0 }
+    package var isAnswered: Bool {
+        !self.isAwake && self.parser.bytesHeld == 0 && self.client.pendingCount == 0 && !self.client.isHeldUp
+    }
 
     /// Ends it, as a client that is killed does.
     package func close() { self.client.disconnect() }

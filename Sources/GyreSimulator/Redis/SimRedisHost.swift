@@ -15,6 +15,9 @@ final class SimRedisHost: RedisHost {
     private unowned let machine: SimNode
     private let life: UInt64
     private var random: SeededRandom
+    private var turns: SeededRandom
+    /// One of so many looks finds that the turn is over; none for 0.
+    var turnOdds: UInt64 = 4
     private var waiting: [UInt64: (ClientResponse) -> Void] = [:]
     /// The locks that were asked for and, by a planted bug, not taken.
     private var skippedLocks: Set<RequestID> = []
@@ -28,6 +31,7 @@ final class SimRedisHost: RedisHost {
     init(_ world: SimWorld, _ machine: SimNode) {
         (self.world, self.machine, self.life) = (world, machine, machine.lives)
         self.random = machine.randomRoot.split("redis", index: machine.lives)
+        self.turns = machine.randomRoot.split("turns", index: machine.lives)
     }
 
     /// Has `body` done later, unless this life is over by then.
@@ -54,6 +58,9 @@ final class SimRedisHost: RedisHost {
     var instant: Instant { self.clocks.instant }
     var lastFlush: Instant? { self.machine.life?.node.lastFlush }
     var clusterTime: WallTime { self.machine.life?.node.clusterTime(at: self.clocks) ?? self.clocks.wall }
+
+    var isTurnOver: Bool { self.turnOdds > 0 && self.turns.below(self.turnOdds) == 0 }
+    func goOnLater(_ body: @escaping () -> Void) { self.later(.milliseconds(1), body) }
 
     func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void) {
         var request = request

@@ -1,0 +1,187 @@
+import GyreBase
+import GyreRedis
+import GyreSimulator
+import NIOCore
+import Testing
+
+/// Simulated nodes have 256 MiB.
+@Suite("Limits hold on every route")
+struct LimitTests {
+    private static let overloaded = "-OVERLOADED a limit of the node was reached; try again later"
+
+    /// The reply of `EXEC`.
+    private func exec(_ commands: [String], in cluster: RedisCluster, on connection: SimConnection? = nil) throws
+        -> String
+    {
+        let connection = connection ?? cluster.connect()
+        try cluster.ask(connection, ["MULTI"] + commands)
+        return try cluster.ask(connection, ["EXEC"])
+    }
+
+    private func letters(_ count: Int) -> String { String(repeating: "a", count: count) }
+
+    // MARK: - Memory
+
+    @Test func repliesOfATransactionCountAsTheyArise() throws {
+        let cluster = try RedisCluster()
+        try converse("SETRANGE k 1048575 x", in: cluster)
+        let came = try self.exec(["SET a 1"] + Array(repeating: "GET k", count: 300), in: cluster)
+        #expect(came.prefix(100) == Self.overloaded)
+        try converse("EXISTS a -> :0", in: cluster)
+        #expect(cluster.memory(of: 0) == 0)
+    }
+
+    @Test func aReplyIsWholeOrAnError() throws {
+        let cluster = try RedisCluster()
+        let connection = cluster.connect()
+        let tooLong = "-TOOLARGE a reply has at most 512 MiB; nothing was changed"
+        try converse("SADD s \(self.letters(60_000)) | SADD t a | HSET h a 1 | ZADD z 1 a", in: cluster)
+        #expect(try cluster.ask(connection, ["SRANDMEMBER s -10000"]).prefix(100) == tooLong)
+        #expect(try self.exec(["SRANDMEMBER s -10000"], in: cluster).prefix(100) == tooLong)
+        for command in ["SRANDMEMBER t", "HRANDFIELD h", "ZRANDMEMBER z"] {
+            let came = try cluster.ask(connection, [command + " -1048577"])
+            #expect(came.prefix(100) == "-TOOLARGE at most 1048576 members are drawn with a negative count")
+        }
+    }
+
+    @Test func aTransactionStopsGrowingAtItsLimit() throws {
+        let cluster = try RedisCluster()
+        let connection = cluster.connect()
+        try converse("WATCH k0", in: cluster, on: connection)
+        // The last command would be refused with other words.
+        let commands = (0..<9).map { "SETRANGE k\($0) 8388607 x" } + ["SETRANGE k0 8388608 x"]
+        #expect(try self.exec(commands, in: cluster, on: connection).hasPrefix("-TOOLARGE a transaction or script"))
+        try converse("EXISTS k0 k8 -> :0", in: cluster)
+        #expect(cluster.memory(of: 0) == 0)
+    }
+
+    @Test func repliesThatWaitForAnEarlierOneCount() throws {
+        let cluster = try RedisCluster()
+        try converse("SETRANGE k 1048575 x", in: cluster)
+        let (holder, connection) = (cluster.connect(), cluster.connect())
+        try cluster.send(holder, "EVAL 'SLEEP 1000' 1 a")
+        try cluster.send(connection, "INCR a", "GET k", "GET k")
+        #expect(cluster.memory(of: 0) > 2 << 20)
+        try cluster.wait(.seconds(2))
+        #expect(cluster.memory(of: 0) == 0)
+    }
+
+    @Test(arguments: [true, false]) func aLargeTransactionIsNotKeptOpen(isQueue: Bool) throws {
+        let cluster = try RedisCluster()
+        let (large, small) = (cluster.connect(), cluster.connect())
+        let keys = (0..<600).map { "k\($0)" }.joined(separator: " ")
+        try converse(isQueue ? "MULTI | DEL \(keys)" : "WATCH \(keys)", in: cluster, on: large)
+        try converse("WATCH k | MULTI | SET k 1\nwait 59000", in: cluster, on: small)
+        #expect(cluster.memory(of: 0) > 64 << 10)
+        try cluster.wait(.seconds(2))
+        #expect(cluster.memory(of: 0) < 1_024)
+        try converse(
+            """
+            \(isQueue ? "" : "MULTI | ")SET a 1
+            EXEC -> -EXECABORT Transaction discarded because it held over 64 KiB for more than 60 s.
+            MULTI | EXISTS a | EXEC -> +OK +QUEUED *1 :0
+            """, in: cluster, on: large)
+        try converse("EXEC -> *1 +OK", in: cluster, on: small)
+    }
+
+    @Test(arguments: ["PING", "DBSIZE"]) func anExecWaitsForItsReader(_ first: String) throws {
+        let cluster = try RedisCluster()
+        let connection = cluster.connect()
+        try cluster.ask(connection, ["MULTI", first, "GET a", "CLIENT GETNAME", "CLIENT GETNAME"])
+        connection.client.unreadBytes = 300 << 20
+        try cluster.send(connection, "EXEC", "ECHO behind")
+        #expect(!connection.take().contains("$-1"))
+        connection.client.unreadBytes = 0
+        try converse("PING -> $-1 $-1 $-1 $6 behind +PONG", in: cluster, on: connection)
+        #expect(cluster.memory(of: 0) == 0)
+    }
+
+    // MARK: - Turns
+
+    @Test(arguments: [true, false]) func aLongTransactionLetsOthersRunAndKeepsItsLocks(isUpgraded: Bool) throws {
+        let cluster = try RedisCluster(nodes: 3, isUpgraded: isUpgraded)
+        let (long, other, rival) = (cluster.connect(), cluster.connect(), cluster.connect(1))
+        try cluster.ask(long, ["WATCH b", "MULTI"] + Array(repeating: "INCR a", count: 2_800))
+        cluster.splitWork()
+        // For longer than a lease.
+        try cluster.send(long, "EXEC")
+        try converse("wait 2200\nINCR c -> :1", in: cluster, on: other)
+        #expect(!long.isAnswered)
+        try converse("INCR a -> :2801", in: cluster, on: rival)
+        #expect(try cluster.ask(long, []).hasSuffix(":2799 :2800"))
+    }
+
+    @Test func commandsOfOneKeyStayInOrderAcrossTurns() throws {
+        let cluster = try RedisCluster(nodes: 3)
+        cluster.splitWork()
+        let came = try cluster.ask(cluster.connect(), Array(repeating: "INCR a", count: 300) + ["GET a"])
+        #expect(came == (1...300).map { ":\($0) " }.joined() + "$3 300")
+    }
+
+    @Test func anExecThatRunsKeyByKeyEndsWithoutItsClient() throws {
+        let cluster = try RedisCluster()
+        let connection = cluster.connect()
+        try cluster.ask(connection, ["MULTI", "DBSIZE"] + Array(repeating: "INCR a", count: 600))
+        cluster.splitWork()
+        try cluster.send(connection, "EXEC")
+        #expect(!connection.isAnswered)
+        connection.close()
+        try converse("wait 5000\nGET a -> $3 600", in: cluster)
+        #expect(cluster.memory(of: 0) == 0)
+    }
+
+    @Test func aTransactionHasItsKeysForHalfAMinuteAtMost() throws {
+        let cluster = try RedisCluster()
+        let came = try self.exec(["SET a 1"] + Array(repeating: "EVAL 'SLEEP 9000' 0", count: 5), in: cluster)
+        #expect(came == "-TOOLARGE a transaction runs for at most 30 s; nothing was changed")
+        try converse("EXISTS a -> :0", in: cluster)
+    }
+
+    // MARK: - Keys that repeat, and patterns
+
+    @Test func aKeyThatIsNamedAgainCountsAsInRedis() throws {
+        let cluster = try RedisCluster()
+        try converse(
+            """
+            SADD s a b | SADD t b | SADD long \(self.letters(60_000))
+            SDIFF s t t | SDIFF s t s | SINTER s s t t -> *1 $1 a *0 *1 $1 b
+            ZUNION 3 t t t WITHSCORES -> *2 $1 b $1 3
+            """, in: cluster)
+        let came = try cluster.ask(cluster.connect(), ["ZUNION 600" + String(repeating: " long", count: 600)])
+        #expect(came.prefix(100) == "-TOOLARGE keys that are named again have at most 32 MiB together")
+    }
+
+    @Test func aRefusedSubscriptionHasNoEffect() throws {
+        let cluster = try RedisCluster()
+        let (connection, long) = (cluster.connect(), ByteBuffer(repeating: 97, count: 65_537))
+        func run(_ words: [ByteBuffer]) -> String {
+            connection.client.run(CommandTable.find(Keyword(words[0])), Arguments(words))
+            return connection.take()
+        }
+        for command in ["SUBSCRIBE", "PUBLISH"] {
+            let words = [ByteBuffer(string: command), long, ByteBuffer(string: "a")]
+            #expect(run(words) == "-ERR a channel has at most 65536 bytes, not 65537")
+        }
+        let sets = String(repeating: "[]", count: 2_040)
+        let patterns = ["PSUBSCRIBE"] + (0..<2_000).map { "\($0)" + sets }
+        #expect(run(patterns.map { ByteBuffer(string: $0) }).prefix(100) == Self.overloaded)
+        try converse("PUBSUB NUMPAT | PUBSUB CHANNELS -> :0 *0", in: cluster)
+    }
+
+    @Test func costlyPatternsAreRefusedOrLoseTheirSubscriber() throws {
+        let cluster = try RedisCluster()
+        let (costly, plain) = (cluster.connect(), cluster.connect())
+        let (text, pattern) = (self.letters(60_000), "*" + self.letters(4_000) + "b*")
+        try converse("SADD s \(text)", in: cluster)
+        let came = try cluster.ask(cluster.connect(), ["SSCAN s 0 MATCH \(pattern)"])
+        #expect(came == "-ERR the pattern takes too long to match; use a shorter one")
+        try cluster.ask(costly, ["PSUBSCRIBE \(pattern)"])
+        try cluster.ask(plain, ["PSUBSCRIBE a*", "SUBSCRIBE next"])
+        // The second message waits for another turn, behind the first.
+        cluster.receive(ByteBuffer(string: "one"), on: ByteBuffer(string: text), at: 0)
+        cluster.receive(ByteBuffer(string: "two"), on: ByteBuffer(string: "next"), at: 0)
+        #expect(plain.take().hasSuffix("$3 one"))
+        try converse("wait 10\nPUBSUB NUMPAT -> :1", in: cluster)
+        #expect(plain.take() == "*3 $7 message $4 next $3 two")
+    }
+}

@@ -1,0 +1,310 @@
+"""Limits hold on every route: no input fills a node's memory or holds its other clients up.
+
+Every command of the node's table gets the largest input that its row allows: alone, in MULTI and in a script. Then come many commands that
+are each within the limits. A stall is measured in the processor time of the node's thread, which a busy machine does not stretch.
+
+usage: limits.py GYRE [COMMAND_OR_CASE...]
+"""
+
+import http.client
+import json
+import os
+import re
+import sys
+import tempfile
+import threading
+import time
+from contextlib import contextmanager, suppress
+from functools import cache, partial
+from pathlib import Path
+
+from nodes import cluster, encoded, is_error, together
+
+MEMORY = 256 << 20
+# Three times the budget, as in docs/operations.md, and room for the caches and the store's buffers.
+PEAK_MOST = 3 * MEMORY + (128 << 20)
+STALL_MOST = 3
+ARGUMENTS, KEYS, SCRIPT_ARGUMENTS, MEMBERS = 65_536, 16_383, 7_000, 5_000
+WORDS = {"LONG": b"1" * (8 << 20), "PATTERN": b"*" + b"a" * 4_000 + b"b*", "CHANNEL": b"a" * (64 << 10)}
+FIELDS = "FIELDS COUNT [#]"
+# What does not follow from a row. K is a large key of the command's type, whose member 0 is long. The words in brackets repeat as often as
+# they may, COUNT times: # is each time another number and then always 0, and KEY each time another missing key and then always K.
+SHAPES = {
+    "set": "K LONG GET", "getex": "K PERSIST", "setex psetex setrange lset": "K 1 LONG", "setbit": "K 67108863 1", "bitcount": "K 0 -1 BIT",
+    "getrange substr lrange ltrim zrange zrevrange zremrangebyrank": "K 0 -1", "zrangestore": "new K 0 -1",
+    "incr decr": "new", "incrby decrby incrbyfloat": "new 1", "hincrby hincrbyfloat zincrby": "K 1 1", "append": "new LONG",
+    "expire pexpire expireat pexpireat": "K 4102444800 [GT]", "copy": "K new [REPLACE]", "rename renamenx rpoplpush": "K new",
+    "object": "ENCODING K", "memory": "USAGE K", "keys": "PATTERN", "scan": "0 COUNT 1000000 [MATCH PATTERN]",
+    "sscan hscan zscan": "K 0 MATCH PATTERN | K 0 [COUNT 1]", "srandmember": "K -1000000", "hrandfield": "K -1000000 WITHVALUES",
+    "zrandmember": "K -1000000 WITHSCORES", "spop lpop rpop zpopmin zpopmax": "K 1000000", "hset hmset zadd": "K [# #]",
+    "hexpire hpexpire hexpireat hpexpireat": f"K 4102444800 {FIELDS}", "httl hpttl hexpiretime hpexpiretime hpersist": f"K {FIELDS}",
+    "lpos": "K LONG [COUNT 0]", "lrem": "K 0 LONG", "linsert": "K BEFORE 1 LONG", "lmove": "K new LEFT LEFT", "smove": "K new 1",
+    "blmove": "K new LEFT LEFT 1", "brpoplpush": "K new 1", "blpop brpop bzpopmin bzpopmax": "[KEY] 0.001",
+    "lmpop": "COUNT [KEY] LEFT", "blmpop": "0.001 COUNT [KEY] LEFT", "zmpop": "COUNT [KEY] MIN", "bzmpop": "0.001 COUNT [KEY] MIN",
+    "sintercard zintercard zunion zinter zdiff": "COUNT [KEY]", "zunionstore zinterstore zdiffstore": "new COUNT [KEY]",
+    "zrank zrevrank": "K LONG", "zcount zrangebyscore zremrangebyscore": "K -inf +inf", "zrevrangebyscore": "K +inf -inf",
+    "zlexcount zrangebylex zremrangebylex xrange": "K - +", "zrevrangebylex xrevrange": "K + -", "xadd": "K * [# #]", "xtrim": "K MAXLEN 0",
+    "eval eval_ro": "return{KEYS,ARGV} COUNT [KEY]", "evalsha evalsha_ro": "LONG COUNT [KEY]", "script": "EXISTS [#]",
+    "publish": "CHANNEL LONG", "pubsub": "NUMSUB [#] | CHANNELS PATTERN", "ping": "LONG", "select": "0", "hello": "2 [SETNAME #]",
+    "auth": "LONG LONG", "client": "LIST ID [1]", "command": "INFO [get]", "acl": "GETUSER LONG", "slowlog": "GET -1",
+    "config": "GET PATTERN", "latency": "HISTORY LONG", "flushdb flushall": "SYNC", "gyre.get": "redis K", "gyre.put": "bucket new LONG",
+}  # fmt: skip
+SHAPES = {name: shapes.split(" | ") for names, shapes in SHAPES.items() for name in names.split()}
+# These have nothing to do by themselves.
+REFUSED = {"exec", "discard", "cluster"}
+TYPES = {"@hash": "hash", "@list": "list", "@set": "set", "@sortedset": "zset", "@stream": "stream", "@keyspace": "hash"}
+
+
+def seconds(task):
+    """The processor time of a process or a thread, by its directory in /proc."""
+    return sum(map(int, (task / "stat").read_text().rpartition(")")[2].split()[11:13])) / os.sysconf("SC_CLK_TCK")
+
+
+class Observer:
+    """Another client of the node, which pings all the time."""
+
+    def __init__(self, node):
+        self.process, self.client, self.lock = Path(f"/proc/{node.process.pid}"), node.client(), threading.Lock()
+        (self.thread,) = (task for task in (self.process / "task").iterdir() if (task / "comm").read_text().startswith("gyre-node"))
+        self.stall, self.longest = 0, (0, "")
+        threading.Thread(target=self.run, daemon=True).start()
+
+    def peak(self):
+        return int(re.search(r"VmHWM:\s*(\d+)", (self.process / "status").read_text())[1]) << 10
+
+    def ping(self):
+        with self.lock:
+            before = seconds(self.thread)
+            assert self.client("PING") == "PONG"
+            self.stall = max(self.stall, seconds(self.thread) - before)
+
+    def run(self):
+        # A node that has ended fails the ping at the end of the case.
+        with suppress(OSError, ValueError):
+            while True:
+                self.ping()
+                time.sleep(0.01)
+
+    @contextmanager
+    def during(self, what):
+        self.stall = 0
+        yield
+        self.ping()
+        assert self.stall < STALL_MOST, f"{what}: a PING has waited for {self.stall:.1f} s of work"
+        assert self.peak() < PEAK_MOST, f"{what}: the node has taken {self.peak() >> 20} MiB"
+        self.longest = max(self.longest, (self.stall, what))
+
+
+def talk(node, commands, pause=0):
+    """Sends encoded commands on a connection of their own. Returns the beginning and the end of the replies."""
+    client, mark = node.client(), b"+RESET\r\n$3\r\nend\r\n"
+
+    def read():
+        time.sleep(pause)
+        head = tail = b""
+        while not tail.endswith(mark):
+            more = client.socket.recv(1 << 20)
+            assert more, f"the connection has ended after {tail}"
+            head, tail = head + more[: 200 - len(head)], (tail + more[-300:])[-300:]
+        return head, tail[: -len(mark)]
+
+    _, replies = together(partial(client.socket.sendall, commands + b"RESET\r\nECHO end\r\n"), read)
+    client.close()
+    return replies
+
+
+def multi(commands):
+    return b"MULTI\r\n" + commands + b"EXEC\r\n"
+
+
+@cache
+def repeated(group, count, is_same):
+    text = " ".join(group).replace("KEY", "K" if is_same else "missing:#")
+    if is_same:
+        return encoded([WORDS.get(word, word) for word in text.replace("#", "0").split()]).partition(b"\n")[2] * count
+    return encoded([WORDS.get(word, word) for number in range(count) for word in text.replace("#", str(number)).split()]).partition(b"\n")[
+        2
+    ]
+
+
+def inputs(shape, most):
+    """The commands of a shape with at most so many arguments, encoded."""
+    before, group, after = (part.split() for part in (*re.split(r"[][]", shape), "", "")[:3])
+    count = (most - len(before) - len(after)) // len(group) if group else 0
+    count = min(count, KEYS if "KEY" in group else 10_000 if "PATTERN" in group else count)
+    ends = [[WORDS.get(word, word) for word in words] for words in (before, after)]
+    if "COUNT" in before[-1:] and {"KEY", "#"} & {*group}:
+        ends[0][-1] = count
+    first, last = (encoded(words).partition(b"\n")[2] for words in ends)
+    for is_same in (False, True) if {"KEY", "#"} & {*group} else (True,):
+        yield b"*%d\r\n" % (len(before) + count * len(group) + len(after)) + first + repeated(tuple(group), count, is_same) + last
+
+
+def shapes(name, arity, first_key, last_key, step):
+    if name in SHAPES:
+        return SHAPES[name]
+    if last_key < 0:
+        return ["[KEY #]" if step == 2 else "[KEY]"]
+    fixed = ["K"] * (first_key > 0)
+    if arity < 0:
+        return [" ".join([*fixed, "[#]"])]
+    return {" ".join(fixed + [word] * (arity - 1 - len(fixed))) for word in ("LONG", "0")}
+
+
+def fill(client):
+    """A large key of each type, in database 1."""
+    members, long = range(1, MEMBERS), b"a" * (256 << 10)
+    pairs = [word for member in members for word in (member, member)]
+    commands = [
+        ["SELECT", 1],
+        ["SET", "string", WORDS["LONG"]],
+        ["HSET", "hash", 0, long, long, 0, *pairs],
+        ["RPUSH", "list", long, *members],
+    ]
+    commands += [["SADD", "set", long, *members], ["ZADD", "zset", 0, long, *pairs]]
+    assert not any(is_error(reply, "") for reply in client.pipeline(commands))
+    assert len(client.multi(*(["XADD", "stream", member, "field", long if member == 1 else member] for member in members))) == MEMBERS - 1
+
+
+def walk_table(node, observer, names):
+    client = node.client()
+    fill(client)
+    # A flush takes the large keys away.
+    rows = sorted(client("COMMAND"), key=lambda row: row[0].startswith("flush"))
+    assert not (unknown := SHAPES.keys() - {row[0] for row in rows}), f"no such commands: {unknown}"
+    count, source = 0, None
+    for name, arity, flags, first_key, last_key, step, categories, *_ in rows:
+        if name == "quit" or (names and name not in names):
+            continue
+        kind, heads = next((TYPES[one] for one in categories if one in TYPES), "string"), []
+        for shape in shapes(name, arity, first_key, last_key, step):
+            alone = list(inputs(f"{name} {shape}", ARGUMENTS))
+            routes = [("alone", one) for one in alone] + [("in MULTI", multi(one)) for one in alone]
+            routes += [("in a script", one) for one in inputs(f"EVAL return(redis.call(unpack(ARGV))) 0 {name} {shape}", SCRIPT_ARGUMENTS)]
+            for route, commands in routes:
+                if source != kind:
+                    talk(node, encoded(["DEL", "new"]) + encoded(["SELECT", 1]) + encoded(["COPY", kind, "K", "DB", 0, "REPLACE"]))
+                source = None if "write" in flags else kind
+                with observer.during(f"{name} {shape}, {route}"):
+                    heads.append((route, talk(node, commands)[0]))
+                count += 1
+        # A command that only ever fails for its syntax has not been tried.
+        is_tried = any(not re.match(rb"-(ERR|WRONGTYPE) (?!the pattern takes)", head) for route, head in heads if route == "alone")
+        assert is_tried or name in REFUSED, f"{name} needs a line in SHAPES: {heads[0]}"
+    return count
+
+
+def is_done(reply, wanted):
+    """On a very busy machine a long transaction runs out of its time."""
+    return reply == wanted or is_error(reply, "TOOLARGE a transaction runs for at most")
+
+
+def replies_of_a_transaction(node):
+    client = node.client()
+    client("SET", "k", b"x" * (1 << 20))
+    assert is_error(client.multi(["SET", "refused", 1], *[["GET", "k"]] * 5_000), "OVERLOADED")
+    assert client("EXISTS", "refused") == 0
+
+
+def replies_that_nobody_reads(node):
+    node.client()("SET", "k", b"x" * 60_000)
+    for commands in (b"DBSIZE\r\n" + b"GET k\r\n" * 20_000, b"GET k\r\n" + b"PUBSUB NUMSUB\r\n" * 20_000):
+        assert b"OVERLOADED" not in talk(node, multi(commands), pause=1.5)[1]
+
+
+def drawn_members(node):
+    client = node.client()
+    client("SADD", "m", b"x" * 400)
+    assert is_error(client("SRANDMEMBER", "m", -2_000_000), "TOOLARGE")
+    assert is_error(client.multi(["SRANDMEMBER", "m", -1_000_000]), "OVERLOADED")
+    assert is_error(client("EVAL", "return #redis.call('SRANDMEMBER', 'm', -1000000)", 1, "m"), "")
+
+
+def growing_keys(node):
+    client = node.client()
+    client("WATCH", "grown:0")
+    assert is_error(client.multi(*(["SETRANGE", f"grown:{number}", (8 << 20) - 1, "x"] for number in range(300))), "TOOLARGE")
+    client("SADD", "source", *range(30_000))
+    client("WATCH", "grown:0")
+    assert is_error(client.multi(*(["COPY", "source", f"grown:{number}"] for number in range(1_000))), ("OVERLOADED", "TOOLARGE"))
+    assert client("EXISTS", "grown:0") == 0
+
+
+def many_patterns(node):
+    client, publisher = node.client(), node.client()
+    for first in range(0, 12_000, 1_000):
+        client.pipeline([["PSUBSCRIBE", f"*{'?' * 4_000}{number}*"] for number in range(first, first + 1_000)])
+    assert publisher("PUBSUB", "NUMPAT") == 12_000
+    assert publisher("PUBLISH", WORDS["CHANNEL"], "message") == 0
+    assert client.file.read() == b""
+
+
+def many_messages(node):
+    client = node.client()
+    client.pipeline([["PSUBSCRIBE", f"*{'a' * 100}{number}*"] for number in range(100)])
+    assert is_done(node.client().multi(["SET", "k", 1], *[["PUBLISH", "a" * 1_000, "message"]] * 60), ["OK", *[0] * 60])
+    client.close()
+
+
+def many_watches(node):
+    assert b"at most 16384 keys" in talk(node, b"".join(b"WATCH %d\r\n" % number for number in range(30_000)))[1]
+
+
+def many_bits(node):
+    client = node.client()
+    client("SETBIT", "bits", (64 << 20) - 1, 1)
+    assert client.multi(*(["SETBIT", "bits", bit, 1] for bit in range(20_000))) == [0] * 20_000
+    assert client("BITCOUNT", "bits") == 20_001
+
+
+def many_searches(node):
+    client = node.client()
+    client("RPUSH", "searched", *range(60_000))
+    assert is_done(client.multi(*[["LPOS", "searched", "none"]] * 500), [None] * 500)
+
+
+def many_members(node):
+    talk(node, encoded(["SADD", "members", *range(30_000)]) * 20)
+    assert node.client()("SCARD", "members") == 30_000
+
+
+def deep_map(node):
+    process = Path(f"/proc/{node.process.pid}")
+
+    def post(depth):
+        document = {"update": {f"{number}_counter": {"increment": 1} for number in range(20_000)}}
+        for _ in range(depth):
+            document = {"update": {"a_map": document}}
+        client, body = http.client.HTTPConnection("127.0.0.1", node.ports["http"], timeout=60), json.dumps(document)
+        before = seconds(process)
+        client.request("POST", f"/types/maps/buckets/b/datatypes/{depth}", body, {"Content-Type": "application/json"})
+        assert client.getresponse().status == 204
+        return seconds(process) - before
+
+    flat, deep = (min(post(depth) for _ in range(3)) for depth in (0, 15))
+    assert deep < 4 * flat + 0.1, f"a deep map takes {deep:.2f} s, and a flat one {flat:.2f} s"
+
+
+CASES = [
+    replies_of_a_transaction, replies_that_nobody_reads, drawn_members, growing_keys, many_patterns, many_messages, many_watches, many_bits,
+    many_searches, many_members, deep_map,
+]  # fmt: skip
+
+
+def main(gyre, *names):
+    with (
+        tempfile.TemporaryDirectory() as home,
+        cluster(gyre, home, 1, "--replicas=1", "--durability=none", f"--memory={MEMORY}") as (node,),
+    ):
+        observer = Observer(node)
+        for case in CASES:
+            if not names or case.__name__ in names:
+                with observer.during(case.__name__):
+                    case(node)
+        count = walk_table(node, observer, names)
+        stall, what = observer.longest
+        print(f"{count} inputs; the node took {observer.peak() >> 20} MiB at most, and a PING waited for {stall:.2f} s of work ({what})")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
