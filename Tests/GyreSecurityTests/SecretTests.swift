@@ -29,6 +29,13 @@ struct SecretTests {
         ] { #expect(!SecretText.isGenerated(other.utf8), "\(other)") }
     }
 
+    @Test("a new password costs what OWASP asks for, and no more than nodes of every version allow")
+    func cost() throws {
+        let stored = try StoredSecret(hashing: "password")
+        guard case .password(15, 8, 3, _, _) = stored else { return #expect(Bool(false), "\(stored)") }
+        #expect(stored.isSound)
+    }
+
     // RFC 7914 has 64 bytes of each; the first 32 are the same when no more are asked for.
     @Test(
         "passwords are kept as RFC 7914 says",

@@ -41,7 +41,7 @@ package final class HostNames: Sendable {
     /// parent was missing.
     package func noteDirectory() {
         guard let note = self.note else { return }
-        mkdir(String(note.dropLast(Self.fileName.utf8.count)), 0o755)
+        mkdir(String(note.dropLast(Self.fileName.utf8.count)), 0o700)
         guard let file = fopen(note, "w") else { return }
         fputs("Over loopback, HTTP requests are answered for localhost and --http-allowed-host only.\n", file)
         fclose(file)

@@ -257,5 +257,9 @@ final class DirectoryLock: Sendable {
         self.descriptor = descriptor
     }
 
-    deinit { close(self.descriptor) }
+    deinit {
+        // A process that is being started has a copy of the descriptor for a moment, and with it the lock.
+        flock(self.descriptor, LOCK_UN)
+        close(self.descriptor)
+    }
 }

@@ -65,15 +65,15 @@ enum Files {
         self.names(inDirectory: path).contains { $0.hasSuffix(".ldb") || $0.hasSuffix(".log") }
     }
 
-    /// Makes a directory and the missing ones above it, durably.
-    static func makeDirectory(_ path: String) throws(SystemError) {
+    /// Makes a directory and the missing ones above it, durably. The last one is for this user alone.
+    static func makeDirectory(_ path: String, mode: mode_t = 0o700) throws(SystemError) {
         if self.isDirectory(path) { return }
         let parent = self.parent(of: path)
         // Another node may make it in the same moment.
-        func make() -> Bool { mkdir(path, 0o755) == 0 || errno == EEXIST && self.isDirectory(path) }
+        func make() -> Bool { mkdir(path, mode) == 0 || errno == EEXIST && self.isDirectory(path) }
         if !make() {
             guard errno == ENOENT, parent != path else { throw SystemError("mkdir", path) }
-            try self.makeDirectory(parent)
+            try self.makeDirectory(parent, mode: 0o755)
             guard make() else { throw SystemError("mkdir", path) }
         }
         try self.syncDirectory(parent)

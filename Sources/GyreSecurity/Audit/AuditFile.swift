@@ -32,12 +32,18 @@ final class AuditFile {
         self.filesMax = filesMax
     }
 
-    deinit { if self.descriptor >= 0 { Glibc.close(self.descriptor) } }
+    deinit { self.close() }
 
     /// Gives the file back to whoever wants to move or remove it; the next line opens what is there then.
     func close() {
-        if self.descriptor >= 0 { Glibc.close(self.descriptor) }
+        if self.descriptor >= 0 { Self.unlockAndClose(self.descriptor) }
         self.descriptor = -1
+    }
+
+    /// A process that is being started has a copy of the descriptor for a moment, and with it the lock.
+    private static func unlockAndClose(_ descriptor: Int32) {
+        flock(descriptor, LOCK_UN)
+        Glibc.close(descriptor)
     }
 
     /// Opens the file unless it is open and still has its name: lines to a file that was removed would be lost without a word.
@@ -111,7 +117,7 @@ final class AuditFile {
             // Else the file itself could be gone after a power cut, with lines in it that were synced.
             try SmallFile.syncDirectory(of: self.path)
         } catch {
-            Glibc.close(descriptor)
+            Self.unlockAndClose(descriptor)
             throw error
         }
         self.descriptor = descriptor

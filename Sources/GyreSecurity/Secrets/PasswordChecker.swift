@@ -6,7 +6,7 @@ import Synchronization
 
 /// Checks secrets without holding up an event loop.
 ///
-/// A generated secret is checked at once, in about a microsecond. A password takes about 65 ms of a processor, on one of a few threads that do
+/// A generated secret is checked at once, in about a microsecond. A password takes about 0.3 s of a processor, on one of a few threads that do
 /// nothing else, behind a queue that refuses when it is full. So that a thousand clients that come back at the same moment cost one check and
 /// not a thousand, equal ones share a check, and a password that was right is remembered until the user's secrets change.
 ///
@@ -45,8 +45,8 @@ package final class PasswordChecker: Sendable {
     private let state = Mutex(State())
 
     /// - Parameters:
-    ///   - threadsMax: passwords that are hashed at once, each in 16 MiB.
-    ///   - queueMax: passwords that wait for that. One thread does about 15 a second, so more would wait longer than clients do.
+    ///   - threadsMax: passwords that are hashed at once, each in 32 MiB.
+    ///   - queueMax: passwords that wait for that. One thread does about 3 a second, so more would wait longer than clients do.
     ///   - waitingMax: clients that wait for all of them.
     ///   - rememberedMax: passwords that need not be hashed again.
     package init(threadsMax: Int = 2, queueMax: Int = 64, waitingMax: Int = 10_000, rememberedMax: Int = 10_000) {

@@ -23,18 +23,18 @@ package enum SecretError: Error, Equatable, CustomStringConvertible {
 package enum SecretLimits {
     /// Bytes of a password.
     package static let passwordBytesMax = 1_024
-    /// N = 2^14, r = 8, p = 1: about 65 ms and 16 MiB.
-    static let logCost: UInt8 = 14
+    /// N = 2^15, r = 8, p = 3, one of the settings that OWASP recommends: about 0.3 s and 32 MiB.
+    static let logCost: UInt8 = 15
     static let blockSize: UInt8 = 8
-    static let parallelism: UInt8 = 1
-    /// What a record from elsewhere may ask for. A later version may want four times as much; more than that is an attack or damage.
+    static let parallelism: UInt8 = 3
+    /// What a record from elsewhere may ask for. Every version allows as much; more is an attack or damage.
     static let memoryMax = 64 << 20
     /// N · r · p, which is the time.
     static let workMax = 1 << 20
 }
 
 extension StoredSecret {
-    /// What to keep of a secret. One that was generated costs nothing; any other is a password, which takes about 65 ms: not to be called on an
+    /// What to keep of a secret. One that was generated costs nothing; any other is a password, which takes a while: not to be called on an
     /// event loop (`PasswordChecker.store` does it elsewhere).
     package init(hashing secret: String) throws(SecretError) {
         let bytes = Array(secret.utf8)
@@ -58,7 +58,7 @@ extension StoredSecret {
         if case .password = self { true } else { false }
     }
 
-    /// Whether `presented` is the secret. Takes equally long for all wrong ones of its kind; about 65 ms for a password, so not on an event loop.
+    /// Whether `presented` is the secret. Takes equally long for all wrong ones of its kind; long for a password, so not on an event loop.
     package func matches(_ presented: ByteBuffer) -> Bool {
         let bytes = Array(buffer: presented)
         guard (1...SecretLimits.passwordBytesMax).contains(bytes.count) else { return false }
