@@ -31,8 +31,10 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
     package static let transactions = Self(rawValue: 10)
     /// Buckets with `conflicts=lww` merge by six rules. A program that does not know them would bring deleted data back.
     package static let merging = Self(rawValue: 11)
+    /// Users have rules about keys, channels and commands. A program that does not know them would allow what they refuse.
+    package static let rules = Self(rawValue: 12)
     /// What this program reads, and writes where all members read it.
-    package static let newest = Self.merging
+    package static let newest = Self.rules
 
     /// Whether a form of this version stays on disks: once one was written, a program that does not read it must not open them.
     package var staysOnDisks: Bool { self == .access || self == .valueFiles || self >= .transactions }
@@ -45,6 +47,7 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
         case 9: "0.3.0"
         case 10: "0.4.0"
         case 11: "0.5.0"
+        case 12: "0.6.0"
         default: nil
         }
     }

@@ -30,9 +30,12 @@ extension StatusSummary {
             rows.filter { $0.counter(StatusReport.openToOthers) & bit != 0 }.map(\.record.name).joined(separator: ", ")
         }
         let (plain, open) = (names(1), names(2))
+        let unfenced = rows.filter { $0.counter("scripts_without_seccomp") > 0 }.map(\.record.name).joined(
+            separator: ", ")
         let parts = [
             plain.isEmpty ? nil : "connections to \(plain) are not encrypted (gyre certs init)",
             open.isEmpty ? nil : "whoever reaches \(open) may do everything (gyre user add, gyre auth on)",
+            unfenced.isEmpty ? nil : "scripts on \(unfenced) run without a seccomp filter (--scripts off)",
         ]
         let text = parts.compactMap { $0 }.joined(separator: "; ")
         return text.isEmpty ? nil : "open: \(text)"

@@ -203,6 +203,9 @@ final class NodeShell {
     /// What is known of a member.
     func member(_ node: NodeID) -> MemberRecord? { self.node.membership.record(of: node) }
 
+    /// All members, removed ones too.
+    var members: [MemberRecord] { self.node.membership.members }
+
     /// What people call this node.
     var name: String { self.node.membership.me.name }
 

@@ -59,6 +59,7 @@ package final class TLSClient: Sendable {
     private func makeContext() throws -> NIOSSLContext {
         var configuration = TLSConfiguration.makeClientConfiguration()
         configuration.minimumTLSVersion = .tlsv12
+        configuration.cipherSuites = TLSContexts.ciphers
         configuration.shutdownTimeout = TLSContexts.shutdownTimeout
         if let path = self.authorities {
             let authorities = try Self.reading(path) { try NIOSSLCertificate.fromPEMFile(path) }

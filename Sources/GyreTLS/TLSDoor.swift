@@ -48,7 +48,9 @@ package final class TLSDoor: ChannelInboundHandler, RemovableChannelHandler {
     private func shakeHands(_ context: ChannelHandlerContext) {
         guard let hello = self.hello else { return }
         self.hello = nil
-        let handlers: [any ChannelHandler] = [NIOSSLServerHandler(context: self.contexts.server), TLSWitness()]
+        let handlers: [any ChannelHandler] = [
+            NIOSSLServerHandler(context: self.contexts.server), TLSWitness(trust: self.contexts.trust),
+        ]
         do {
             try context.pipeline.syncOperations.addHandlers(handlers, position: .after(self))
         } catch { return context.close(promise: nil) }

@@ -7,14 +7,17 @@ import Testing
 
 @Suite struct TransactionStatusTests {
     /// Three nodes that all report `counters`; the other arguments are about n3.
-    private func summary(_ counters: [String: UInt64], format: FormatVersion = .transactions, isDown: Bool = false)
+    private func summary(
+        _ counters: [String: UInt64], format: FormatVersion = .transactions, isDown: Bool = false,
+        others: FormatVersion = .transactions
+    )
         -> StatusSummary
     {
         let members = (UInt64(1)...3).map { number -> MemberView in
             var record = MemberRecord(
                 node: NodeID(rawValue: number), name: "n\(number)", address: PeerAddress(host: "10.0.0.1", port: 7_400),
                 state: .normal)
-            record.note(format: number == 3 ? format : .transactions, disk: .first)
+            record.note(format: number == 3 ? format : others, disk: .first)
             if number == 3, isDown { record.liveness = .dead }
             return MemberView(record: record, ownedSlots: 64)
         }
@@ -36,6 +39,17 @@ import Testing
             + "or if gone for good gyre remove NAME or gyre replace NAME --with NEW, and the remaining nodes decide it"
         #expect(summary.problems == [text])
         #expect(self.summary([StatusReport.transactionsOpen: 4]).problems.isEmpty)
+    }
+
+    @Test func scriptsWithoutAFilterAreNamed() {
+        let text = "open: scripts on n1, n2, n3 run without a seccomp filter (--scripts off)"
+        #expect(self.summary(["scripts_without_seccomp": 1]).openness == text)
+        #expect(self.summary(["scripts_without_seccomp": 0]).openness == nil)
+    }
+
+    @Test func theWayBackStaysWhenTheLastNodeComesToRules() {
+        let text = self.summary([:], format: .merging, others: .rules).versions
+        #expect(text?.contains("you can go back") == true && text?.contains("no way back") == false)
     }
 
     @Test func aNoteNamesTheNodesThatAtomicTransactionsWaitFor() {

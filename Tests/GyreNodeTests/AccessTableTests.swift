@@ -96,6 +96,19 @@ private func merged(_ a: AccessTable, _ b: AccessTable) -> AccessTable {
                 + "0102056361727473" + "0303056361727473")
     }
 
+    @Test func haveGoldenBytesWithRules() throws {
+        let rules = UserRules(keys: [.init(ByteBuffer(string: "a*"), .read)], channels: [], commands: ["-del"])
+        let rights = try #require(UserRights(isEnabled: true, secrets: [], grants: [], rules: rules))
+        var table = AccessTable()
+        table.merge(sorted: [
+            .user(.new(try UserName("ada"), rights, as: Dot(node: NodeID(rawValue: 0xA1), counter: 7)))
+        ])
+        let hex = table.document.readableBytesView.map { hexadecimal(UInt64($0)).suffix(2) }.joined()
+        #expect(
+            hex == "0101" + "0361646101" + "000100000000000000a107" + "050000" + "020102612a" + "01" + "01042d64656c")
+        #expect(try AccessTable(document: table.document).rights(of: UserName("ada")) == rights)
+    }
+
     /// The example in docs/internals/access.md.
     @Test func haveTheBytesThatAreDocumented() throws {
         let node = NodeID(rawValue: 0xA1)

@@ -89,6 +89,23 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
         #expect(cluster.accessHashes == [AccessTable().hash])
     }
 
+    @Test(arguments: [FormatVersion.merging, .rules])
+    func theFirstRuleWaitsUntilNoNodeWouldIgnoreIt(format: FormatVersion) throws {
+        let cluster = try TestCluster(count: 3, format: format)
+        let rules = UserRules(commands: ["-del"])
+        try cluster.change(0, "ada", grant("read:redis"), isNew: true)
+        cluster.advance(.seconds(30))
+        #expect(cluster.nodes.allSatisfy { $0.diskFormat == .merging })
+        let answer = try cluster.change(0, "ada", .setRules(rules, was: UserRules()))
+        #expect(isBadRequest(answer, "would ignore rules") == (format < .rules))
+        for node in cluster.nodes {
+            #expect(node.diskFormat == format)
+            #expect(try node.node.accessTable.rights(of: UserName("ada"))?.rules.isEmpty == (format < .rules))
+        }
+        guard format == .rules else { return }
+        #expect(isBadRequest(try cluster.change(1, "ada", .setRules(UserRules(), was: UserRules())), "meanwhile"))
+    }
+
     @Test func aMemberThatIsDownHoldsUpTheFirstUserAndNoOther() throws {
         let cluster = try TestCluster(count: 3)
         cluster.silent = [cluster.ids[2]]

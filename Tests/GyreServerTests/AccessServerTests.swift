@@ -1,3 +1,4 @@
+import GyreBase
 import GyreClient
 import GyreMembership
 import GyreMessages
@@ -147,12 +148,32 @@ import Testing
             #expect(try self.ask(socket, "PING") == "NOAUTH Authentication required.")
             #expect(try self.ask(socket, "AUTH", "ops", secret) == "OK")
             #expect(try self.ask(socket, "ACL", "SETUSER", "ann", "on", ">pass word", "~*", "+@read") == "OK")
-            #expect(try self.ask(socket, "ACL", "SETUSER", "ann", "~carts:*").hasPrefix("ERR"))
+            #expect(try self.ask(socket, "ACL", "SETUSER", "ann", "nopass").hasPrefix("ERR"))
             let ann = try RedisSocket(port: port)
             #expect(try self.ask(ann, "HELLO", "3", "AUTH", "ann", "pass word") == "7 pairs")
             #expect(try self.ask(ann, "GET", "k") == "nothing")
             #expect(try self.ask(ann, "DEL", "k").hasPrefix("NOPERM"))
             #expect(try self.ask(socket, "ACL", "DELUSER", "ann") == "1")
+        }
+    }
+
+    @Test func keyPatternsHoldInTransactionsOfTheSwiftClient() async throws {
+        try await self.withUsers { test, owner, secret in
+            let rules = UserRules(keys: [.init(ByteBuffer(string: "mine:*"))])
+            try await self.change(owner, "shop", [try self.grant("write:redis"), .setRules(rules, was: UserRules())])
+            let shop = try self.client(test, "shop", secret)
+            func commit(_ keys: String...) async throws {
+                let names = try keys.map {
+                    try ObjectName(bucket: ByteBuffer(string: "redis"), key: ByteBuffer(string: $0))
+                }
+                let writes = names.map { ClientCommit.Write($0, value: ByteBuffer(string: "v")) }
+                _ = try await shop.call(.admin(.transact(ClientCommit(reads: [], writes: writes))))
+            }
+            try await commit("mine:1", "mine:2")
+            let error = await #expect(throws: GyreError.self) { try await commit("mine:3", "other") }
+            #expect(error?.isDenied ?? false)
+            #expect(try await owner.get(bucket: "redis", key: "mine:3").siblings.isEmpty)
+            await shop.close()
         }
     }
 

@@ -106,6 +106,24 @@ private func text(_ need: AccessNeed) -> String {
         #expect(denied.spoken(in: FormatVersion.access.rawValue) == denied)
     }
 
+    @Test func rulesHaveGoldenBytesAndOlderClientsAreNotShownThem() throws {
+        let ada = try UserName("ada")
+        let rules = UserRules(keys: [.init(ByteBuffer(string: "a*"), .read)], channels: [], commands: ["-del"])
+        func payload(_ frame: Frame) throws -> String {
+            var bytes = ByteBuffer()
+            try FrameEncoder.encode(frame, into: &bytes)
+            return bytes.readableBytesView.dropFirst(16 + 8).map { hexadecimal(UInt64($0)).suffix(2) }.joined()
+        }
+        let change = AccessRequest.change(ada, [.setRules(rules, was: UserRules())], mustBeNew: false)
+        #expect(
+            try payload(.request(tag: 1, timeoutMilliseconds: 1, .admin(.access(change))))
+                == "00000001" + "0d05" + "03616461" + "0001" + "0a" + "020102612a0101042d64656c" + "000000")
+        let user = UserReport(name: ada, isEnabled: true, secretCount: 0, grants: [], rules: rules)
+        let report = ClientResponse.access(AccessReport(mode: .on, users: [user]))
+        #expect(try payload(.response(tag: 1, report.spoken(in: 12))) == "0c030103616461030000020102612a0101042d64656c")
+        #expect(try payload(.response(tag: 1, report.spoken(in: 11))) == "0c030103616461010000")
+    }
+
     @Test func aSecretThatIsTooLongIsNotSent() throws {
         var frame = ByteBuffer()
         let secret = ByteBuffer(repeating: 1, count: WireLimits.secretBytesMax + 1)

@@ -57,7 +57,7 @@ extension RandomFrames {
         self.pick([
             .enable, .disable, .addSecret(self.secret()), .replaceSecrets(self.secret()), .removeOldSecret,
             .removeSecrets,
-            .grant(self.grant()), .revoke(self.grant()), .remove,
+            .grant(self.grant()), .revoke(self.grant()), .remove, .setRules(self.rules(), was: self.rules()),
         ])
     }
 
@@ -65,7 +65,15 @@ extension RandomFrames {
         var rights = UserRights(isEnabled: self.coin())
         for _ in 0..<(self.word64() % 3) { _ = try? rights.apply(.addSecret(self.secret())) }
         for _ in 0..<(self.word64() % 4) { _ = try? rights.apply(.grant(self.grant())) }
+        if self.coin() { _ = try? rights.apply(.setRules(self.rules(), was: UserRules())) }
         return rights
+    }
+
+    private mutating func rules() -> UserRules {
+        let pattern = self.bucket().bytes
+        return UserRules(
+            keys: self.pick([nil, [], [.init(pattern), .init(pattern, .read)]]),
+            channels: self.pick([nil, [], [pattern]]), commands: self.pick([[], ["-@all", "+get"]]))
     }
 
     private mutating func secret() -> StoredSecret {

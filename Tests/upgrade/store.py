@@ -17,6 +17,7 @@ import sys
 import tempfile
 import time
 
+# The newest one that data directories take by themselves.
 NEWEST_FORMAT = 11
 HERE = os.path.dirname(os.path.abspath(__file__))
 ARCHIVE, ANSWERS = f"{HERE}/store.tar.xz", f"{HERE}/store.json"

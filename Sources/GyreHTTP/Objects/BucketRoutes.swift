@@ -7,6 +7,9 @@ import NIOCore
 
 /// What is done with buckets: their properties, their keys, their names. Sendable.
 struct BucketRoutes: Sendable {
+    /// Leaves those keys of a bucket that the client may see.
+    typealias Filter = @Sendable (_ keys: [ByteBuffer], _ bucket: ByteBuffer) -> [ByteBuffer]
+
     let objects: ObjectRoutes
 
     private var timeout: TimeSpan { self.objects.limits.requestTimeout }
@@ -30,7 +33,7 @@ struct BucketRoutes: Sendable {
 
     /// `GET /buckets/B/keys`, and the same behind the bucket's properties.
     func keys(
-        of bucket: BucketName, _ query: Query, withProperties: Bool = false
+        of bucket: BucketName, _ query: Query, _ visible: @escaping Filter, withProperties: Bool = false
     ) async throws(Refusal) -> Answer {
         let isStream: Bool
         switch try query.text("keys") {
@@ -45,7 +48,8 @@ struct BucketRoutes: Sendable {
         }
         let properties = withProperties ? try await self.properties(of: bucket).body : ByteBuffer()
         return try await self.listing(
-            ListRequest(bucket: bucket.bytes, prefix: prefix), "keys", isStream: isStream, query, behind: properties)
+            ListRequest(bucket: bucket.bytes, prefix: prefix), "keys", isStream: isStream, query, behind: properties
+        ) { visible($0, bucket.bytes) }
     }
 
     /// `GET /buckets`.
@@ -60,7 +64,9 @@ struct BucketRoutes: Sendable {
     /// The names as they come, a page at a time, so that a listing of any length needs the memory of a page. The first page is
     /// waited for, because a status can only be sent before it; when a later one fails, the answer ends unfinished.
     private func listing(
-        _ first: ListRequest, _ word: String, isStream: Bool, _ query: Query, behind document: ByteBuffer = ByteBuffer()
+        _ first: ListRequest, _ word: String, isStream: Bool, _ query: Query,
+        behind document: ByteBuffer = ByteBuffer(),
+        visible: @escaping @Sendable ([ByteBuffer]) -> [ByteBuffer] = { $0 }
     ) async throws(Refusal) -> Answer {
         let writer = ListingWriter(word: word, isStream: isStream, escapes: try Self.escapes(query), behind: document)
         let page = try await self.page(first)
@@ -71,7 +77,7 @@ struct BucketRoutes: Sendable {
             var page = page
             try await out.write(writer.begin())
             while true {
-                if let part = writer.part(page.names) { try await out.write(part) }
+                if let part = writer.part(visible(page.names)) { try await out.write(part) }
                 guard let next = page.next else { break }
                 var request = first
                 request.from = next

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreMessages
 import GyreServer
 import GyreTLS
 import HTTPTypes
@@ -12,8 +13,10 @@ import Synchronization
 final class ConnectionGate: Sendable {
     private struct Open {
         let channel: any Channel
-        /// Who the client is by its certificate.
-        var certified = Requester.unknown
+        /// Whether it is encrypted, and whose certificate was shown.
+        var security = ConnectionSecurity(isEncrypted: false)
+        /// The user that the certificate names, once it was read.
+        var certified: Requester?
         /// Whoever logged in last over it.
         var user: ByteBuffer?
     }
@@ -37,14 +40,23 @@ final class ConnectionGate: Sendable {
     /// Forgets one.
     func leave(_ channel: any Channel) { self.open.withLock { $0[ObjectIdentifier(channel)] = nil } }
 
-    /// A client has shown a certificate.
-    func note(_ requester: Requester, _ channel: any Channel) {
-        self.open.withLock { $0[ObjectIdentifier(channel)]?.certified = requester }
+    /// A client has begun its connection.
+    func note(_ security: ConnectionSecurity, _ channel: any Channel) {
+        self.open.withLock { $0[ObjectIdentifier(channel)]?.security = security }
     }
 
-    /// Who the client of a connection is by its certificate.
-    func certified(_ channel: any Channel) -> Requester {
-        self.open.withLock { $0[ObjectIdentifier(channel)]?.certified ?? .unknown }
+    /// How it began. What its certificate is worth may have changed since.
+    func security(of channel: any Channel) -> ConnectionSecurity {
+        self.open.withLock { $0[ObjectIdentifier(channel)]?.security ?? ConnectionSecurity(isEncrypted: false) }
+    }
+
+    /// Who the client of a connection is by its certificate. That of a node is read each time, since the node may have been removed.
+    func certified(_ channel: any Channel, _ tls: ServerTLS?) -> Requester {
+        let id = ObjectIdentifier(channel)
+        if let known = self.open.withLock({ $0[id]?.certified }) { return known }
+        let requester = tls?.requester(self.security(of: channel)) ?? .unknown
+        if case .user = requester { self.open.withLock { $0[id]?.certified = requester } }
+        return requester
     }
 
     /// Whether the last login over a connection was another user's. HTTP has one with every request.
@@ -75,7 +87,6 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private static let lastWordTime = TimeAmount.seconds(5)
 
     private let gate: ConnectionGate
-    private let tls: ServerTLS?
     private let memory: MemoryBudget
     private let timeout: TimeAmount
     private var isRefused = false
@@ -84,10 +95,9 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private var arrival: Scheduled<Void>?
     private var departure: Scheduled<Void>?
 
-    init(_ gate: ConnectionGate, _ limits: HTTPLimits, _ tls: ServerTLS?, _ memory: MemoryBudget) {
+    init(_ gate: ConnectionGate, _ limits: HTTPLimits, _ memory: MemoryBudget) {
         self.gate = gate
         self.memory = memory
-        self.tls = tls
         self.timeout = .nanoseconds(limits.receiveTimeout.nanoseconds)
     }
 
@@ -159,9 +169,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if let security = event as? ConnectionSecurity, let requester = self.tls?.requester(security) {
-            self.gate.note(requester, context.channel)
-        }
+        if let security = event as? ConnectionSecurity { self.gate.note(security, context.channel) }
         context.fireUserInboundEventTriggered(event)
     }
 

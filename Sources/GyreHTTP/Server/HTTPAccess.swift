@@ -3,6 +3,7 @@ import GyreBase
 import GyreMessages
 import GyreSecurity
 import GyreServer
+import GyreTLS
 import HTTPTypes
 import HummingbirdCore
 import NIOCore
@@ -12,21 +13,26 @@ struct HTTPAccess: Sendable {
     let server: GyreServer
     let gate: ConnectionGate
 
-    /// Lets a request pass or refuses it.
+    /// Lets a request pass and says who sent it, where that counts, or refuses it.
     /// - Throws: 401 for whoever has to say who it is, 403 for whoever may not do that, 503 when too many passwords wait to be checked or the
     ///   audit log cannot be written.
-    func check(_ use: HTTPUse, _ request: Request, _ channel: any Channel) async throws(Refusal) {
+    func check(_ use: HTTPUse, _ request: Request, _ channel: any Channel) async throws(Refusal) -> Requester {
+        guard self.server.tls?.stillTrusts(self.gate.security(of: channel)) ?? true else {
+            channel.close(promise: nil)
+            throw Self.unauthorized("the CA of the certificate is trusted no more")
+        }
         let mode = self.server.access.mode
-        guard mode != .off || self.server.audit != nil, use.need != .nothing else { return }
+        guard mode != .off || self.server.audit != nil, use.need != .nothing else { return .unknown }
         let requester = try await self.requester(request, channel)
-        switch self.server.access.decision(for: requester, use.need) {
+        switch self.server.access.decision(for: requester, use.need, key: use.key, isDelete: request.method == .delete)
+        {
         case .allowed: break
         case .denied(let reason):
             self.note(.denied, use, requester, channel, result: "denied")
             throw requester == .unknown ? Self.unauthorized(reason) : Refusal(Failure.denied(reason))
         case .allowedButWouldBeDenied: self.note(.denied, use, requester, channel, result: "would_be_denied")
         }
-        guard let audit = self.server.audit else { return }
+        guard let audit = self.server.audit else { return requester }
         if use.isChange {
             do throws(AuditError) {
                 try await audit.log.record(self.event(.admin, use, requester, channel, result: "ok"))
@@ -38,12 +44,13 @@ struct HTTPAccess: Sendable {
         } else if let category = use.category, let bucket = use.bucket, audit.covers(bucket) {
             self.note(category, use, requester, channel, result: "ok")
         }
+        return requester
     }
 
     // MARK: - Who asks
 
     private func requester(_ request: Request, _ channel: any Channel) async throws(Refusal) -> Requester {
-        guard let header = request.headers[.authorization] else { return self.gate.certified(channel) }
+        guard let header = request.headers[.authorization] else { return self.gate.certified(channel, self.server.tls) }
         guard let (user, secret) = Self.credentials(header) else {
             throw Self.unauthorized("the Authorization header must be Basic, with a user and its secret")
         }
@@ -88,7 +95,8 @@ struct HTTPAccess: Sendable {
     private func noteLogin(_ user: ByteBuffer, _ result: String, _ channel: any Channel) {
         self.server.audit?.log.note(
             AuditEvent(
-                .auth, user: AuditText(user), address: Self.address(channel), listener: "http", operation: "login",
+                .auth, user: self.server.access.loggedName(user).map { AuditText($0.bytes) },
+                address: Self.address(channel), listener: "http", operation: "login",
                 result: result))
     }
 
@@ -109,7 +117,7 @@ struct HTTPAccess: Sendable {
             key: hasKeys ? use.key.map { AuditText($0, bytesMax: AuditText.keyBytesMax) } : nil, result: result)
     }
 
-    private static func address(_ channel: any Channel) -> String { channel.remoteAddress?.description ?? "unknown" }
+    private static func address(_ channel: any Channel) -> String { channel.remoteAddress?.text ?? "unknown" }
 }
 
 /// What a request over HTTP does, and what that needs. Pure value.

@@ -93,7 +93,7 @@ package final class HTTPListener: Service, Sendable {
         var quiet = log
         quiet.logLevel = max(log.logLevel, .warning)
         let configuration = HTTP1Channel.Configuration(
-            additionalChannelHandlers: [ConnectionGuard(gate, limits, tls, routes.memory)],
+            additionalChannelHandlers: [ConnectionGuard(gate, limits, routes.memory)],
             idleTimeout: .nanoseconds(limits.idleTimeout.nanoseconds),
             httpDecoderConfiguration: .init(
                 maxHeaderFieldSize: limits.headBytesMax, maxHeaderListSize: limits.headBytesMax,

@@ -89,7 +89,10 @@ struct HTTPRoutes: Sendable {
         let listsKeys = try query.text("keys").map { $0 != "false" } ?? false
         let use = HTTPUse(
             route, request.method, listsKeys: listsKeys, returnsBody: (try? query.flag("returnbody")) == true)
-        try await self.access.check(use, request, channel)
+        let requester = try await self.access.check(use, request, channel)
+        let visible: BucketRoutes.Filter = { [users = self.access.server.access] in
+            users.visible($0, in: $1, to: requester)
+        }
         switch route {
         case .object(let name): return try await self.object(name, query, request, body)
         case .typed(let name, let type): return try await self.typed(name, type, query, request, body)
@@ -99,7 +102,7 @@ struct HTTPRoutes: Sendable {
             return type.properties
         case .keys(let bucket):
             switch request.method {
-            case .get, .head: return try await self.buckets.keys(of: bucket, query)
+            case .get, .head: return try await self.buckets.keys(of: bucket, query, visible)
             case .post: return try await self.newObject(in: bucket, query, request, body, place: ("buckets", "/keys"))
             default: throw Self.notAllowed("GET, HEAD, POST")
             }
@@ -110,7 +113,7 @@ struct HTTPRoutes: Sendable {
                     return try await self.buckets.properties(of: bucket)
                 }
                 return try await self.buckets.keys(
-                    of: bucket, query, withProperties: try query.text("props") != "false")
+                    of: bucket, query, visible, withProperties: try query.text("props") != "false")
             case .put: return try await self.buckets.setProperties(of: bucket, try Self.document(body))
             case .post: return try await self.newObject(in: bucket, query, request, body, place: ("riak", ""))
             default: throw Self.notAllowed("GET, HEAD, PUT, POST")

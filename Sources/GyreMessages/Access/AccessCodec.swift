@@ -129,19 +129,24 @@ extension UserRights {
         static let disabled: UInt8 = 0
         static let enabled: UInt8 = 1
         static let removed: UInt8 = 2
+        /// Added to the first two where rules follow.
+        static let hasRules: UInt8 = 4
     }
 
-    /// Appends whether the user is let in, the secrets, then the grants.
+    /// Appends whether the user is let in, the secrets, the grants, then the rules if there are any.
     func encode(into buffer: inout ByteWriter) {
-        buffer.writeInteger(self.isRemoved ? State.removed : self.isEnabled ? State.enabled : State.disabled)
+        let state = self.isRemoved ? State.removed : self.isEnabled ? State.enabled : State.disabled
+        buffer.writeInteger(self.rules.isEmpty ? state : state | State.hasRules)
         buffer.writeVarint(UInt64(self.secrets.count))
         for secret in self.secrets { secret.encode(into: &buffer) }
         Grant.encode(self.grants, into: &buffer)
+        if !self.rules.isEmpty { self.rules.encode(into: &buffer) }
     }
 
     /// Reads what `encode` wrote; refuses every other form.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
-        let state = try buffer.readFixed(as: UInt8.self)
+        let first = try buffer.readFixed(as: UInt8.self)
+        let state = first & ~State.hasRules
         guard state <= State.removed else { throw .invalid(field: "user state") }
         let count = try buffer.readVarint()
         guard count <= UInt64(Self.secretsMax) else {
@@ -150,12 +155,15 @@ extension UserRights {
         var secrets: [StoredSecret] = []
         for _ in 0..<count { secrets.append(try StoredSecret(decoding: &buffer)) }
         let grants = try Grant.list(decoding: &buffer)
+        let rules = first == state ? UserRules() : try UserRules(decoding: &buffer)
+        guard rules.isEmpty == (first == state) else { throw .invalid(field: "rules") }
         if state == State.removed {
-            guard secrets.isEmpty, grants.isEmpty else { throw .invalid(field: "rights") }
+            guard secrets.isEmpty, grants.isEmpty, rules.isEmpty else { throw .invalid(field: "rights") }
             self = .removed
             return
         }
-        guard let rights = UserRights(isEnabled: state == State.enabled, secrets: secrets, grants: grants) else {
+        guard let rights = UserRights(isEnabled: state == State.enabled, secrets: secrets, grants: grants, rules: rules)
+        else {
             throw .invalid(field: "rights")
         }
         self = rights

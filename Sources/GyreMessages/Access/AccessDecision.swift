@@ -9,7 +9,7 @@ package enum AccessDecision: Hashable, Sendable {
 }
 
 extension UserRights {
-    /// Why the user `name`, who has these rights, may not ask for something; nil if it may.
+    /// Why the user `name`, who has these rights, has no grant for something; nil if it has. Rules are not looked at here.
     package func objection(to need: AccessNeed, of name: UserName) -> String? {
         guard self.isEnabled else { return "there is no user \(name), or it is disabled" }
         switch need {

@@ -23,19 +23,25 @@ package struct UserReport: Hashable, Sendable {
     package var secretCount: UInt8
     /// What it may do, sorted by scope.
     package var grants: [Grant]
+    /// What narrows that.
+    package var rules: UserRules
 
     /// Joins the parts.
-    package init(name: UserName, isEnabled: Bool, secretCount: UInt8, grants: [Grant]) {
+    package init(
+        name: UserName, isEnabled: Bool, secretCount: UInt8, grants: [Grant], rules: UserRules = UserRules()
+    ) {
         self.name = name
         self.isEnabled = isEnabled
         self.secretCount = secretCount
         self.grants = grants
+        self.rules = rules
     }
 
     /// What may be told of a user.
     package init(_ name: UserName, _ rights: UserRights) {
         self.init(
-            name: name, isEnabled: rights.isEnabled, secretCount: UInt8(rights.secrets.count), grants: rights.grants)
+            name: name, isEnabled: rights.isEnabled, secretCount: UInt8(rights.secrets.count), grants: rights.grants,
+            rules: rights.rules)
     }
 }
 

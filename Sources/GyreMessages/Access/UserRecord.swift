@@ -1,4 +1,4 @@
-import GyreBase
+package import GyreBase
 package import GyreCausality
 import NIOCore
 
@@ -89,6 +89,9 @@ package struct UserRecord: Hashable, Sendable {
     package var secrets: [StoredSecret] { self.rights.secrets }
     /// What it may do, sorted by scope.
     package var grants: [Grant] { self.rights.grants }
+
+    /// The oldest format that has all its states.
+    package var format: FormatVersion { self.versions.allSatisfy(\.rights.rules.isEmpty) ? .access : .rules }
 
     /// What both records say together. Commutative, associative and idempotent.
     package func merged(with other: UserRecord) -> UserRecord {

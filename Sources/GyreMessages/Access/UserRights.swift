@@ -10,6 +10,8 @@ package struct UserRights: Hashable, Sendable {
     package private(set) var secrets: [StoredSecret]
     /// What it may do, sorted by scope, one grant a scope.
     package private(set) var grants: [Grant]
+    /// What narrows the grants on the databases of Redis clients.
+    package private(set) var rules = UserRules()
 
     /// The most secrets.
     package static let secretsMax = 2
@@ -31,14 +33,16 @@ package struct UserRights: Hashable, Sendable {
     }
 
     /// Joins the parts; nil when there are too many, or grants that are not sorted by scope, one a scope and for something.
-    package init?(isEnabled: Bool, secrets: [StoredSecret], grants: [Grant]) {
-        guard secrets.count <= Self.secretsMax, Set(secrets).count == secrets.count, grants.count <= Self.grantsMax,
+    package init?(isEnabled: Bool, secrets: [StoredSecret], grants: [Grant], rules: UserRules = UserRules()) {
+        guard rules.isSound, secrets.count <= Self.secretsMax, Set(secrets).count == secrets.count,
+            grants.count <= Self.grantsMax,
             zip(grants, grants.dropFirst()).allSatisfy({ $0.scope < $1.scope }),
             grants.allSatisfy({ !$0.permissions.isEmpty && Permissions.all.isSuperset(of: $0.permissions) })
         else { return nil }
         self.isEnabled = isEnabled
         self.secrets = secrets
         self.grants = grants
+        self.rules = rules
     }
 
     /// Whether it has all these permissions on a bucket; several grants may add up to them.
@@ -63,6 +67,7 @@ package struct UserRights: Hashable, Sendable {
         if self.isRemoved || other.isRemoved { return .removed }
         var common = UserRights(isEnabled: self.isEnabled && other.isEnabled)
         common.secrets = self.secrets.filter(other.secrets.contains)
+        common.rules = self.rules.common(with: other.rules)
         for mine in self.grants {
             for theirs in other.grants {
                 let permissions = mine.permissions.intersection(theirs.permissions)
@@ -105,6 +110,8 @@ package enum UserChange: Hashable, Sendable {
     case revoke(Grant)
     /// Take everything away and let it in no more: what is left is not shown, and can be added again.
     case remove
+    /// Give it these rules. Refused unless it has those of `was`, so that no change is lost that came in between.
+    case setRules(UserRules, was: UserRules)
 
     /// The most changes in one request.
     package static let countMax = 256
@@ -113,7 +120,7 @@ package enum UserChange: Hashable, Sendable {
     package var isOwn: Bool {
         switch self {
         case .addSecret, .replaceSecrets, .removeOldSecret: true
-        case .enable, .disable, .removeSecrets, .grant, .revoke, .remove: false
+        case .enable, .disable, .removeSecrets, .grant, .revoke, .remove, .setRules: false
         }
     }
 }
@@ -167,6 +174,13 @@ extension UserRights {
             return true
         case .remove:
             self = .removed
+            return true
+        case .setRules(let rules, let was):
+            guard rules.isSound else { throw UserChangeError(reason: "the rules are too many or too long") }
+            guard self.rules == was else {
+                throw UserChangeError(reason: "the user's rules have changed meanwhile; try again")
+            }
+            self.rules = rules
             return true
         }
         return false

@@ -31,6 +31,11 @@ private enum AccessChange {
     case mode(AccessModeRecord)
     /// `takesAway` when it must beat whatever was given elsewhere at the same time.
     case user(UserName, UserRights, takesAway: Bool)
+
+    /// The oldest format that has it.
+    var format: FormatVersion {
+        if case .user(_, let rights, _) = self, !rights.rules.isEmpty { .rules } else { .access }
+    }
 }
 
 /// Users and permissions: what operators ask and change, and how the changes reach every node (docs/internals/access.md).
@@ -77,8 +82,8 @@ extension Node {
         // Nothing to do, and what there is may be told: the disk has it.
         guard let change else { return self.answerChanged(request, target) }
         // Where there are records of this form already, nobody is waited for: what is taken away must be taken away now.
-        guard !self.access.spread.staged.records.isEmpty || self.mayWrite(.access) else {
-            return self.letAccessWait(request, target, until: deadline)
+        guard self.access.spread.staged.format ?? .first >= change.format || self.mayWrite(change.format) else {
+            return self.letAccessWait(request, target, for: change.format, until: deadline)
         }
         guard let record = self.record(of: change) else { return self.refuseAccess(target) }
         self.access.spread.stage(record)
@@ -184,8 +189,9 @@ extension Node {
     }
 
     private mutating func keepAccess(_ work: AccessWork) {
-        // Behind this no program that does not know users opens the disk.
-        self.withMembership { membership, _, out in membership.keep(.access, into: &out) }
+        // Behind this no program that does not know users, or their rules, opens the disk.
+        let format = self.access.spread.staged.format ?? .access
+        self.withMembership { membership, _, out in membership.keep(format, into: &out) }
         let tag = self.diskTag(.access(work))
         self.store(.keep(tag, document: .access, self.access.spread.staged.document))
     }
@@ -219,11 +225,14 @@ extension Node {
     // MARK: - Waiting for the first change
 
     /// The first change waits until no member can go back to a program that knows no users, or is refused where that takes an operator.
-    private mutating func letAccessWait(_ request: AccessRequest, _ target: ReplyTarget, until deadline: Instant) {
-        if let reason = self.hindrance { return self.answer(target, .failed(.badRequest(reason))) }
+    /// So does the first rule.
+    private mutating func letAccessWait(
+        _ request: AccessRequest, _ target: ReplyTarget, for format: FormatVersion, until deadline: Instant
+    ) {
+        if let reason = self.hindrance(to: format) { return self.answer(target, .failed(.badRequest(reason))) }
         guard self.now.instant < deadline else {
             let members = self.membership.members.filter { $0.state != .removed }
-            let ready = members.count { $0.diskFormat >= .access }
+            let ready = members.count { $0.diskFormat >= format }
             return self.answer(
                 target, .failed(.unavailable(needed: UInt8(clamping: members.count), got: UInt8(clamping: ready))))
         }
@@ -231,14 +240,16 @@ extension Node {
         self.access.waiting.append(WaitingAccess(request: request, target: target, deadline: deadline))
     }
 
-    /// Why no user can be known yet, for a person; nil when it is a matter of moments.
-    private var hindrance: String? {
+    /// Why no record of that format can be kept yet, for a person; nil when it is a matter of moments.
+    private func hindrance(to format: FormatVersion) -> String? {
         let members = self.membership.members.filter { $0.state != .removed }
-        if let old = members.first(where: { $0.format < .access }) {
-            return "\(old.name) runs an older program, which knows no users and would let everybody in; "
-                + "upgrade all nodes first"
+        if let old = members.first(where: { $0.format < format }) {
+            let harm =
+                format == .access
+                ? "knows no users and would let everybody in" : "would ignore rules about keys, channels and commands"
+            return "\(old.name) runs an older program, which \(harm); upgrade all nodes first"
         }
-        if let away = members.first(where: { $0.liveness == .dead && $0.diskFormat < .access }) {
+        if let away = members.first(where: { $0.liveness == .dead && $0.diskFormat < format }) {
             return "\(away.name) is down; every node has to note once that older programs may not open its disk, "
                 + "so start it, or remove it from the cluster"
         }

@@ -88,6 +88,11 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
         return rights
     }
 
+    /// The oldest format that has all records; nil when there are none.
+    var format: FormatVersion? {
+        self.records.lazy.map { if case .user(let user) = $0 { user.format } else { FormatVersion.access } }.max()
+    }
+
     /// How many users are known, removed ones too.
     var userCount: Int { self.rights.count }
 
@@ -106,7 +111,7 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
 
     // MARK: - Decisions
 
-    /// Whether somebody may ask for something; `user` is nil for whoever has not said who it is. Costs one comparison while the mode is off.
+    /// Whether somebody has the grants for something; `user` is nil for whoever has not said who it is. Costs one comparison while the mode is off.
     package func decision(for user: UserName?, _ need: AccessNeed) -> AccessDecision {
         if self.mode == .off { return .allowed }
         guard let reason = self.objection(to: user, need) else { return .allowed }
@@ -115,12 +120,9 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
 
     private func objection(to user: UserName?, _ need: AccessNeed) -> String? {
         if case .nothing = need { return nil }
-        guard let user else { return Self.loginFirst }
+        guard let user else { return Requester.loginFirst }
         return (self.rights[user] ?? UserRights.removed).objection(to: need, of: user)
     }
-
-    /// What is said to whoever has not said who it is.
-    package static let loginFirst = "log in first"
 }
 
 extension UserRights {

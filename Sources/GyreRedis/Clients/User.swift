@@ -8,10 +8,19 @@ package final class User {
     let name: UserName?
     /// What the user may do now; nil where nothing is checked.
     let rights: () -> (any Rights)?
+    private let witness: (Command, Arguments, ByteBuffer) -> Void
 
-    /// Without arguments, somebody who may do everything.
-    package init(_ name: UserName? = nil, rights: @escaping () -> (any Rights)? = { nil }) {
-        (self.name, self.rights) = (name, rights)
+    /// Without arguments, somebody who may do everything, and of whom nothing is logged.
+    package init(
+        _ name: UserName? = nil, rights: @escaping () -> (any Rights)? = { nil },
+        note: @escaping (Command, Arguments, _ database: ByteBuffer) -> Void = { _, _, _ in }
+    ) {
+        (self.name, self.rights, self.witness) = (name, rights, note)
+    }
+
+    /// Has the use or the refusal of a command in the logs, as for one that the client sent itself. For the node's thread.
+    package func note(_ command: Command, _ arguments: Arguments, in database: ByteBuffer) {
+        self.witness(command, arguments, database)
     }
 }
 

@@ -141,16 +141,23 @@ package final class Command: Sendable {
 
     /// What a client needs for these arguments, where `database` is the bucket that it has chosen.
     package func needs(_ arguments: Arguments, database: ByteBuffer) -> [AccessNeed] {
-        guard let permissions = self.permissions(self.flags(for: arguments)) else {
-            return [self.flags.contains(.noAuth) ? .nothing : .login]
+        let flags = self.flags(for: arguments)
+        guard let permissions = self.permissions(flags) else {
+            return [flags.contains(.noAuth) ? .nothing : flags.contains(.admin) ? .everywhere(.admin) : .login]
         }
         if self.flags.contains(.allDatabases) { return Database.buckets.map { .bucket(permissions, $0) } }
-        guard let bucket = self.keys.bucket, self.accepts(arguments.count) else {
-            return [.bucket(permissions, database)]
-        }
-        let buckets = self.keys.positions(in: arguments).map { (try? bucket(arguments, $0)) ?? database }
+        guard self.keys.bucket != nil, self.accepts(arguments.count) else { return [.bucket(permissions, database)] }
+        let buckets = self.places(arguments, database: database).map(\.bucket)
         // Of another database than its first key's a command only writes.
         return [.bucket(permissions, buckets[0])] + buckets.filter { $0 != buckets[0] }.map { .bucket(.write, $0) }
+    }
+
+    /// The keys among these arguments, each with its bucket.
+    package func places(_ arguments: Arguments, database: ByteBuffer) -> [(bucket: ByteBuffer, key: ByteBuffer)] {
+        guard self.accepts(arguments.count) else { return [] }
+        return self.keys.positions(in: arguments).map {
+            ((try? self.keys.bucket?(arguments, $0)) ?? database, arguments[$0])
+        }
     }
 
     /// The keys among these arguments.
@@ -241,6 +248,8 @@ package enum Database {
     package static let count = 16
     /// By database.
     static let buckets = (0..<Self.count).map { ByteBuffer(string: $0 == 0 ? "redis" : "redis:\($0)") }
+    /// What grants on all of them name, and where the rules of users hold.
+    static let scopes = ["redis", "redis:*"].compactMap { BucketScope(text: $0) }
 
     /// The object of a key.
     static func name(_ bucket: ByteBuffer, _ key: ByteBuffer) throws(ReplyError) -> ObjectName {

@@ -4,13 +4,13 @@ import NIOCore
 /// Every command there is. Each family is a file beside this one.
 package enum CommandTable {
     /// The families, under the names of Redis's ACL categories.
-    private static let families: [(category: String, commands: [Command])] = [
+    private static let families: [(category: String?, commands: [Command])] = [
         ("string", Strings.commands), ("bitmap", Bits.commands),
         ("keyspace", Keys.commands + Expiry.commands + Listings.commands),
         ("hash", Hashes.commands), ("list", Lists.commands), ("set", Sets.commands),
         ("sortedset", SortedSets.commands + SortedSetAlgebra.commands), ("stream", Streams.commands),
         ("transaction", Transactions.commands), ("scripting", Scripting.commands), ("pubsub", PubSub.commands),
-        ("connection", Connections.commands), ("admin", Server.commands), ("gyre", SiblingCommands.commands),
+        ("connection", Connections.commands), (nil, Server.commands), ("gyre", SiblingCommands.commands),
     ]
 
     /// All rows.
@@ -20,6 +20,50 @@ package enum CommandTable {
 
     /// The command of that name.
     package static func find(_ name: Keyword) -> Command? { self.byName[name] }
+
+    // MARK: - Categories
+
+    /// The categories that do not follow from a row, as Redis has them.
+    private static let further: [(category: String, names: [Substring])] = {
+        let admin = "acl config slowlog latency client|kill client|list client|no-evict"
+        return [("admin", admin), ("dangerous", admin + " flushall flushdb info keys")]
+            .map { ($0, $1.split(separator: " ")) }
+    }()
+
+    /// The subcommands whose categories are not those of their commands.
+    package static let subcommands = [
+        "acl|cat", "acl|genpass", "acl|whoami", "client|kill", "client|list", "client|no-evict",
+    ]
+
+    /// All that rules may name, also those of Redis without a command here.
+    package static let categoryNames =
+        ["read", "write"] + Self.families.compactMap(\.category)
+        + ["admin", "dangerous", "fast", "slow", "blocking", "geo", "hyperloglog"]
+
+    /// Only looked into.
+    private static let categoriesByName: [String: [String]] = {
+        var all: [String: [String]] = [:]
+        for (family, commands) in Self.families {
+            for command in commands {
+                let flags = command.flags
+                // What a script does is asked for call by call.
+                let reads = flags.contains(.readOnly) && family != "scripting"
+                for name in [command.name] + Self.subcommands.filter({ $0.hasPrefix("\(command.name)|") }) {
+                    let first = [flags.contains(.write) ? "write" : reads ? "read" : nil, family]
+                    let last = [flags.contains(.fast) ? "fast" : "slow", flags.contains(.blocking) ? "blocking" : nil]
+                    all[name] =
+                        (first + last).compactMap(\.self)
+                        + Self.further.filter { $0.names.contains(name[...]) }.map(\.category)
+                }
+            }
+        }
+        return all
+    }()
+
+    /// Those of a command, or of a subcommand as in `client|kill`.
+    package static func categories(of name: String) -> [String] {
+        self.categoriesByName[name] ?? self.categoriesByName[String(name.prefix { $0 != "|" })] ?? []
+    }
 
     // MARK: - `COMMAND`
 
@@ -41,21 +85,12 @@ package enum CommandTable {
         let wanted = arguments.shown(4, GlobPattern.bytesMax).lowercased()
         switch arguments.keyword(3) {
         case "MODULE": return []
-        case "ACLCAT": return Self.all.filter { Self.categories(of: $0).contains(wanted) }
+        case "ACLCAT": return Self.all.filter { Self.categories(of: $0.name).contains(wanted) }
         case "PATTERN":
             let pattern = try GlobPattern(ByteBuffer(string: wanted))
             return Self.all.filter { pattern.matches(ByteBuffer(string: $0.name)) }
         default: throw ReplyError.syntax
         }
-    }
-
-    private static func categories(of command: Command) -> [String] {
-        let flags = command.flags
-        return [
-            flags.contains(.write) ? "write" : flags.contains(.readOnly) ? "read" : nil,
-            Self.families.first { $0.commands.contains { $0 === command } }?.category,
-            flags.contains(.fast) ? "fast" : "slow", flags.contains(.blocking) ? "blocking" : nil,
-        ].compactMap(\.self)
     }
 
     private static func keys(of arguments: Arguments) throws -> [ByteBuffer] {
@@ -95,7 +130,7 @@ package enum CommandTable {
         return .array([
             .text(command.name), .count(command.arity), .set(shown.map(Reply.simple)), .count(keys.first),
             .count(keys.last),
-            .count(keys.step), .set(Self.categories(of: command).map { .raw(ByteBuffer(string: "+@\($0)\r\n")) }),
+            .count(keys.step), .set(Self.categories(of: command.name).map { .raw(ByteBuffer(string: "+@\($0)\r\n")) }),
             .set([]),
             .set(specifications), .set([]),
         ])

@@ -96,17 +96,13 @@ enum Server {
         },
         .client("info", arity: -1, .anytime) { try $1.connection?.run(.info($0.from(1))) },
         .client("acl", arity: -2, [.noMulti, .container]) { try $1.connection?.run(.acl($0.from(1))) },
-        .client("slowlog", arity: -2, .container) { try $1.connection?.run(.slowLog($0)) },
-        .client("config", arity: -2, .container) { arguments, client in
-            switch (arguments.keyword(1), arguments.count) {
-            case ("GET", 3...66): return try client.connection?.run(.settings(arguments.from(2)))
-            case ("GET", 67...): throw ReplyError("ERR CONFIG GET takes at most 64 patterns")
-            case ("SET", 4) where arguments.shown(2, 32).lowercased() == "notify-keyspace-events":
-                try client.service.configureNotifications(arguments[3])
-                return .ok
-            default: throw ReplyError.subcommand(arguments)
-            }
-        },
+        Command(
+            "slowlog", arity: -2, .container, refine: { if $0.keyword(1) == "RESET" { $1.insert(.admin) } },
+            handler: .client { try $1.connection?.run(.slowLog($0)) }),
+        // Libraries turn notifications on by themselves, so that needs no `admin`.
+        Command(
+            "config", arity: -2, .container, refine: { if $0.keyword(1) == "SET" { $1.insert(.needsGrant) } },
+            handler: .client(Self.config)),
         // What Redis says whose monitor is off, as it is by default.
         .client("latency", arity: -2, .container) { arguments, _ in
             switch arguments.keyword(1) {
@@ -120,4 +116,15 @@ enum Server {
             throw ReplyError("ERR This instance has cluster support disabled")
         },
     ]
+
+    @Sendable private static func config(_ arguments: Arguments, _ client: Client) throws -> Reply? {
+        switch (arguments.keyword(1), arguments.count) {
+        case ("GET", 3...66): return try client.connection?.run(.settings(arguments.from(2)))
+        case ("GET", 67...): throw ReplyError("ERR CONFIG GET takes at most 64 patterns")
+        case ("SET", 4) where arguments.shown(2, 32).lowercased() == "notify-keyspace-events":
+            try client.service.configureNotifications(arguments[3])
+            return .ok
+        default: throw ReplyError.subcommand(arguments)
+        }
+    }
 }

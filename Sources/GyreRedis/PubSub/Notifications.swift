@@ -68,6 +68,23 @@ final class Notifications {
 
     init(_ service: RedisService) { self.service = service }
 
+    /// Whether a channel is one of notifications.
+    static func isOwn(_ channel: ByteBuffer) -> Bool {
+        let bytes = channel.readableBytesView
+        return bytes.starts(with: "__keyspace@".utf8) || bytes.starts(with: "__keyevent@".utf8)
+    }
+
+    /// The database that such a channel is about, and the key unless the messages name it; nil where it names no database.
+    static func subject(of channel: ByteBuffer) -> (bucket: ByteBuffer, key: ByteBuffer?)? {
+        let rest = channel.readableBytesView.dropFirst("__keyspace@".utf8.count)
+        let digits = rest.prefix(2).prefix { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
+        guard let database = Int(String(decoding: digits, as: UTF8.self)), database < Database.count,
+            rest.dropFirst(digits.count).starts(with: "__:".utf8)
+        else { return nil }
+        let namesKey = channel.readableBytesView.starts(with: "__keyspace@".utf8)
+        return (Database.buckets[database], namesKey ? ByteBuffer(rest.dropFirst(digits.count + 3)) : nil)
+    }
+
     /// A client of this node has subscribed, or unsubscribed.
     func note(_ subscription: Subscription, isSubscribed: Bool) {
         guard subscription.name.readableBytesView.starts(with: "__key".utf8) else { return }

@@ -18,7 +18,7 @@ package struct AuditEvent: Hashable, Sendable {
 
     /// The kind.
     package var category: Category
-    /// Who it was, or claimed to be; nil when nobody said so.
+    /// Who it was, or claimed to be; nil when nobody said so, or named no user that there is.
     package var user: AuditText?
     /// The client's address, and its port.
     package var address: String
@@ -32,6 +32,8 @@ package struct AuditEvent: Hashable, Sendable {
     package var key: AuditText?
     /// What else it was about, such as the user that was changed or the node that was removed.
     package var subject: AuditText?
+    /// What was done to the subject, such as `grant read:carts`.
+    package var change: AuditText?
     /// What came of it: `ok`, or the first word of the refusal.
     package var result: String
     /// Whether it came over the node's own socket, which only those can use who own the node's files.
@@ -62,7 +64,9 @@ package struct AuditEvent: Hashable, Sendable {
 
     /// Bytes it takes in memory and in the log, about.
     var bytes: Int {
-        let texts = [self.user, self.bucket, self.key, self.subject].reduce(0) { $0 + ($1?.text.utf8.count ?? 0) }
+        let texts = [self.user, self.bucket, self.key, self.subject, self.change].reduce(0) {
+            $0 + ($1?.text.utf8.count ?? 0)
+        }
         return 300 + texts + self.address.utf8.count + self.operation.utf8.count + self.result.utf8.count
     }
 }

@@ -109,7 +109,8 @@ extension AuditEvent {
         [
             ("node", node), ("category", self.category.rawValue), ("user", self.user?.text), ("address", self.address),
             ("listener", self.listener), ("operation", self.operation), ("bucket", self.bucket?.text),
-            ("key", hasKey ? self.key?.text : nil), ("subject", self.subject?.text), ("result", self.result),
+            ("key", hasKey ? self.key?.text : nil), ("subject", self.subject?.text), ("change", self.change?.text),
+            ("result", self.result),
         ]
     }
 }

@@ -21,6 +21,12 @@ package struct LoadedCertificate: Sendable {
     package let expires: WallTime
     /// Changes with any byte of the files.
     package let digest: [UInt8]
+
+    /// Whether one of the CAs has signed a certificate in DER itself.
+    package func hasAuthority(of other: [UInt8]) -> Bool {
+        guard let other = try? Certificate(derEncoded: other) else { return false }
+        return self.authorities.contains { (try? Certificate(derEncoded: $0))?.hasSigned(other) ?? false }
+    }
 }
 
 /// The three files that say who a server or client is, and whom it trusts.

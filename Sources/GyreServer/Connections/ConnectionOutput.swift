@@ -276,5 +276,5 @@ extension AnsweringConnection {
     }
 
     /// The other side's address, for the log.
-    var remote: String { self.context?.remoteAddress?.description ?? "unknown" }
+    var remote: String { self.context?.remoteAddress?.text ?? "unknown" }
 }

@@ -4,6 +4,7 @@ import GyreMembership
 import GyreMessages
 import GyreNode
 import GyreRedis
+import GyreSecurity
 import GyreTLS
 import GyreWire
 import Logging
@@ -32,6 +33,8 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         let bytes: Int
         let started: Instant
         let operation: OperationKind
+        /// The bucket whose keys it lists.
+        var listed: ByteBuffer?
 
         /// Whether the answer is likely to carry values.
         var isRead: Bool { self.operation == .get || self.operation == .other }
@@ -63,7 +66,10 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     /// Who asks.
     private var access: ConnectionAccess
     private lazy var origin = AccessOrigin(
-        listener: self.access.requester == .owner ? "socket" : "gyre", address: self.remote)
+        listener: self.access.requester == .owner && !self.security.isEncrypted ? "socket" : "gyre",
+        address: self.remote)
+    /// When the audit log was last told that it reads for a backup.
+    private var backupNotedAt: Instant?
 
     static let idleOutputBytesMax = ConnectionOutput.lookBytes
 
@@ -127,7 +133,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if let security = event as? ConnectionSecurity {
             self.security = security
-            if let requester = self.shell.tls?.requester(security) { self.access.become(requester, self.shell.access) }
+            self.refreshCertificate()
         }
         context.fireUserInboundEventTriggered(event)
     }
@@ -212,8 +218,9 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
 
     private func onRequest(_ tag: UInt64, timeout: TimeSpan, _ request: ClientRequest) {
         let bytes = request.valueBytes
-        let entry = InFlight(
+        var entry = InFlight(
             tag: tag, bytes: bytes, started: self.shell.now.instant, operation: OperationKind.of(request))
+        if case .list(let list) = request { entry.listed = list.bucket }
         let hasRoom = self.shell.requests.admits(bytes)
         self.inFlightCount += 1
         if entry.isRead { self.readsInFlight += 1 }
@@ -233,7 +240,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         var parts = self.shell.watchesAccess ? commit.parts : []
         // The audit log must not show the other keys of a refused transaction as written.
         if self.shell.access.mode == .on,
-            let denied = parts.first(where: { self.access.objection(to: $0.accessNeed) != nil })
+            let denied = parts.first(where: { self.access.objection(to: $0) != nil })
         {
             parts.insert(denied, at: 0)
         }
@@ -253,7 +260,9 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
 
     private func deliverIfAllowed(_ address: ReplyAddress, _ request: ClientRequest, timeout: TimeSpan) {
         switch self.shell.admission(of: request, from: self.access, self.origin) {
-        case .taken: self.shell.deliver(.client(address, request, timeout: timeout))
+        case .taken:
+            if case .admin(.compare) = request { self.noteBackup() }
+            self.shell.deliver(.client(address, request, timeout: timeout))
         case .refused(let reason): self.reply(self.refusal(reason), to: address.request)
         case .recorded(let event):
             let bound = NIOLoopBound(self, eventLoop: self.shell.loop)
@@ -262,6 +271,14 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
                 bound.value.shell.deliver(.client(address, request, timeout: timeout))
             }
         }
+    }
+
+    /// A backup is thousands of requests, and has one line a minute.
+    private func noteBackup() {
+        let now = self.shell.now.instant
+        guard self.backupNotedAt.map({ now.since($0) >= .seconds(60) }) ?? true else { return }
+        self.backupNotedAt = now
+        self.shell.audit?.log.note(self.shell.event(.read, "backup", nil, self.access, self.origin, result: "ok"))
     }
 
     private func refusal(_ reason: String) -> ClientResponse {
@@ -275,7 +292,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         self.shell.logIn(user.bytes, secret, self.origin) { result in
             let connection = bound.value
             connection.inFlightCount -= 1
-            if case .user(let name) = result { connection.access.become(.user(name), connection.shell.access) }
+            if case .user(let name) = result { connection.access.become(.user(name), connection.shell.accessSnapshot) }
             connection.append(.response(tag: tag, connection.answer(to: result)))
         }
     }
@@ -289,7 +306,25 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     }
 
     /// Users have changed; false when this one is let in no more.
-    func refreshAccess() -> Bool { self.access.refresh(self.shell.access) }
+    func refreshAccess() -> Bool { self.access.refresh(self.shell.accessSnapshot) }
+
+    /// Asks as the one whom its certificate names now, unless a user has logged in.
+    func refreshCertificate() {
+        guard self.access.requester.user == nil, let requester = self.shell.tls?.requester(self.security) else {
+            return
+        }
+        self.access.become(requester, self.shell.accessSnapshot)
+    }
+
+    /// An answer without what the client may not see, or could not read.
+    private func shown(_ response: ClientResponse, for entry: InFlight) -> ClientResponse {
+        if let bucket = entry.listed, case .listed(var page) = response {
+            page.names = self.shell.accessSnapshot.visible(page.names, in: bucket, to: self.access.requester)
+            return .listed(page)
+        }
+        guard case .access = response, case .client(let version) = self.phase else { return response }
+        return response.spoken(in: version)
+    }
 
     /// Appends the answer to the output of this turn.
     func reply(_ response: ClientResponse, to request: UInt64) {
@@ -304,7 +339,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         if case .status(let report) = response {
             bytes = self.write(.status(self.shell.completed(report)), tag: entry.tag)
         } else {
-            bytes = self.write(response, tag: entry.tag)
+            bytes = self.write(self.shown(response, for: entry), tag: entry.tag)
         }
         guard entry.isRead else { return }
         self.readsInFlight -= 1

@@ -125,6 +125,11 @@ final class PeerLink: ChannelInboundHandler {
         context.fireUserInboundEventTriggered(event)
     }
 
+    /// Leaves a peer whose certificate would not be taken any more.
+    func checkCertificate() {
+        if self.context != nil, self.shell.tls?.stillTrusts(self.security) == false { self.refuse(NodeShell.untrusted) }
+    }
+
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if context === self.context, let failure = TLSFailure(error) {
             self.shell.noteUnencrypted(self.address, failure)

@@ -7,14 +7,11 @@ import NIOCore
 
 /// `ACL`: users as Redis shows and changes them.
 extension RedisConnection {
-    /// Categories of commands that `ACL CAT` names, and rules are about.
-    private static let categories: [(name: String, permissions: Permissions)] = [
-        ("read", .read), ("write", .write), ("keyspace", .list),
-    ]
-
     /// Answers one `ACL` command, now or when the node has done it.
     func carryOut(acl words: [ByteBuffer]) {
-        let done = self.client.replyLater()
+        // What follows a change of users in a pipeline counts on it.
+        let isChange = words.first.map { Keyword($0) == "SETUSER" || Keyword($0) == "DELUSER" } ?? false
+        let done = self.client.replyLater(holdsUp: isChange)
         do throws(ReplyError) { try self.answer(acl: words, done) } catch { done(.error(error.text)) }
     }
 
@@ -24,14 +21,16 @@ extension RedisConnection {
         switch (command, words.count) {
         case ("WHOAMI", 1): done(.bulk(self.access.requester.user?.bytes ?? Login.standardUser))
         case ("GENPASS", 1...2): done(.text(SecretText.make()))
-        case ("CAT", 1): done(.array(Self.categories.map { .text($0.name) }))
+        case ("CAT", 1): done(.array(CommandTable.categoryNames.map { .text($0) }))
         case ("CAT", 2):
             let name = String(buffer: words[1]).lowercased()
-            guard let category = Self.categories.first(where: { $0.name == name }) else {
+            guard CommandTable.categoryNames.contains(name) else {
                 throw ReplyError("ERR Unknown category '\(name.prefix(64))'")
             }
-            let commands = CommandTable.all.filter { $0.permissions?.contains(category.permissions) ?? false }
-            done(.array(commands.map { .text($0.name) }))
+            let names = (CommandTable.all.map(\.name) + CommandTable.subcommands).filter {
+                CommandTable.categories(of: $0).contains(name)
+            }
+            done(.array(names.map { .text($0) }))
         case ("USERS", 1):
             try self.needAdministrator("acl users")
             done(.array(table.reports.map { .bulk($0.name.bytes) }))
@@ -54,7 +53,8 @@ extension RedisConnection {
 
     /// Refuses whoever may not administer the cluster.
     func needAdministrator(_ operation: String) throws(ReplyError) {
-        guard self.shell.access.mode == .on, let reason = self.access.objection(to: .everywhere(.admin)) else { return }
+        guard self.shell.access.mode == .on, let reason = self.access.allowance.objection(to: .everywhere(.admin))
+        else { return }
         self.shell.noteDenied(reason, operation, nil, self.access, self.origin, isRefused: true)
         throw ReplyError("NOPERM \(reason)")
     }
@@ -63,33 +63,36 @@ extension RedisConnection {
 
     private static func rules(of rights: UserRights?) -> String {
         guard let rights else { return "off" }
-        let permissions = rights.ofDatabases
-        return
-            "\(rights.isEnabled ? "on" : "off") \(permissions.isEmpty ? "resetkeys" : "~*") \(RedisRules.text(permissions))"
+        let (keys, channels, commands) = RedisRules.shown(rights)
+        let words = [
+            rights.isEnabled ? "on" : "off", keys.isEmpty ? "resetkeys" : keys,
+            rights.rules.channels == nil ? "" : "resetchannels", channels, commands,
+        ]
+        return words.filter { !$0.isEmpty }.joined(separator: " ")
     }
 
     private static func description(_ rights: UserRights) -> Reply {
-        let permissions = rights.ofDatabases
+        let (keys, channels, commands) = RedisRules.shown(rights)
         return .map([
             (.text("flags"), .array([.text(rights.isEnabled ? "on" : "off")])),
             // What a secret is recognised by is nobody's business.
             (.text("passwords"), .array(rights.secrets.map { _ in .text("(hidden)") })),
-            (.text("commands"), .text(RedisRules.text(permissions))),
-            (.text("keys"), .text(permissions.isEmpty ? "" : "~*")),
-            (.text("channels"), .text("")), (.text("selectors"), .array([])),
+            (.text("commands"), .text(commands)), (.text("keys"), .text(keys)),
+            (.text("channels"), .text(channels)), (.text("selectors"), .array([])),
         ])
     }
 
     private func dryRun(_ words: [ByteBuffer]) throws(ReplyError) -> Reply {
         try self.needAdministrator("acl dryrun")
-        guard let name = try? UserName(words[1]), let rights = self.shell.access.rights(of: name) else {
+        guard let name = try? UserName(words[1]), self.shell.access.rights(of: name) != nil else {
             throw ReplyError("ERR User '\(String(buffer: words[1]).prefix(64))' not found")
         }
         guard let command = CommandTable.find(Keyword(words[2])) else {
             throw ReplyError("ERR Command '\(String(buffer: words[2]).prefix(64))' not found")
         }
-        let need = command.permissions.map { AccessNeed.bucket($0, self.client.state.bucket) } ?? .login
-        return rights.objection(to: need, of: name).map { .text($0) } ?? .ok
+        let objection = self.shell.accessSnapshot.allowance(of: .user(name))
+            .objection(to: command, Arguments(Array(words.dropFirst(2))), in: self.client.state.bucket)
+        return objection.map { .text($0.reason) } ?? .ok
     }
 
     /// `ACL LOG [count | RESET]`, which is the audit log where there is one; here is only how much there was.
@@ -123,24 +126,34 @@ extension RedisConnection {
         try self.needAdministrator("acl setuser")
         let name: UserName
         do throws(UserNameError) { name = try UserName(words[1]) } catch { throw ReplyError("ERR \(error)") }
-        let known = self.shell.access.rights(of: name)
-        let rules = try RedisRules(Array(words.dropFirst(2)), now: known?.ofDatabases ?? [])
+        let words = Array(words.dropFirst(2))
+        let passwords = try RedisRules(words, for: self.shell.access.rights(of: name)).passwords
         let bound = NIOLoopBound((connection: self, done: done), eventLoop: self.shell.loop)
         let (loop, board) = (self.shell.loop, self.shell.accessSnapshot)
         Task {
-            let stored = await board.store(rules.secrets)
+            let stored = await board.store(passwords)
             loop.execute {
                 let (connection, done) = bound.value
                 switch stored {
                 case .failure(let error): done(.error("ERR \(error)"))
                 case .success(let stored):
-                    var changes = rules.changes(stored)
-                    // As with Redis a new user is off until a rule says something else.
-                    if known == nil, rules.isEnabled == nil { changes.append(.disable) }
-                    connection.change(name, changes, isNew: known == nil) { done($0 ?? .ok) }
+                    do throws(ReplyError) { try connection.set(name, words, stored, done) } catch {
+                        done(.error(error.text))
+                    }
                 }
             }
         }
+    }
+
+    /// Hashing takes a while, so both users are looked at again: the one who asks, and the one who is changed.
+    private func set(
+        _ name: UserName, _ words: [ByteBuffer], _ stored: [StoredSecret], _ done: @escaping (Reply) -> Void
+    ) throws(ReplyError) {
+        try self.needAdministrator("acl setuser")
+        let known = self.shell.access.rights(of: name)
+        let changes = try RedisRules(words, for: known).changes(stored)
+        guard !changes.isEmpty else { return done(.ok) }
+        self.change(name, changes, isNew: known == nil) { done($0 ?? .ok) }
     }
 
     private func deleteUsers(_ words: ArraySlice<ByteBuffer>, _ done: @escaping (Reply) -> Void)
@@ -161,11 +174,11 @@ extension RedisConnection {
 
     /// Has the node change a user, once that is in the audit log; `then` gets the error, if there is one.
     private func change(_ name: UserName, _ changes: [UserChange], isNew: Bool, then: @escaping (Reply?) -> Void) {
-        let request = ClientRequest.admin(.access(.change(name, changes, mustBeNew: isNew)))
+        let request = AdminRequest.access(.change(name, changes, mustBeNew: isNew))
         let shell = self.shell
-        shell.record(shell.event(.admin, request.auditName, nil, self.access, self.origin, result: "ok")) { failure in
+        shell.record(shell.event(of: request, self.access, self.origin)) { failure in
             if let failure { return then(.error("ERR \(failure)")) }
-            shell.calls.ask(request, timeout: shell.limits.respTimeout) { response in
+            shell.calls.ask(.admin(request), timeout: shell.limits.respTimeout) { response in
                 if case .failed(let failure) = response { return then(Reply(failure)) }
                 then(nil)
             }

@@ -3,6 +3,7 @@ import GyreMessages
 import GyreNode
 import GyreRedis
 import GyreSecurity
+import Logging
 import NIOCore
 
 /// Who asks, and what it may do.
@@ -12,38 +13,23 @@ extension RedisConnection {
 
     /// Why a command is refused; nil if it is not. Notes it where that is wanted.
     func refusal(of command: Command, _ arguments: Arguments) -> Reply? {
-        let needs = command.needs(arguments, database: self.client.state.queue?.bucket ?? self.client.state.bucket)
-        if self.shell.audit == nil, needs.count == 1, self.access.allows(needs[0]) { return nil }
-        for need in needs where self.shell.access.mode != .off {
-            guard let reason = self.access.objection(to: need) else { continue }
-            let isRefused = self.shell.access.mode == .on
-            self.shell.noteDenied(
-                reason, command.name, need.bucket, self.access, self.origin, isRefused: isRefused)
-            guard isRefused else { break }
-            return .error(self.access.requester == .unknown ? "NOAUTH Authentication required." : "NOPERM \(reason)")
+        let database = self.client.state.queue?.bucket ?? self.client.state.bucket
+        if self.shell.audit == nil {
+            let needs = command.needs(arguments, database: database)
+            if needs.count == 1, self.access.allows(needs[0]) { return nil }
         }
-        for need in needs { self.noteUse(of: command, arguments, need) }
-        return nil
-    }
-
-    /// Has a read or write in the audit log, where its bucket is.
-    private func noteUse(of command: Command, _ arguments: Arguments, _ need: AccessNeed) {
-        guard let audit = self.shell.audit, let bucket = need.bucket, audit.covers(bucket),
-            let permissions = command.permissions, !command.isFlush
-        else { return }
-        var event = self.shell.event(
-            permissions.contains(.write) ? .write : .read, command.name, bucket, self.access, self.origin,
-            result: "ok")
-        if audit.log.hasKeys, let key = command.keys(in: arguments).first {
-            event.key = AuditText(key, bytesMax: AuditText.keyBytesMax)
-        }
-        audit.log.note(event)
+        return self.shell.refusal(of: command, arguments, in: database, from: self.access, self.origin)
     }
 
     func audit(flushOf buckets: [ByteBuffer], then: @escaping (String?) -> Void) {
-        guard self.shell.audit != nil else { return then(nil) }
         let operation = buckets.count == 1 ? "flushdb" : "flushall"
         let bucket = buckets.count == 1 ? buckets[0] : nil
+        self.shell.log.notice(
+            "\(operation) was asked for",
+            metadata: [
+                "bucket": "\(bucket.map(BucketScope.text) ?? "all databases")", "remote": "\(self.remote)",
+                "user": "\(self.access.requester.user?.description ?? "")",
+            ])
         self.shell.record(
             self.shell.event(.admin, operation, bucket, self.access, self.origin, result: "ok"), then: then)
     }
@@ -52,13 +38,20 @@ extension RedisConnection {
 
     /// Asks as somebody else from now on.
     func become(_ requester: Requester) {
-        self.access.become(requester, self.shell.access)
-        self.client.user = User(requester.user) { [unowned shell = self.shell] in
-            guard shell.access.mode == .on, requester != .owner else { return nil }
-            var access = ConnectionAccess()
-            access.become(requester, shell.access)
-            return access
-        }
+        self.access.become(requester, self.shell.accessSnapshot)
+        // Work that waits may outlive the connection, and the next login.
+        let (shell, address) = (self.shell, self.context?.remoteAddress)
+        self.client.user = User(
+            requester.user,
+            rights: { [unowned shell] in shell.access.mode == .on ? shell.accessSnapshot.allowance(of: requester) : nil
+            },
+            note: { [unowned shell] command, arguments, database in
+                guard shell.watchesAccess else { return }
+                var access = ConnectionAccess()
+                access.become(requester, shell.accessSnapshot)
+                let origin = AccessOrigin(listener: "resp", address: address?.text ?? "unknown")
+                _ = shell.refusal(of: command, arguments, in: database, from: access, origin)
+            })
     }
 
     /// Checks a secret, and answers when that is done; what comes behind it in the pipeline waits.
@@ -90,18 +83,29 @@ extension RedisConnection {
     }
 }
 
-extension AccessNeed {
-    /// The bucket that it is about, if it is about one.
-    var bucket: ByteBuffer? { if case .bucket(_, let bucket) = self { bucket } else { nil } }
-}
-
-extension ConnectionAccess: Rights {
-    var isAdmin: Bool { self.objection(to: .everywhere(.admin)) == nil }
-
-    func refusal(of command: Command, _ arguments: Arguments, in database: ByteBuffer) -> Reply? {
-        command.needs(arguments, database: database).lazy.compactMap(self.objection).first.map { .error("NOPERM \($0)") }
+extension NodeShell {
+    /// Why a command is refused; nil if it is not. Either is logged where that is wanted.
+    fileprivate func refusal(
+        of command: Command, _ arguments: Arguments, in database: ByteBuffer, from access: ConnectionAccess,
+        _ origin: @autoclosure () -> AccessOrigin
+    ) -> Reply? {
+        if self.access.mode != .off,
+            let (reason, bucket) = access.allowance.objection(to: command, arguments, in: database)
+        {
+            self.noteDenied(reason, command.name, bucket, access, origin(), isRefused: self.access.mode == .on)
+            if self.access.mode == .on { return access.allowance.refusal(reason) }
+        }
+        guard let audit = self.audit, let permissions = command.permissions, !command.isFlush else { return nil }
+        for bucket in command.needs(arguments, database: database).compactMap(\.bucket) where audit.covers(bucket) {
+            var event = self.event(
+                permissions.contains(.write) ? .write : .read, command.name, bucket, access, origin(), result: "ok")
+            let places = audit.log.hasKeys ? command.places(arguments, database: database) : []
+            if places.isEmpty { audit.log.note(event) }
+            for place in places where place.bucket == bucket {
+                event.key = AuditText(place.key, bytesMax: AuditText.keyBytesMax)
+                audit.log.note(event)
+            }
+        }
+        return nil
     }
-
-    func sees(_ name: ObjectName) -> Bool { true }
-    func hears(_ message: ByteBuffer, on channel: ByteBuffer) -> Bool { true }
 }

@@ -1,5 +1,6 @@
 import GyreBase
 import GyreData
+import GyreMessages
 import GyreRedis
 import NIOCore
 
@@ -37,12 +38,7 @@ extension RedisConnection {
         }
     }
 
-    private static func text(_ address: SocketAddress?) -> String {
-        guard let host = address?.ipAddress, let port = address?.port else { return "" }
-        return host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
-    }
-
-    private var address: String { Self.text(self.context?.remoteAddress) }
+    private var address: String { self.context?.remoteAddress?.text ?? "" }
 
     /// The client in the fields of Redis 7.0, all of which libraries count on. Those that mean nothing here are 0 or -1.
     private var line: String {
@@ -52,7 +48,7 @@ extension RedisConnection {
             (channels + patterns > 0 ? "P" : "") + (state.queue == nil ? "" : "x") + (client.isBlocked ? "b" : "")
         let (input, output) = (self.parser.bytesHeld, self.answerBytes + (self.context?.pendingBytes ?? 0))
         let fields: KeyValuePairs<String, any CustomStringConvertible> = [
-            "id": state.number, "addr": self.address, "laddr": Self.text(self.context?.localAddress), "fd": -1,
+            "id": state.number, "addr": self.address, "laddr": self.context?.localAddress?.text ?? "", "fd": -1,
             "name": String(buffer: state.name), "age": now.since(self.openedAt).wholeMilliseconds / 1_000,
             "idle": now.since(client.last.at).wholeMilliseconds / 1_000, "flags": flags.isEmpty ? "N" : flags,
             "db": state.database,

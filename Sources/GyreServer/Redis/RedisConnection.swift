@@ -252,9 +252,6 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         return true
     }
 
-    /// Users have changed; false when this one is let in no more.
-    func refreshAccess() -> Bool { self.access.refresh(self.shell.access) }
-
     // MARK: - Replies
 
     func write(_ reply: Reply, _ version: ProtocolVersion) {

@@ -1,5 +1,6 @@
 package import GyreMessages
 import GyreNode
+import GyreRedis
 import GyreSecurity
 package import NIOCore
 import Synchronization
@@ -17,16 +18,50 @@ package enum LoginResult: Sendable {
 /// The users as the node knows them, for code outside its loop. Sendable: a lock around a copy.
 package final class AccessSnapshot: Sendable {
     private let table = Mutex(AccessTable())
+    /// Those of the table's users that somebody has asked for, since rules take a while to compile. Locked before `table`.
+    private let allowances = Mutex<[UserName: Allowance]>([:])
     private let checker = PasswordChecker()
 
     /// The mode of the cluster.
     package var mode: AccessMode { self.table.withLock { $0.mode } }
 
-    func update(_ table: AccessTable) { self.table.withLock { $0 = table } }
+    func update(_ table: AccessTable) {
+        self.allowances.withLock { allowances in
+            self.table.withLock { $0 = table }
+            allowances = allowances.filter { $0.value.rights == table.rights(of: $0.key) }
+        }
+    }
 
-    /// What becomes of a request. The node's owner may do everything.
-    package func decision(for requester: Requester, _ need: AccessNeed) -> AccessDecision {
-        requester == .owner ? .allowed : self.table.withLock { $0.decision(for: requester.user, need) }
+    /// What somebody may do now, whatever the mode is.
+    func allowance(of requester: Requester) -> Allowance {
+        guard let name = requester.user else { return Allowance(requester) }
+        return self.allowances.withLock { allowances in
+            if let known = allowances[name] { return known }
+            guard let rights = self.table.withLock({ $0.rights(of: name) }) else { return Allowance(requester) }
+            let allowance = Allowance(requester, rights)
+            allowances[name] = allowance
+            return allowance
+        }
+    }
+
+    /// What becomes of a request; without a `key`, reading and writing are about all keys.
+    package func decision(
+        for requester: Requester, _ need: AccessNeed, key: ByteBuffer?, isDelete: Bool
+    ) -> AccessDecision {
+        let mode = self.mode
+        guard mode != .off, let reason = self.allowance(of: requester).objection(to: need, key: key, isDelete: isDelete)
+        else { return .allowed }
+        return mode == .audit ? .allowedButWouldBeDenied(reason) : .denied(reason)
+    }
+
+    /// Those keys of a bucket that a listing may show to somebody.
+    package func visible(_ keys: [ByteBuffer], in bucket: ByteBuffer, to requester: Requester) -> [ByteBuffer] {
+        self.mode == .on ? self.allowance(of: requester).visible(keys, in: bucket) : keys
+    }
+
+    /// The name under which a login may be logged; nil for one that is no user's, since it may be a secret in the wrong place.
+    package func loggedName(_ user: ByteBuffer) -> UserName? {
+        (try? UserName(user)).flatMap { name in self.table.withLock { $0.rights(of: name) } == nil ? nil : name }
     }
 
     /// Checks a user's secret; `then` is called at once unless a password has to be hashed, and else on another thread.

@@ -61,6 +61,32 @@ extension ClientRequest {
     }
 }
 
+extension UserChange {
+    /// What the audit log says of it; never what a secret is recognised by.
+    var auditText: String {
+        switch self {
+        case .enable: "enable"
+        case .disable: "disable"
+        case .addSecret: "add secret"
+        case .replaceSecrets: "replace secrets"
+        case .removeOldSecret: "drop old secret"
+        case .removeSecrets: "drop secrets"
+        case .grant(let grant): "grant \(grant)"
+        case .revoke(let grant): "revoke \(grant)"
+        case .remove: "remove"
+        case .setRules(let rules, _): rules.isEmpty ? "no rules" : "rules " + rules.words.joined(separator: " ")
+        }
+    }
+}
+
+extension SocketAddress {
+    /// `host:port`, or the path of a socket.
+    package var text: String {
+        guard let host = self.ipAddress, let port = self.port else { return self.pathname ?? "" }
+        return host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+    }
+}
+
 extension AdminRequest {
     fileprivate var bucket: ByteBuffer? {
         switch self {
@@ -101,7 +127,7 @@ extension AdminRequest {
         case .ring(.leave): "leave"
         case .ring(.remove): "remove"
         case .ring(.takePlace): "replace"
-        case .compare: "compare"
+        case .compare: "backup"
         case .moment: "moment"
         case .clear: "clear"
         case .access(.mode): "auth show"

@@ -1,8 +1,10 @@
 import GyreBase
+import GyreMembership
 import GyreMessages
 import GyreNode
+import GyreRedis
 import GyreSecurity
-package import GyreTLS
+import GyreTLS
 import Logging
 import NIOCore
 
@@ -46,14 +48,14 @@ extension NodeShell {
     /// What becomes of a request.
     func admission(of request: ClientRequest, from access: ConnectionAccess, _ origin: AccessOrigin) -> Admission {
         let operation = request.auditName
-        if self.access.mode != .off, let reason = self.objection(to: request.accessNeed, from: access) {
+        if self.access.mode != .off, let reason = self.objection(to: request, from: access) {
             let isRefused = self.access.mode == .on
             self.noteDenied(reason, operation, request.bucket, access, origin, isRefused: isRefused)
             if isRefused { return .refused(reason) }
         }
         guard let audit = self.audit else { return .taken }
         if case .admin(let admin) = request, admin.isChange {
-            return .recorded(self.event(.admin, operation, request.bucket, access, origin, result: "ok"))
+            return .recorded(self.event(of: admin, access, origin))
         }
         if let category = request.auditCategory, let bucket = request.bucket, audit.covers(bucket) {
             var event = self.event(category, operation, bucket, access, origin, result: "ok")
@@ -69,9 +71,9 @@ extension NodeShell {
     ///
     /// Without encryption everybody who reaches the port can pass for a node, and nodes ask each other for their status as clients do. So
     /// there nobody needs to log in for that alone.
-    func objection(to need: AccessNeed, from access: ConnectionAccess) -> String? {
-        guard let reason = access.objection(to: need) else { return nil }
-        return need == .status && self.tls?.mode != .require ? nil : reason
+    private func objection(to request: ClientRequest, from access: ConnectionAccess) -> String? {
+        guard let reason = access.objection(to: request) else { return nil }
+        return request.accessNeed == .status && self.tls?.mode != .require ? nil : reason
     }
 
     /// Says in the log, and in the audit log, what was refused or would be.
@@ -107,15 +109,32 @@ extension NodeShell {
             isFromOwner: access.requester == .owner)
     }
 
+    /// What the audit log has of a command of an administrator.
+    func event(of request: AdminRequest, _ access: ConnectionAccess, _ origin: AccessOrigin) -> AuditEvent {
+        let whole = ClientRequest.admin(request)
+        var event = self.event(.admin, whole.auditName, whole.bucket, access, origin, result: "ok")
+        switch request {
+        case .access(.change(let name, let changes, _)):
+            event.subject = AuditText(name.bytes)
+            event.change = AuditText(changes.map(\.auditText).joined(separator: "; "), bytesMax: AuditText.keyBytesMax)
+        case .ring(.join(let node)), .ring(.leave(let node, _)), .ring(.remove(let node, _)),
+            .ring(.takePlace(_, let node)):
+            event.subject = AuditText(self.member(node)?.name ?? "\(node)")
+        default: break
+        }
+        return event
+    }
+
     /// Users or the mode have changed: everybody who is connected is looked at again, and whoever is let in no more is disconnected.
     func refreshAccess() {
         self.access = self.accessTable
         self.accessSnapshot.update(self.access)
         self.updateWatch()
+        self.noteRemovedNodes()
         for caller in self.connections.all {
             switch caller {
             case .native(let connection): if !connection.refreshAccess() { connection.close() }
-            case .resp(let connection): if !connection.refreshAccess() { connection.close() }
+            case .resp(let connection): if !connection.access.refresh(self.accessSnapshot) { connection.close() }
             case .local, .calls: break
             }
         }
@@ -138,6 +157,7 @@ extension NodeShell {
     }
 
     private func noteLogin(_ user: ByteBuffer, _ result: LoginResult, _ origin: AccessOrigin) {
+        let name = self.accessSnapshot.loggedName(user)
         let word: String
         switch result {
         case .user: word = "ok"
@@ -148,24 +168,13 @@ extension NodeShell {
             self.keep(
                 Denial(
                     at: self.now.instant, isLogin: true, operation: "AUTH",
-                    user: (try? UserName(user))?.description ?? "", address: origin.address))
+                    user: name?.description ?? "", address: origin.address))
         case .busy: word = "busy"
         }
         self.audit?.log.note(
             AuditEvent(
-                .auth, user: AuditText(user), address: origin.address, listener: origin.listener, operation: "login",
+                .auth, user: name.map { AuditText($0.bytes) }, address: origin.address, listener: origin.listener,
+                operation: "login",
                 result: word))
-    }
-}
-
-extension ServerTLS {
-    /// Who somebody is by its certificate; nil when there is none, or it names nobody of this cluster.
-    package func requester(_ security: ConnectionSecurity) -> Requester? {
-        guard let name = security.certificate.flatMap(CertifiedName.init(certificate:)), name.cluster == self.cluster
-        else { return nil }
-        switch name.role {
-        case .node: return .owner
-        case .user: return (try? UserName(name.name)).map { .user($0) }
-        }
     }
 }

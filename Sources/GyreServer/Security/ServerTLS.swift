@@ -1,5 +1,6 @@
 import Dispatch
 package import GyreBase
+package import GyreMessages
 package import GyreSecurity
 package import GyreTLS
 import Logging
@@ -29,6 +30,8 @@ package final class ServerTLS: Sendable {
         /// What is wrong with the files now.
         var problem: String?
         var failures: UInt64 = 0
+        /// Whether certificates that were shown under an earlier trust are signed by one of these authorities.
+        var verdicts: [[UInt8]: Bool] = [:]
     }
 
     /// Whether connections are encrypted; never `off`.
@@ -40,6 +43,7 @@ package final class ServerTLS: Sendable {
     private let name: String
     private let files: CertificateFiles
     private let inForce: Mutex<InForce>
+    private let removedNodes = Mutex<Set<String>>([])
     private let queue = DispatchQueue(label: "gyre.certificates")
     private let log: Logger
 
@@ -55,7 +59,7 @@ package final class ServerTLS: Sendable {
             let certificate = try self.files.load()
             try Self.check(
                 certificate, CertifiedName(cluster: cluster, role: .node, name: name), settings.files.certificate)
-            self.inForce = Mutex(InForce(contexts: try TLSContexts(certificate), certificate: certificate))
+            self.inForce = Mutex(InForce(contexts: try TLSContexts(certificate, trust: 0), certificate: certificate))
         } catch { throw (error as? ServerError) ?? .invalidOption("\(error)") }
         self.schedule()
     }
@@ -74,6 +78,38 @@ package final class ServerTLS: Sendable {
     /// How often renewed files could not be used since the last ones that could.
     var failures: UInt64 { self.inForce.withLock { $0.failures } }
 
+    /// Whether the certificate that a connection began with would be taken now. Once an authority was dropped, one that came by
+    /// intermediates counts as not taken: its holder finds out by a new handshake.
+    package func stillTrusts(_ security: ConnectionSecurity) -> Bool {
+        guard let certificate = security.certificate else { return true }
+        return self.inForce.withLock { inForce in
+            if security.trust == inForce.contexts.trust { return true }
+            if let verdict = inForce.verdicts[certificate] { return verdict }
+            let verdict = inForce.certificate.hasAuthority(of: certificate)
+            inForce.verdicts[certificate] = verdict
+            return verdict
+        }
+    }
+
+    /// Who somebody is by its certificate; nil when there is none, or it names nobody of this cluster.
+    package func requester(_ security: ConnectionSecurity) -> Requester? {
+        guard let name = security.certificate.flatMap(CertifiedName.init(certificate:)), name.cluster == self.cluster,
+            self.stillTrusts(security)
+        else { return nil }
+        switch name.role {
+        case .node: return self.removedNodes.withLock { $0.contains(name.name) } ? .removedNode : .owner
+        case .user: return (try? UserName(name.name)).map { .user($0) }
+        }
+    }
+
+    /// Notes which names only removed nodes have; true when that is news.
+    func note(removedNodes names: Set<String>) -> Bool {
+        self.removedNodes.withLock { known in
+            defer { known = names }
+            return known != names
+        }
+    }
+
     /// Looks at the files now, as at a signal.
     package func renewSoon() { self.queue.async { [weak self] in self?.renew() } }
 
@@ -83,7 +119,9 @@ package final class ServerTLS: Sendable {
             else { return self.inForce.withLock { ($0.problem, $0.failures) = (nil, 0) } }
             try Self.check(
                 certificate, CertifiedName(cluster: self.cluster, role: .node, name: self.name), self.files.certificate)
-            let contexts = try TLSContexts(certificate)
+            let (trust, authorities) = self.inForce.withLock { ($0.contexts.trust, $0.certificate.authorities) }
+            let keepsAll = Set(authorities).isSubset(of: certificate.authorities)
+            let contexts = try TLSContexts(certificate, trust: keepsAll ? trust : trust + 1)
             self.inForce.withLock { $0 = InForce(contexts: contexts, certificate: certificate) }
             self.log.notice("certificate renewed", metadata: ["until": "\(certificate.expires.text())"])
         } catch {
@@ -110,7 +148,7 @@ package final class ServerTLS: Sendable {
 
 extension TLSContexts {
     /// From files that were checked.
-    fileprivate init(_ files: LoadedCertificate) throws {
-        try self.init(chain: files.chain, key: files.key, authorities: files.authorities)
+    fileprivate init(_ files: LoadedCertificate, trust: Int) throws {
+        try self.init(chain: files.chain, key: files.key, authorities: files.authorities, trust: trust)
     }
 }

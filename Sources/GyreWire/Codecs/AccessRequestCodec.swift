@@ -13,6 +13,7 @@ extension UserChange {
         static let grant: UInt8 = 7
         static let revoke: UInt8 = 8
         static let remove: UInt8 = 9
+        static let setRules: UInt8 = 10
     }
 
     /// Appends the kind, then what belongs to it.
@@ -35,6 +36,10 @@ extension UserChange {
             buffer.writeInteger(Kind.revoke)
             grant.encode(into: &buffer)
         case .remove: buffer.writeInteger(Kind.remove)
+        case .setRules(let rules, let was):
+            buffer.writeInteger(Kind.setRules)
+            rules.encode(into: &buffer)
+            was.encode(into: &buffer)
         }
     }
 
@@ -50,6 +55,7 @@ extension UserChange {
         case Kind.grant: self = .grant(try Grant(decoding: &buffer))
         case Kind.revoke: self = .revoke(try Grant(decoding: &buffer))
         case Kind.remove: self = .remove
+        case Kind.setRules: self = .setRules(try UserRules(decoding: &buffer), was: try UserRules(decoding: &buffer))
         default: throw .invalid(field: "user change")
         }
     }
@@ -124,15 +130,16 @@ extension AccessRequest {
 }
 
 extension AccessReport {
-    /// Appends the mode, then the users: name, flag enabled, how many secrets, grants.
+    /// Appends the mode, then the users: name, 1 if enabled plus 2 if it has rules, how many secrets, grants, and those rules.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         buffer.writeInteger(self.mode.rawValue)
         try buffer.writeCount(self.users.count, countMax: UserRecord.countMax)
         for user in self.users {
             user.name.encode(into: &buffer)
-            buffer.writeFlag(user.isEnabled)
+            buffer.writeInteger(UInt8(user.isEnabled ? 1 : 0) | (user.rules.isEmpty ? 0 : 2))
             buffer.writeInteger(user.secretCount)
             Grant.encode(user.grants, into: &buffer)
+            if !user.rules.isEmpty { user.rules.encode(into: &buffer) }
         }
     }
 
@@ -144,12 +151,15 @@ extension AccessReport {
         users.reserveCapacity(count)
         for _ in 0..<count {
             let name = try UserName(decoding: &buffer)
-            let isEnabled = try buffer.readFlag()
+            let flags = try buffer.readFixed(as: UInt8.self)
+            guard flags < 4 else { throw .invalid(field: "flag") }
             let secretCount = try buffer.readFixed(as: UInt8.self)
+            let grants = try Grant.list(decoding: &buffer)
+            let rules = flags < 2 ? UserRules() : try UserRules(decoding: &buffer)
+            guard rules.isEmpty == (flags < 2) else { throw .invalid(field: "rules") }
             users.append(
                 UserReport(
-                    name: name, isEnabled: isEnabled, secretCount: secretCount,
-                    grants: try Grant.list(decoding: &buffer)))
+                    name: name, isEnabled: flags & 1 == 1, secretCount: secretCount, grants: grants, rules: rules))
         }
         self.init(mode: mode, users: users)
     }

@@ -47,8 +47,12 @@ extension PeerMessage {
 
 extension ClientResponse {
     /// What a client that speaks protocol `version` is told in place of this answer: one that knows no refusal for want of permission is told
-    /// that its request was bad, with the same reason.
+    /// that its request was bad, with the same reason. One that knows no rules is shown users without them.
     package func spoken(in version: UInt16) -> ClientResponse {
+        if version < FormatVersion.rules.rawValue, case .access(var report) = self {
+            for index in report.users.indices { report.users[index].rules = UserRules() }
+            return .access(report)
+        }
         guard version < WireLimits.accessVersion, case .failed(.denied(let reason)) = self else { return self }
         return .failed(.badRequest(reason))
     }

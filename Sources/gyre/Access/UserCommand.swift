@@ -63,7 +63,7 @@ struct UserCommand: AsyncParsableCommand {
                 for user in users {
                     table.add([
                         "\(user.name)", user.isEnabled ? "yes" : "no", "\(user.secretCount)",
-                        user.grants.map(\.description).joined(separator: " "),
+                        (user.grants.map(\.description) + user.rules.words).joined(separator: " "),
                     ])
                 }
                 for line in table.lines { StandardStreams.writeLine(line) }
@@ -224,6 +224,7 @@ extension UserReport {
         [
             ("name", .text("\(self.name)")), ("enabled", .bool(self.isEnabled)),
             ("secrets", .unsigned(UInt64(self.secretCount))), ("grants", .list(self.grants.map { .text("\($0)") })),
+            ("rules", .list(self.rules.words.map { .text($0) })),
         ]
     }
 
@@ -238,6 +239,7 @@ extension UserReport {
         let grants = self.grants.isEmpty ? "nothing" : self.grants.map(\.description).joined(separator: " ")
         StandardStreams.writeLine("user     \(self.name)\(self.isEnabled ? "" : " (disabled)")")
         StandardStreams.writeLine("may      \(grants)")
+        if !self.rules.isEmpty { StandardStreams.writeLine("rules    \(self.rules.words.joined(separator: " "))") }
         if let secret { StandardStreams.writeLine("secret   \(secret)") }
     }
 }

@@ -1,0 +1,194 @@
+package import GyreBase
+package import GyreMessages
+package import NIOCore
+
+/// What somebody may do at one moment, over any protocol: the grants, narrowed by the rules (docs/internals/access.md). Immutable.
+package final class Allowance: Rights {
+    /// Who.
+    package let holder: Requester
+    /// The grants and rules of a user; nothing for other holders.
+    package let rights: UserRights
+    private let keys: [(pattern: GlobPattern, permissions: Permissions)]?
+    private let channels: [GlobPattern]?
+    private let commands: CommandRules
+    /// What may be done with all keys, whatever their names are.
+    private let onAllKeys: Permissions
+    private let hasDatabase: Bool
+
+    /// Compiles the rules.
+    package init(_ holder: Requester, _ rights: UserRights = .removed) {
+        (self.holder, self.rights) = (holder, rights)
+        let keys = rights.rules.keys?.compactMap { key in
+            (try? GlobPattern(key.pattern)).map { (pattern: $0, permissions: key.permissions) }
+        }
+        self.keys = keys
+        self.onAllKeys = keys?.reduce([]) { $1.pattern.matchesAll ? $0.union($1.permissions) : $0 } ?? [.read, .write]
+        self.channels = rights.rules.channels?.compactMap { try? GlobPattern($0) }
+        self.commands = CommandRules(rights.rules.commands)
+        self.hasDatabase = !rights.databases.isEmpty
+    }
+
+    package var isAdmin: Bool { self.lack(of: .everywhere(.admin)) == nil }
+
+    /// Why there is no grant for something; nil if there is.
+    private func lack(of need: AccessNeed) -> String? {
+        switch self.holder {
+        case .owner: nil
+        case .user(let name): self.rights.objection(to: need, of: name)
+        case .unknown: need == .nothing ? nil : Requester.loginFirst
+        case .removedNode:
+            need == .nothing || need == .status ? nil : "the certificate is that of a node that was removed"
+        }
+    }
+
+    private func lacks(_ what: String) -> String {
+        "\(self.holder.user?.description ?? "a node") has no permissions to \(what)"
+    }
+
+    // MARK: - Keys
+
+    /// Why the patterns keep the user from a key, or from all keys where `key` is nil; nil if they do not.
+    private func objection(to permissions: Permissions, on key: ByteBuffer?, in bucket: ByteBuffer) -> String? {
+        let missing = permissions.intersection([.read, .write]).subtracting(self.onAllKeys)
+        guard !missing.isEmpty, Database.scopes.contains(where: { $0.covers(bucket) }) else { return nil }
+        guard let key else { return self.lacks("access all keys of a database") }
+        return self.matches(key, missing) ? nil : self.lacks("access one of the keys used as arguments")
+    }
+
+    private func matches(_ key: ByteBuffer, _ permissions: Permissions) -> Bool {
+        var missing = permissions.subtracting(self.onAllKeys)
+        for one in self.keys ?? [] where !missing.isDisjoint(with: one.permissions) && one.pattern.matches(key) {
+            missing.subtract(one.permissions)
+        }
+        return missing.isEmpty
+    }
+
+    package func sees(_ name: ObjectName) -> Bool { !self.visible([name.key], in: name.bucket).isEmpty }
+
+    /// Those keys of a bucket that a listing may show.
+    package func visible(_ keys: [ByteBuffer], in bucket: ByteBuffer) -> [ByteBuffer] {
+        guard self.lack(of: .bucket(.list, bucket)) == nil else { return [] }
+        guard self.objection(to: .read, on: nil, in: bucket) != nil else { return keys }
+        return keys.filter { self.matches($0, .read) }
+    }
+
+    // MARK: - The native protocol and HTTP
+
+    /// Why a request is refused; nil if it is not. Without a `key`, reading and writing are about all keys.
+    ///
+    /// On a database a request counts as the Redis command that does the same, so that no rule can be evaded by another protocol.
+    package func objection(to need: AccessNeed, key: ByteBuffer? = nil, isDelete: Bool = false) -> String? {
+        if let reason = self.lack(of: need) { return reason }
+        guard !self.rights.rules.isEmpty else { return nil }
+        if case .everywhere(let permissions) = need, permissions.contains(.read) {
+            return self.objectionOfRules(to: [.read, .list], on: nil, in: Database.buckets[0], isDelete: false)
+        }
+        guard case .bucket(let permissions, let bucket) = need else { return nil }
+        return self.objectionOfRules(to: permissions, on: key, in: bucket, isDelete: isDelete)
+    }
+
+    private func objectionOfRules(
+        to permissions: Permissions, on key: ByteBuffer?, in bucket: ByteBuffer, isDelete: Bool
+    ) -> String? {
+        guard Database.scopes.contains(where: { $0.covers(bucket) }) else { return nil }
+        let all: [(Permissions, String)] = [(.read, "get"), (.write, isDelete ? "del" : "set"), (.list, "scan")]
+        let commands =
+            permissions == [.write, .list] ? ["flushdb"] : all.filter { permissions.contains($0.0) }.map(\.1)
+        if let refused = commands.first(where: { !self.commands.allows($0) }) {
+            return self.lacks("run the '\(refused)' command")
+        }
+        return self.objection(to: permissions, on: key, in: bucket)
+    }
+
+    // MARK: - Redis
+
+    /// Why a command is refused, and the bucket that this is about; nil if it is not.
+    package func objection(
+        to command: Command, _ arguments: Arguments, in database: ByteBuffer
+    ) -> (reason: String, bucket: ByteBuffer?)? {
+        let needs = command.needs(arguments, database: database)
+        for need in needs {
+            if let reason = self.lack(of: need) { return (reason, need.bucket) }
+        }
+        guard !command.flags.contains(.noAuth) else { return nil }
+        if let refused = self.commands.refused(command, arguments) {
+            return (self.lacks("run the '\(refused)' command"), needs.first?.bucket)
+        }
+        guard case .bucket(let permissions, let first)? = needs.first else {
+            return self.objection(toKeyless: command, arguments).map { ($0, nil) }
+        }
+        guard self.onAllKeys != [.read, .write] else { return nil }
+        // A listing leaves out what its user does not see.
+        if command.keys.isNone { return self.objection(to: permissions, on: nil, in: first).map { ($0, first) } }
+        // Each call of a script is asked for by itself.
+        let asked = if case .script = command.handler { Permissions.read } else { permissions }
+        for (bucket, key) in command.places(arguments, database: database) {
+            guard let reason = self.objection(to: bucket == first ? asked : .write, on: key, in: bucket) else {
+                continue
+            }
+            return (reason, bucket)
+        }
+        return nil
+    }
+
+    package func refusal(of command: Command, _ arguments: Arguments, in database: ByteBuffer) -> Reply? {
+        self.objection(to: command, arguments, in: database).map { self.refusal($0.reason) }
+    }
+
+    /// How a Redis client is told.
+    package func refusal(_ reason: String) -> Reply {
+        .error(self.holder == .unknown ? "NOAUTH Authentication required." : "NOPERM \(reason)")
+    }
+
+    // MARK: - Channels
+
+    private func objection(toKeyless command: Command, _ arguments: Arguments) -> String? {
+        guard command.isOfChannels || command.flags(for: arguments).contains(.needsGrant) else { return nil }
+        if let name = self.holder.user, !self.hasDatabase { return "\(name) needs a grant on a Redis database" }
+        let isAllowed: Bool
+        switch command.name {
+        case "publish" where arguments.count > 1:
+            if Notifications.isOwn(arguments[1]) { return "only Gyre publishes on the channels of notifications" }
+            isAllowed = self.allows(channel: arguments[1])
+        case "subscribe": isAllowed = arguments.from(1).allSatisfy { self.hears(nil, on: $0) }
+        case "psubscribe":
+            // This only spares a client the wait for nothing: each message is asked for by itself.
+            let own = self.rights.rules.channels ?? []
+            isAllowed = arguments.from(1).allSatisfy { own.contains($0) || self.allows(channel: $0) }
+        default: isAllowed = true
+        }
+        return isAllowed ? nil : self.lacks("access one of the channels used as arguments")
+    }
+
+    private func allows(channel: ByteBuffer) -> Bool { self.channels?.contains { $0.matches(channel) } ?? true }
+
+    package func hears(_ message: ByteBuffer, on channel: ByteBuffer) -> Bool {
+        self.hears(Optional(message), on: channel)
+    }
+
+    /// Without a message, whether there may be any that it hears.
+    private func hears(_ message: ByteBuffer?, on channel: ByteBuffer) -> Bool {
+        if self.holder == .owner { return true }
+        guard self.rights.isEnabled, self.hasDatabase, self.allows(channel: channel) else { return false }
+        guard Notifications.isOwn(channel) else { return true }
+        guard let (bucket, key) = Notifications.subject(of: channel),
+            !self.rights.permissions(on: bucket).isDisjoint(with: [.read, .list])
+        else { return false }
+        return (key ?? message).map { self.matches($0, .read) } ?? true
+    }
+}
+
+extension Command {
+    /// Whether it sends, hears or shows something on channels.
+    var isOfChannels: Bool { ["publish", "subscribe", "psubscribe", "pubsub"].contains(self.name) }
+}
+
+extension AccessNeed {
+    /// The bucket that it is about, if it is about one.
+    package var bucket: ByteBuffer? { if case .bucket(_, let bucket) = self { bucket } else { nil } }
+}
+
+extension UserRights {
+    /// The databases on which the user has any grant.
+    var databases: [ByteBuffer] { Database.buckets.filter { !self.permissions(on: $0).isEmpty } }
+}

@@ -1,0 +1,36 @@
+import NIOCore
+
+/// Which commands rules such as `-@dangerous +info` leave to a user. Pure value.
+struct CommandRules: Sendable {
+    /// By the name of a command, or of a subcommand as in `client|kill`; empty where there are no rules. Only looked into.
+    private var verdicts: [String: Bool] = [:]
+
+    /// Reads rules in order.
+    init(_ rules: [String]) {
+        guard !rules.isEmpty else { return }
+        let named = rules.map { String($0.dropFirst()) }.filter { $0.contains("|") }
+        for name in CommandTable.all.map(\.name) + CommandTable.subcommands + named {
+            let last = rules.last { Self.names($0.dropFirst(), name) }
+            self.verdicts[name] = last?.first != "-"
+        }
+    }
+
+    /// Whether a rule without its sign is about a command or subcommand.
+    static func names(_ rule: Substring, _ name: String) -> Bool {
+        guard rule.first == "@" else { return rule == name || rule == name.prefix { $0 != "|" } }
+        return rule == "@all" || CommandTable.categories(of: name).contains { $0 == rule.dropFirst() }
+    }
+
+    /// Whether a command without subcommands may be run.
+    func allows(_ name: String) -> Bool { self.verdicts[name] ?? true }
+
+    /// The name of the command or subcommand, if it is refused.
+    func refused(_ command: Command, _ arguments: Arguments) -> String? {
+        guard !self.verdicts.isEmpty else { return nil }
+        if command.flags.contains(.container), arguments.count > 1 {
+            let name = "\(command.name)|\(arguments.shown(1, 32).lowercased())"
+            if let verdict = self.verdicts[name] { return verdict ? nil : name }
+        }
+        return self.allows(command.name) ? nil : command.name
+    }
+}

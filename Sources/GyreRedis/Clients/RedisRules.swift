@@ -1,0 +1,228 @@
+import GyreBase
+package import GyreMessages
+package import NIOCore
+
+/// The words of `ACL SETUSER` as grants and rules. One that Gyre cannot keep is refused: accepted and ignored, it would be a hole.
+///
+/// What they do not name stays as it is, the user's databases too; a user without any gets all of them. What grants can say is kept as
+/// grants alone, which every version knows. Pure value.
+package struct RedisRules {
+    /// Commands of Redis that Gyre lacks. Any other unknown name is taken for a typing error.
+    private static let absent = """
+        asking bgrewriteaof bgsave bitfield bitfield_ro bitop bitpos debug dump failover fcall fcall_ro function geoadd \
+        geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore \
+        lastsave lcs lolwut migrate module monitor move pfadd pfcount pfdebug pfmerge pfselftest psync readonly readwrite \
+        replconf replicaof restore restore-asking role save shutdown slaveof sort sort_ro spublish ssubscribe sunsubscribe \
+        swapdb sync wait xack xautoclaim xclaim xgroup xinfo xpending xread xreadgroup xsetid
+        """.split(separator: " ")
+    private static let wordsMax = 1_024
+    private static let data: Permissions = [.read, .write, .list]
+    private static let star = ByteBuffer(string: "*")
+
+    /// Passwords to be added, once they are hashed.
+    package private(set) var passwords: [ByteBuffer] = []
+    private var digests: [StoredSecret] = []
+    private var dropsSecrets = false
+    private var isEnabled: Bool?
+    private let before: UserRights
+    private var rules: UserRules
+    /// What the user may do with some database after the words so far.
+    private var permissions: Permissions
+    private var granted: Permissions = []
+    private var revoked: Permissions = []
+    private var namesKeys = false
+    /// `-@all` and the words behind it that are kept as grants alone; nil unless a word took all away, or the user had no grant at all.
+    private var fromNothing: [String]?
+
+    /// Reads words in order, for a user that has `rights`, or for a new one.
+    package init(_ words: [ByteBuffer], for rights: UserRights?) throws(ReplyError) {
+        self.before = rights ?? UserRights(isEnabled: false)
+        (self.rules, self.permissions) = (self.before.rules, self.before.onDatabases)
+        self.fromNothing = self.before.grants.isEmpty ? ["-@all"] : nil
+        guard words.count <= Self.wordsMax else { throw Self.refusal("at most \(Self.wordsMax) are taken at once") }
+        // As with Redis a new user is off until a word says something else.
+        if rights == nil { self.isEnabled = false }
+        for word in words {
+            try self.read(word)
+            guard self.passwords.count + self.digests.count <= UserRights.secretsMax else {
+                throw ReplyError("ERR a user has at most \(UserRights.secretsMax) secrets")
+            }
+            guard self.rules.isSound else {
+                throw Self.refusal(
+                    "a user has at most \(UserRules.patternsMax) patterns of keys and of channels, and "
+                        + "\(UserRules.commandsMax) rules about commands, of at most \(UserRules.bytesMax) bytes each")
+            }
+        }
+        let hadKeys = !self.before.onDatabases.isEmpty
+        if self.permissions.isEmpty {
+            // A user without grants gets no key anyway, and so needs no rule that older nodes would not know.
+            if self.rules.keys == [] { self.rules.keys = nil }
+        } else if self.allowsAllKeys {
+            self.rules.keys = nil
+        } else if self.rules.keys == nil, !hadKeys {
+            // With Redis a user without a pattern may touch no key.
+            self.rules.keys = []
+        }
+    }
+
+    private var allowsAllKeys: Bool { self.rules.keys == [.init(Self.star)] }
+
+    private mutating func read(_ word: ByteBuffer) throws(ReplyError) {
+        let text = String(decoding: word.readableBytesView.prefix(UserRules.bytesMax + 4), as: UTF8.self).lowercased()
+        func rest(_ count: Int) -> ByteBuffer { ByteBuffer(bytes: word.readableBytesView.dropFirst(count)) }
+        switch text {
+        case "on": self.isEnabled = true
+        case "off": self.isEnabled = false
+        case "reset":
+            for word in ["off", "resetpass", "resetkeys", "-@all"] { try self.read(ByteBuffer(string: word)) }
+            self.rules.channels = nil
+        case "resetpass": (self.dropsSecrets, self.passwords, self.digests) = (true, [], [])
+        case "allkeys": try self.add(.init(Self.star))
+        case "resetkeys": (self.rules.keys, self.namesKeys) = ([], false)
+        case "allchannels", "&*": self.rules.channels = nil
+        case "resetchannels": self.rules.channels = []
+        case "allcommands": try self.read(command: "+@all")
+        case "nocommands": try self.read(command: "-@all")
+        // There are no selectors, and there is no `RESTORE`.
+        case "clearselectors", "sanitize-payload", "skip-sanitize-payload": break
+        case _ where text.utf8.starts(with: "~".utf8): try self.add(.init(rest(1)))
+        case _ where text.utf8.starts(with: "%rw~".utf8): try self.add(.init(rest(4)))
+        case _ where text.utf8.starts(with: "%r~".utf8): try self.add(.init(rest(3), .read))
+        case _ where text.utf8.starts(with: "%w~".utf8): try self.add(.init(rest(3), .write))
+        case _ where text.utf8.starts(with: "&".utf8):
+            self.rules.channels = (self.rules.channels ?? []).filter { $0 != rest(1) } + [rest(1)]
+        case _ where text.utf8.starts(with: ">".utf8) && word.readableBytes > 1: self.passwords.append(rest(1))
+        case _ where text.utf8.starts(with: "#".utf8):
+            let digits = text.dropFirst().compactMap { $0.isASCII ? $0.hexDigitValue : nil }
+            guard digits.count == StoredSecret.hashBytes * 2, word.readableBytes == digits.count + 1 else {
+                throw Self.refusal("a hash is SHA-256, in 64 hexadecimal digits")
+            }
+            let bytes = stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] * 16 + digits[$0 + 1]) }
+            self.digests.append(.digest(ByteBuffer(bytes: bytes)))
+        case _ where text.first == "+" || text.first == "-": try self.read(command: text)
+        default:
+            throw Self.refusal(
+                "known are on off reset resetpass >secret #hash ~keys %R~keys %W~keys allkeys resetkeys &channels "
+                    + "allchannels resetchannels +command -command +@category -@category")
+        }
+    }
+
+    /// The word itself is not repeated, as a secret could be in it.
+    private static func refusal(_ reason: String) -> ReplyError {
+        ReplyError("ERR Error in ACL SETUSER modifier: \(reason)")
+    }
+
+    /// The first pattern narrows a user that has all keys.
+    private mutating func add(_ key: UserRules.KeyPattern) throws(ReplyError) {
+        defer { self.namesKeys = true }
+        guard key != .init(Self.star) else {
+            self.rules.keys = [key]
+            return
+        }
+        guard !self.namesKeys || !self.allowsAllKeys else {
+            throw Self.refusal("a pattern behind ~* would have no effect; leave one of them out")
+        }
+        self.rules.keys = (self.rules.keys ?? []).filter { $0 != key && $0 != .init(Self.star) } + [key]
+    }
+
+    // MARK: - Commands
+
+    private mutating func read(command rule: String) throws(ReplyError) {
+        let (allows, name) = (rule.first == "+", rule.dropFirst())
+        let plain: [Substring: Permissions] = ["@all": Self.data, "@read": [.read, .list], "@write": .write]
+        if let permissions = plain[name] {
+            if allows { self.grant(permissions) } else { self.revoke(permissions) }
+            if name == "@all" { (self.rules.commands, self.fromNothing) = ([], allows ? nil : []) }
+            guard self.rules.commands.isEmpty else { return self.append(rule) }
+            self.fromNothing?.append(rule)
+            return
+        }
+        let parent = name.prefix { $0 != "|" }
+        let commands = CommandTable.all.filter { CommandRules.names(parent, $0.name) }
+        let isKnown =
+            name.first == "@"
+            ? CommandTable.categoryNames.contains(String(name.dropFirst()))
+            : commands.contains { parent == name || $0.flags.contains(.container) } || Self.absent.contains(parent)
+        guard isKnown, name.last != "|" else { throw Self.refusal("Unknown command or category name in ACL") }
+        if allows { self.makeRoom(for: commands) }
+        // To allow something is to say nothing as long as nothing is refused.
+        if !allows || !self.rules.commands.isEmpty { self.append(rule) }
+    }
+
+    /// Grants what commands need, and refuses the other commands that these grants would bring.
+    private mutating func makeRoom(for commands: [Command]) {
+        var needed = commands.reduce(into: Permissions()) { $0.formUnion($1.permissions ?? []) }
+        // Messages, `SCRIPT` and `CONFIG` need some grant, too.
+        let needsAny = commands.contains { $0.isOfChannels || $0.name == "script" || $0.name == "config" }
+        if needed.isEmpty, self.permissions.isEmpty, needsAny { needed = .read }
+        needed.subtract(self.permissions)
+        // Whoever begins with nothing and names commands means no others.
+        if let words = self.fromNothing, self.rules.commands.first != "-@all" {
+            self.rules.commands = words + self.rules.commands
+        }
+        guard !needed.isEmpty else { return }
+        var brought = (needed.contains(.read) ? ["@read"] : []) + (needed.contains(.write) ? ["@write"] : [])
+        if needed.contains(.list) { brought += CommandTable.all.filter { $0.flags.contains(.walks) }.map(\.name) }
+        for name in brought {
+            let now = CommandRules(self.rules.commands)
+            guard CommandTable.all.contains(where: { now.allows($0.name) && CommandRules.names(name[...], $0.name) })
+            else { continue }
+            self.append("-" + name)
+        }
+        self.grant(needed)
+    }
+
+    private mutating func append(_ rule: String) {
+        self.rules.commands = self.rules.commands.filter { $0.dropFirst() != rule.dropFirst() } + [rule]
+    }
+
+    private mutating func grant(_ permissions: Permissions) {
+        self.permissions.formUnion(permissions)
+        self.granted.formUnion(permissions)
+        self.revoked.subtract(permissions)
+    }
+
+    private mutating func revoke(_ permissions: Permissions) {
+        self.permissions.subtract(permissions)
+        self.granted.subtract(permissions)
+        self.revoked.formUnion(permissions)
+    }
+
+    // MARK: - What follows
+
+    /// What makes the user as the words say; `stored` is what is kept of the passwords.
+    package func changes(_ stored: [StoredSecret]) -> [UserChange] {
+        var changes: [UserChange] = self.dropsSecrets ? [.removeSecrets] : []
+        changes += (self.digests + stored).map { .addSecret($0) }
+        if !self.revoked.isEmpty { changes += Database.scopes.map { .revoke(Grant(self.revoked, on: $0)) } }
+        let own = Database.buckets.filter { !self.before.permissions(on: $0).isDisjoint(with: Self.data) }
+        let scopes =
+            own.isEmpty || own.count == Database.count
+            ? Database.scopes : own.compactMap { try? BucketScope.bucket(BucketName($0)) }
+        if !self.granted.isEmpty { changes += scopes.map { .grant(Grant(self.granted, on: $0)) } }
+        if self.rules != self.before.rules { changes.append(.setRules(self.rules, was: self.before.rules)) }
+        if let isEnabled = self.isEnabled { changes.append(isEnabled ? .enable : .disable) }
+        return changes
+    }
+
+    /// What `ACL LIST` and `GETUSER` show of a user.
+    package static func shown(_ rights: UserRights) -> (keys: String, channels: String, commands: String) {
+        let (permissions, rules) = (rights.onDatabases, rights.rules)
+        var commands = permissions == Self.data ? ["+@all"] : ["-@all"]
+        if permissions != Self.data, permissions.contains(.read) { commands.append("+@read") }
+        if permissions != Self.data, permissions.contains(.write) { commands.append("+@write") }
+        commands = rules.commands.first == "-@all" ? rules.commands : commands + rules.commands
+        return (
+            permissions.isEmpty && rules.keys == nil ? "" : rules.keyWords.joined(separator: " "),
+            rights.databases.isEmpty && rules.channels == nil ? "" : rules.channelWords.joined(separator: " "),
+            commands.joined(separator: " ")
+        )
+    }
+}
+
+extension UserRights {
+    /// What the user may do with the keys of one database at least.
+    fileprivate var onDatabases: Permissions {
+        Database.buckets.reduce(into: Permissions()) { $0.formUnion(self.permissions(on: $1)) }.subtracting(.admin)
+    }
+}

@@ -1,0 +1,88 @@
+import GyreBase
+import GyreMessages
+import NIOCore
+import Testing
+
+@testable import GyreRedis
+
+/// `Tests/redis/access.py` tries lines of rules on a real node.
+@Suite("What rules leave to a user")
+struct AllowanceTests {
+    private static func words(_ text: String) -> [ByteBuffer] {
+        text.split(separator: " ").map { ByteBuffer(substring: $0) }
+    }
+
+    /// The user that these lines of `ACL SETUSER` make, one after the other.
+    private static func rights(_ lines: String...) throws -> UserRights {
+        var rights = UserRights(isEnabled: true)
+        for line in lines {
+            for change in try RedisRules(Self.words(line), for: rights).changes([]) { _ = try rights.apply(change) }
+        }
+        return rights
+    }
+
+    private static func allowance(_ rights: UserRights) throws -> Allowance {
+        Allowance(.user(try UserName("ada")), rights)
+    }
+
+    /// The commands that are allowed with all arguments alike.
+    private static func allowed(_ rights: UserRights, _ argument: String) throws -> Set<String> {
+        let allowance = try Self.allowance(rights)
+        let commands = CommandTable.all.filter { command in
+            let count = command.arity < 0 ? max(-command.arity, 5) : command.arity
+            let arguments = Arguments(Self.words(command.name + String(repeating: " \(argument)", count: count - 1)))
+            return allowance.refusal(of: command, arguments, in: Database.buckets[0]) == nil
+        }
+        return Set(commands.map(\.name))
+    }
+
+    @Test func noCommandGetsPastAKeyPattern() throws {
+        let left = try Self.allowed(Self.rights("~mine:* +@all"), "1")
+        let ofKeys = CommandTable.all.filter { $0.permissions != nil && left.contains($0.name) }.map(\.name)
+        // These leave out what the user does not see.
+        #expect(Set(ofKeys) == ["scan", "keys", "randomkey", "dbsize"])
+    }
+
+    @Test func aSingleCommandBringsNoOtherOne() throws {
+        let first: Set = ["auth", "hello", "quit", "reset"]
+        for name in try Self.allowed(Self.rights("~* +@all"), "1") {
+            #expect(try Self.allowed(Self.rights("~* +\(name)"), "1") == first.union([name]), "\(name)")
+        }
+    }
+
+    @Test func linesMayComeOneByOne() throws {
+        #expect(try Self.rights("~*", "+@read") == Self.rights("~* +@read"))
+        #expect(try Self.rights("~* +@read").rules.isEmpty)
+        #expect(try Self.rights("+get", "+set", "~a*", "~b*") == Self.rights("~a* ~b* +get +set"))
+        #expect(try Self.rights("~* +@all", "~a*").rules.words == ["~a*"])
+    }
+
+    @Test func rulesThatMetAllowNothingThatOneOfThemRefuses() throws {
+        let all = try [
+            "~* +@all", "~1 +@all", "~1 ~2 &1 +@all", "~2 resetchannels +@all", "%R~1 +@all", "~* +get +set",
+            "~* +get +del",
+            "~* +@all -@dangerous", "~* +@all -@dangerous +info", "~* +@all -@string +get", "~* +@all -get",
+            "~* +@read",
+        ].map { try Self.rights($0) }
+        let allowed = try all.map { try Self.allowed($0, "1") }
+        for (first, mine) in all.enumerated() {
+            #expect(mine.common(with: mine) == mine)
+            for (second, theirs) in all.enumerated() {
+                let both = try Self.allowed(mine.common(with: theirs), "1")
+                #expect(both.isSubset(of: allowed[first].intersection(allowed[second])), "\(first) \(second)")
+                if first == 0 { #expect(both == allowed[second]) }
+            }
+        }
+    }
+
+    @Test(arguments: [
+        ("news", "x", true), ("other", "x", false), ("__keyspace@0__:mine:1", "del", true),
+        ("__keyspace@0__:other", "mine:1", false), ("__keyevent@15__:del", "mine:1", true),
+        ("__keyevent@0__:mine:1", "other", false), ("__keyevent@16__:del", "mine:1", false),
+        ("__keyspace@", "mine:1", false),
+    ])
+    func aMessageNeedsItsChannelAndItsKey(channel: String, message: String, isHeard: Bool) throws {
+        let allowance = try Self.allowance(Self.rights("~mine:* &news &__key* +@read"))
+        #expect(allowance.hears(ByteBuffer(string: message), on: ByteBuffer(string: channel)) == isHeard)
+    }
+}
