@@ -34,7 +34,8 @@ with tempfile.TemporaryDirectory(prefix="gyre-store-") as home:
         live(home, "ACL SETUSER ops on >first ~* +@all -> +OK|ACL SETUSER shop on >second ~* +@read -> +OK|MSET a 1 b 2 -> +OK")
         live(home, "PING -> -NOAUTH", "user grant ops admin:*", "auth on")
         subprocess.run(
-            ["tar", "--create", "--xz", "--file", ARCHIVE, "--owner=0", "--group=0", "--exclude=*.sock", "--directory", home, "n1"], check=True
+            ["tar", "--create", "--xz", "--file", ARCHIVE, "--owner=0", "--group=0", "--exclude=*.sock", "--directory", home, "n1"],
+            check=True,
         )
     else:
         subprocess.run(["tar", "--extract", "--file", ARCHIVE, "--directory", home], check=True)
