@@ -1,9 +1,8 @@
 import GyreBase
 import GyreMessages
+import GyreRedis
 import NIOCore
 import Testing
-
-@testable import GyreRedis
 
 /// `Tests/redis/access.py` tries lines of rules on a real node.
 @Suite("What rules leave to a user")
@@ -29,9 +28,9 @@ struct AllowanceTests {
     private static func allowed(_ rights: UserRights, _ argument: String) throws -> Set<String> {
         let allowance = try Self.allowance(rights)
         let commands = CommandTable.all.filter { command in
-            let count = command.arity < 0 ? max(-command.arity, 5) : command.arity
-            let arguments = Arguments(Self.words(command.name + String(repeating: " \(argument)", count: count - 1)))
-            return allowance.refusal(of: command, arguments, in: Database.buckets[0]) == nil
+            let all = (1...7).map { Arguments(Self.words(command.name + String(repeating: " \(argument)", count: $0))) }
+            let arguments = all.last { !command.keys(in: $0).isEmpty } ?? all[0]
+            return allowance.refusal(of: command, arguments, in: ByteBuffer(string: "redis")) == nil
         }
         return Set(commands.map(\.name))
     }

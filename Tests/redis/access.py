@@ -214,9 +214,9 @@ def rules_hold_over_every_protocol(node):
         ("team", "put --bucket=redis other:1 v"),
         ("team", "delete --bucket=redis other:1"),
         ("team", "explain --bucket=redis other:1"),
-        ("team", "bucket clear redis --yes"),
+        ("team", "bucket clear redis"),
         ("team", f"backup {node.home}/refused"),
-        ("careful", "bucket clear redis --yes"),
+        ("careful", "bucket clear redis"),
         ("careful", "delete --bucket=redis other:1"),
     ]:
         code, text = node.gyre(*command.split(), user=user)
