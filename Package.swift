@@ -97,6 +97,7 @@ let package = Package(
         .target(
             name: "CScripts", publicHeadersPath: "include",
             linkerSettings: [":liblua5.1-cjson.a", ":liblua5.1-bitop.a", ":liblua5.1.a", "m"].map { .linkedLibrary($0) }
+                + [.unsafeFlags(["-Xlinker", "--wrap=luaS_newlstr"])]
         ),
         .systemLibrary(name: "CYAML", providers: [.apt(["libyaml-dev"])]),
         // Archives and not the shared libraries, as libyaml below: a bare Debian runs the program as it is.
@@ -188,7 +189,7 @@ let package = Package(
             // The archive and not the shared library, which few machines have. libyaml reads the settings instead of
             // Yams, which imports all of Foundation: the stripped binary would more than double. Release builds also
             // pass `--static-swift-stdlib`, so that one file runs without Swift's libraries, and faster than with them.
-            linkerSettings: [.linkedLibrary(":libyaml.a")]
+            linkerSettings: [.linkedLibrary(":libyaml.a"), .unsafeFlags(["-Xlinker", "-zrelro", "-Xlinker", "-znow"])]
         ),
 
         // A target and not a nested package: `package` access ends at a package's border, and what is measured is not public.
@@ -312,7 +313,7 @@ if isFuzzing {
             name: "fuzz-wire",
             dependencies: ["WireChecks", nioCore],
             path: "Tests/fuzz",
-            exclude: ["corpus"],
+            exclude: ["corpus", "scripts.c"],
             swiftSettings: settings,
             linkerSettings: [.unsafeFlags(["-sanitize=fuzzer", "-use-ld=lld"])]
         )

@@ -3,6 +3,7 @@
 usage: commands.py kinds GYRE [ROUNDS] [OTHER]   counters, scripts and collections beside SET and GET, of another program too
        commands.py sizes GYRE [ROUNDS]           changing one member of 10 and of 100,000, also by one client
        commands.py queue PORT [SECONDS] [PAUSE]  a running node: pops from a queue of 100,000 jobs, new and after it was worked on
+       commands.py scripts PORT...               running servers, Redis too: what scripts cost
 """
 
 import contextlib
@@ -112,6 +113,33 @@ def queue(port: str, seconds: str = "60", pause: str = "0") -> None:
     print(f"{old:.0f} pops a second after {jobs} jobs, {new:.0f} when new, {old / new:.2f} x; DEL of both {time.monotonic() - began:.3f} s")
 
 
-if len(sys.argv) < 3 or sys.argv[1] not in ("kinds", "sizes", "queue"):
+def scripts(*ports: str) -> None:
+    def cli(port: int, *words: str) -> str:
+        return subprocess.run(["redis-cli", "-p", str(port), *words], capture_output=True, text=True, check=True).stdout.strip()
+
+    numbers = [int(port) for port in ports]
+    long = "".join(f"local function f{n}(a, b) {'if a > b then a = a .. b end ' * 8}return a end\n" for n in range(150)) + "return 1"
+    hashes = {cli(port, "SCRIPT", "LOAD", long) for port in numbers}
+    for port in numbers:
+        cli(port, "DEL", "similar", "random")
+        fill(port, " ".join(KINDS["SET"]), 100_000)
+        fill(port, f"RPUSH similar {'x' * 101}{ANY}{'y' * 400}", 15_000)
+        cli(port, "EVAL", "for i=1,15000 do redis.call('RPUSH', 'random', redis.sha1hex(i):rep(13)) end", "0")
+    read = "return #redis.call('LRANGE', KEYS[1], 0, -1)"
+    for name, words, count, clients in [
+        ("GET and SET, 64 clients", KINDS["script"], 10_000, 64),
+        ("return 1, 64 clients", ["EVAL", "return 1", "0"], 20_000, 64),
+        ("return 1", ["EVAL", "return 1", "0"], 5_000, 1),
+        (f"{len(long) // 1000} KB that do nothing", ["EVALSHA", *hashes, "0"], 2_000, 1),
+        ("1,000 GETs", ["EVAL", "for i=1,1000 do redis.call('GET', KEYS[1]) end", "1", f"k{ANY}"], 100, 1),
+        ("15,000 similar texts", ["EVAL", read, "1", "similar"], 3, 1),
+        ("15,000 random texts", ["EVAL", read, "1", "random"], 3, 1),
+    ]:
+        rates = map(statistics.median, in_turn(7, [(port, words, count, 100_000, clients) for port in numbers]))
+        print(f"{name:26}", *(f"{1e6 / each:10.0f} µs" for each in rates), flush=True)
+
+
+MODES = {"kinds": kinds, "sizes": sizes, "queue": queue, "scripts": scripts}
+if len(sys.argv) < 3 or sys.argv[1] not in MODES:
     sys.exit(__doc__)
-{"kinds": kinds, "sizes": sizes, "queue": queue}[sys.argv[1]](*sys.argv[2:])
+MODES[sys.argv[1]](*sys.argv[2:])

@@ -112,6 +112,9 @@ cluster: gyre
 # Whether healthy nodes take the place of owners that cannot be reached, on or off.
 # sloppy: on
 
+# Whether Redis clients may run Lua scripts, on or off.
+# scripts: on
+
 # How long after their time expired values are taken from the disk.
 # expiry-delay: 2m
 

@@ -24,12 +24,14 @@ package protocol RedisHost: Store {
 
     /// The SHA-1 of a script, in hexadecimal.
     func hash(ofScript body: ByteBuffer) -> String
-    /// Why a script cannot be compiled; nil if it can.
-    func objection(toScript body: ByteBuffer) -> String?
-    /// Runs a script on the transaction of a paused execution, through a `ScriptSession`.
-    func run(
-        _ script: Script, _ body: ByteBuffer, in execution: Execution,
-        then: @escaping (Result<Reply, ReplyError>) -> Void)
+    /// False after `--scripts off`.
+    var runsScripts: Bool { get }
+    /// `then` gets the error of a script that does not compile, and else nil.
+    func compile(_ source: ScriptSource, for user: UserName?, then: @escaping (Reply?) -> Void)
+    /// Runs the script of a paused execution. `then` gets its reply, or why it was stopped.
+    func run(_ session: ScriptSession, in execution: Execution, then: @escaping (Result<Reply, ReplyError>) -> Void)
+    /// Stops the scripts that have been running for a while, of the users that `isMeant` chooses. False if there is none.
+    func killScripts(where isMeant: (UserName?) -> Bool) -> Bool
 
     /// Lets go of a value for which there is no memory, rather than keep it for its client.
     func bounded(_ response: ClientResponse) -> ClientResponse

@@ -67,6 +67,7 @@ package final class GyreServer: Sendable {
         var options = options
         let tables = limits.fit(files: OpenFiles.most)
         if let most = options.memoryMax { limits.memoryMax = most }
+        limits.runsScripts = options.runsScripts
         limits.requestBytesMax = min(limits.requestBytesMax, limits.memoryMax / 2)
         log.info(
             "connections are limited",

@@ -14,7 +14,7 @@ extension NodeShell {
         report.counters.append(StatusReport.Counter(name: Presence.counterName, value: since?.milliseconds ?? 0))
         report.counters.append(
             StatusReport.Counter(name: StatusReport.clusterClock, value: self.clusterTime.milliseconds))
-        report.counters += self.securityCounters
+        report.counters += self.securityCounters + self.scriptCounters
         report.counters.sort { $0.name < $1.name }
         return report
     }

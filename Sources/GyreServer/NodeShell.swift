@@ -57,6 +57,8 @@ final class NodeShell {
         clientNumber: self.clientNumber)
     /// Whose long command is read when.
     private(set) lazy var longCommands = LongCommands(self)
+    /// Started with the first script.
+    private(set) lazy var scriptProcesses = ScriptProcesses(memory: self.memory.most)
     var slowLog = SlowLog()
     /// Whether all members know how counters and collections end.
     private(set) var endsCounters = false

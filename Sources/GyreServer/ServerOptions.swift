@@ -41,6 +41,8 @@ package struct ServerOptions: Sendable {
     package var socketThreads: Int?
     /// More than that would wait for the node's own thread.
     package static let socketThreadsMax = 32
+    /// Whether Redis clients may run scripts.
+    package var runsScripts = true
     /// Where else the process serves clients of the node.
     package var otherListeners: [PeerAddress] = []
     /// The audit log; nil for none.

@@ -33,6 +33,8 @@ package struct ShellLimits: Sendable {
     package var respTimeout = TimeSpan.seconds(10)
     /// The deadline of each step of a command that reads and then writes: meanwhile its key is held.
     package var respUpdateTimeout = TimeSpan.seconds(3)
+    /// Whether Redis clients may run scripts.
+    package var runsScripts = true
     /// How long a connection may take to introduce itself.
     package var handshakeTimeout = TimeSpan.seconds(5)
     /// How long dialling may take.

@@ -185,7 +185,10 @@ import Testing
             #expect(try self.ask(socket, "SET", "k", "v") == "OK")
             #expect(try self.ask(socket, "COPY", "k", "l", "DB", "0") == "1")
             #expect(try self.ask(socket, "COPY", "k", "k", "REPLACE", "DB", "1").hasPrefix("NOPERM"))
-            #expect(try self.ask(socket, "EVAL", "return redis.call('COPY', 'k', 'k', 'DB', 1)", "0").hasPrefix("ERR"))
+            for script in ["redis.pcall('COPY', 'k', 'k', 'DB', 1)", "redis.call('SELECT', 1) redis.pcall('GET', 'k')"]
+            {
+                #expect(try self.ask(socket, "EVAL", script, "0").hasPrefix("NOPERM"))
+            }
             #expect(try self.ask(socket, "MULTI") == "OK")
             for database in ["1", "99"] {
                 #expect(try self.ask(socket, "SELECT", database) == "QUEUED")

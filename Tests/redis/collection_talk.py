@@ -36,7 +36,7 @@ HSET h f1 v1 | EXPIRE h 100 | TTL h | HSET h f2 v2 | TTL h | PERSIST h | TTL h |
 RPUSH l e1 e2 | OBJECT ENCODING l | ZADD z 1 m1 | OBJECT ENCODING z | HSET h f1 v | OBJECT ENCODING h | EXISTS l z h | TOUCH l z | DEL l z h | EXISTS l z h | SADD s m1 | UNLINK s
 MULTI | HSET h f1 v1 | HGET h f1 | HGETALL h | EXEC | MULTI | SADD s m1 | SMEMBERS s | LPUSH l e1 | EXEC | MULTI | BLPOP l 0 | BLPOP l 0 | EXEC | WATCH h | HSET h f1 v2 | MULTI | HGET h f1 | EXEC | MULTI | SUNIONSTORE d s | SCARD d | EXEC
 EVAL "redis.call('HSET',KEYS[1],'f1','v1') return redis.call('HGETALL',KEYS[1])" 1 h | EVAL "redis.call('ZADD',KEYS[1],1,'m1') redis.call('ZADD',KEYS[1],2.5,'m2') return redis.call('ZRANGE',KEYS[1],0,-1,'WITHSCORES')" 1 z | EVAL "redis.call('RPUSH',KEYS[1],'e1','e2') return redis.call('LMOVE',KEYS[1],KEYS[2],'LEFT','LEFT')" 2 l m | LRANGE l 0 -1 | LRANGE m 0 -1
-EVAL "redis.call('SADD',KEYS[1],'m1') return redis.call('SUNION',KEYS[1],KEYS[2])" 2 s t | EVAL "return redis.pcall('BLPOP',KEYS[1],0)['err']" 1 n | EVAL "return redis.pcall('GET',KEYS[1])" 1 s | EVAL "return redis.call('TYPE',KEYS[1])" 1 s | EVAL "return redis.call('ZSCORE',KEYS[1],'m1')" 1 z
+EVAL "redis.call('SADD',KEYS[1],'m1') return redis.call('SUNION',KEYS[1],KEYS[2])" 2 s t | EVAL "return redis.pcall('WATCH',KEYS[1])['err']" 1 n | EVAL "return redis.pcall('GET',KEYS[1])" 1 s | EVAL "return redis.call('TYPE',KEYS[1])" 1 s | EVAL "return redis.call('ZSCORE',KEYS[1],'m1')" 1 z
 """
 
 # Redis answers these in the order in which it happens to keep the members.

@@ -1,28 +1,45 @@
 #pragma once
-#include <stddef.h>
+#include <stdbool.h>
 #include <stdint.h>
 
-/// Runs one script in an environment of its own: what scripts of Redis clients find there, and nothing of the machine.
+/// Script processes, and what a node and such a process say to each other over two pipes (docs/internals/scripts.md).
 
-/// Does a command of the script. `words` are `count` texts with their lengths; the answer is handed to `gyre_script_answer` in version 2 of
-/// the Redis protocol. With a `count` of -1 it is the plain SHA-1 of the one word, in hexadecimal digits.
-/// A command that gets no answer stops the script.
-typedef void (*gyre_script_call)(void *caller, int count, const char *const *words, const size_t *lengths, void *answer);
-
-/// Takes the answer of a `gyre_script_call`; copies it.
-void gyre_script_answer(void *answer, const char *bytes, size_t count);
-
-struct gyre_script_text {
-    const char *bytes;
-    size_t count;
+/// A message is this head and `count` words in `bytes` bytes. A word is its length in 32 bits and so many bytes. All in the machine's byte order.
+struct gyre_script_head {
+    uint32_t kind, value, count, bytes;
 };
 
-/// Returns what the script answers, in that version of the Redis protocol; `bytes` has to be freed. An error of the script is an error there.
-/// `memory_max` in bytes and `milliseconds_max` of processor time end a script that takes more, and then nothing of it may count: `*was_stopped` is 1.
-struct gyre_script_text gyre_script_run(
-    struct gyre_script_text body, const struct gyre_script_text *keys, int key_count, const struct gyre_script_text *arguments,
-    int argument_count, int version, gyre_script_call call, void *caller, size_t memory_max, int64_t milliseconds_max,
-    int *was_stopped);
+/// In place of a length: the word is a double, which the node writes out as Redis does.
+static const uint32_t gyre_script_number = UINT32_MAX;
+/// The memory of a script, and the most bytes of a message from its process.
+static const uint32_t gyre_script_bytes_max = 64 << 20;
 
-/// What is wrong with the text of a script; `bytes` is NULL for nothing, and has to be freed otherwise.
-struct gyre_script_text gyre_script_check(struct gyre_script_text body);
+enum gyre_script_kind {
+    /// To the process: run the script whose hash is the first word. `value` words of KEYS and then ARGV follow; the kind says what the client speaks.
+    gyre_script_run_resp2 = 1,
+    gyre_script_run_resp3,
+    /// To the process: only compile it. The result has no word, or an error.
+    gyre_script_compile,
+    /// To the process: the one word that it has asked for.
+    gyre_script_answer,
+    /// To the process, in place of an answer: end the script. The result has no word.
+    gyre_script_abandon,
+    /// From a process that has started; `value` is 1 if it has a seccomp filter.
+    gyre_script_ready,
+    /// Asks for the text of the script.
+    gyre_script_text,
+    /// Asks for the reply to a command, in version `value` of the Redis protocol.
+    gyre_script_call,
+    /// Asks for the SHA-1 of a word.
+    gyre_script_sha1,
+    /// The words together are the reply of the script. With a `value` of 1 the process has grown, and is better replaced.
+    gyre_script_result,
+    /// The script has used up its memory, and the process ends.
+    gyre_script_exhausted,
+};
+
+/// Starts a script process, which ends at the latest with the calling thread. Returns its ID, or an errno below zero. The pipes do not block.
+int gyre_script_spawn(const char *redis_version, int *to_process, int *from_process);
+
+/// Whether the system has seccomp filters.
+bool gyre_script_has_seccomp(void);

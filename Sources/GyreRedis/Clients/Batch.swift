@@ -182,7 +182,7 @@ final class Batch: Work {
 
     private func run(_ script: Script, _ body: ByteBuffer, in execution: Execution) {
         let published = execution.transaction.messages.count
-        self.service.host.run(script, body, in: execution) { result in
+        ScriptSession.run(script, body, for: self.user, in: execution, self.service) { result in
             switch result {
             case .failure(let error): self.refusal = .error(error.text)
             case .success(let reply):

@@ -26,17 +26,9 @@ enum Scripting {
         switch (arguments.keyword(1), arguments.count) {
         case ("LOAD", 3):
             guard client.service.requests.admits(arguments.bytes) else { return .overloaded }
-            if let reason = client.service.host.objection(toScript: arguments[2]) {
-                throw ReplyError("ERR Error compiling script (new function): \(reason)")
-            }
             // As a write of all keys, it is behind a `SCRIPT FLUSH` that came before it, and before an `EVALSHA` that follows.
-            client.enter(KeyAccess(.write, []), .other, bytes: arguments.bytes) { done in
-                scripts.add(arguments[2]) { result in
-                    switch result {
-                    case .success(let hash): done(.text(hash))
-                    case .failure(let failure): done(Reply(failure))
-                    }
-                }
+            client.enter(KeyAccess(.write, []), .other, bytes: arguments.bytes) { [user = client.user] done in
+                scripts.load(arguments[2], for: user.name, done)
             }
         case ("EXISTS", 3...):
             client.enter(KeyAccess(.read, []), .other, bytes: arguments.keptBytes) { done in
@@ -49,7 +41,10 @@ enum Scripting {
             }
         case ("FLUSH", 2...3):
             client.enter(KeyAccess(.update, []), .delete, bytes: 0, client.flush([ScriptStore.bucket]))
-        case ("KILL", 2): throw ReplyError("NOTBUSY No scripts in execution right now.")
+        case ("KILL", 2):
+            let isAdmin = client.user.rights()?.isAdmin ?? true
+            let hasKilled = client.service.host.killScripts { isAdmin || $0 == client.user.name }
+            return hasKilled ? .ok : .error("NOTBUSY No scripts in execution right now.")
         default: throw ReplyError.subcommand(arguments)
         }
         return nil

@@ -1,7 +1,7 @@
-package import GyreBase
-package import GyreData
-package import GyreMessages
+import GyreBase
+import GyreMessages
 package import NIOCore
+import Synchronization
 
 /// What one `EVAL` is about. Pure value.
 package struct Script: Sendable {
@@ -10,7 +10,19 @@ package struct Script: Sendable {
         case hash(String)
     }
 
+    /// Set by `SCRIPT KILL`. It outlasts a run, since a transaction that is abandoned may begin again.
+    package final class Kill: Sendable {
+        private let flag = Atomic(false)
+
+        /// Whether the script has to stop.
+        package var isSet: Bool { self.flag.load(ordering: .relaxed) }
+        /// From any thread.
+        package func set() { self.flag.store(true, ordering: .relaxed) }
+    }
+
     let text: Text
+    /// Stops it.
+    package let kill = Kill()
     /// `KEYS`.
     package let keys: [ByteBuffer]
     /// `ARGV`.
@@ -30,7 +42,7 @@ package struct Script: Sendable {
         guard count <= TransactionLimits.keysMax else {
             throw ReplyError("ERR a script has at most \(TransactionLimits.keysMax) keys in KEYS")
         }
-        self.text = isHash ? .hash(String(buffer: arguments[1])) : .body(arguments[1])
+        self.text = isHash ? .hash(arguments.shown(1, 64).lowercased()) : .body(arguments[1])
         self.keys = (3..<3 + Int(count)).map { arguments[$0] }
         self.arguments = arguments.from(3 + Int(count))
         (self.version, self.bucket, self.isReadOnly) = (state.version, state.bucket, isReadOnly)
@@ -40,96 +52,36 @@ package struct Script: Sendable {
     var names: [ObjectName] { self.keys.compactMap { try? Database.name(self.bucket, $0) } }
 }
 
-/// A script that runs, as the interpreter sees it. Its commands change a transaction that is committed once it has ended, so a script that is
-/// stopped has changed nothing.
-package struct ScriptSession: Sendable {
-    /// The memory of a script, and the most that it publishes.
-    package static let bytesMax = 64 << 20
-    private static let unknown = "ERR Unknown Redis command called from script"
-    private static let notAllowed = "ERR This Redis command is not allowed from script"
+/// The text of a script, with its `#!lua` line read. Pure value.
+package struct ScriptSource: Sendable {
+    /// Flags that ask for what Gyre does anyway, or speak of Redis Cluster.
+    private static let idleFlags: [Substring] = ["allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"]
+    private static let lineBytesMax = 1_024
 
-    /// What is run.
-    package let script: Script
-    /// What its commands have made of the keys so far.
-    package var transaction = Transaction(at: WallTime(milliseconds: 0))
-    private let read: @Sendable ([ObjectName]) -> Result<[KeyState], Failure>
-    private let subscribers: @Sendable (_ channel: ByteBuffer) -> Int
-    private var publishedBytes = 0
-    /// The error of a limit that Redis does not have, or of the store. No script expects it, so none goes on after it.
-    private var stop: String?
+    /// The SHA-1 of the whole text, in hexadecimal.
+    package let hash: String
+    /// What is compiled. It keeps the end of the `#!` line, so that errors have the right line numbers.
+    package private(set) var code: ByteBuffer
+    /// Whether its `#!` line lets it write; nil without such a line.
+    private(set) var writes: Bool?
 
-    /// `read` fetches keys that were not named, and `subscribers` counts those of a channel; both wait for their result.
-    package init(
-        _ script: Script, read: @escaping @Sendable ([ObjectName]) -> Result<[KeyState], Failure>,
-        subscribers: @escaping @Sendable (ByteBuffer) -> Int
-    ) {
-        (self.script, self.read, self.subscribers) = (script, read, subscribers)
-    }
-
-    /// Runs a command of the script; nil where the script has to stop.
-    package mutating func call(_ arguments: Arguments) -> Reply? {
-        guard self.stop == nil else { return nil }
-        let reply: Reply
-        var isLimit = false
-        do { reply = try self.run(arguments) } catch {
-            (reply, isLimit) = (Reply(thrown: error), (error as? ReplyError)?.isLimit ?? false)
+    init(_ body: ByteBuffer, hash: String) throws(ReplyError) {
+        (self.hash, self.code) = (hash, body)
+        guard body.readableBytesView.starts(with: "#!".utf8) else { return }
+        let bytes = body.readableBytesView.prefix(Self.lineBytesMax)
+        guard let end = bytes.firstIndex(of: UInt8(ascii: "\n")) else { throw ReplyError("ERR Invalid script shebang") }
+        self.code.moveReaderIndex(to: end)
+        let words = String(decoding: bytes[..<end], as: UTF8.self).split(whereSeparator: \.isWhitespace)
+        guard words.first == "#!lua" else {
+            throw ReplyError("ERR Unexpected engine in script shebang: \(words.first ?? "")")
         }
-        guard case .error(let text) = reply, isLimit || reply.isFailure else { return reply }
-        self.stop = text
-        return nil
-    }
-
-    /// What the script comes to, whose interpreter has ended with this encoded reply, or has stopped it for its time or memory.
-    package func result(_ reply: ByteBuffer, wasStopped: Bool) -> Result<Reply, ReplyError> {
-        // Redis may well have that command. A script can probe for one with `pcall`, and then it goes on.
-        let isError = reply.readableBytesView.first == UInt8(ascii: "-")
-        let lacking = [Self.unknown, Self.notAllowed].first {
-            isError && reply.readableBytesView.dropFirst().starts(with: $0.utf8)
-        }
-        if let reason = self.stop ?? lacking.flatMap({ self.transaction.hasWrites ? $0 : nil }) {
-            return .failure(ReplyError("\(reason); the script was stopped and has changed nothing"))
-        }
-        guard wasStopped else { return .success(.raw(reply)) }
-        return .failure(
-            ReplyError("ERR the script took too long or too much memory and was stopped; it has changed nothing"))
-    }
-
-    /// The keys that a command would have to read first.
-    package func missingKeys(of arguments: Arguments) -> [ObjectName] {
-        guard let command = arguments.keyword(0).flatMap(CommandTable.find), command.accepts(arguments.count),
-            let names = try? command.names(arguments, in: self.script.bucket)
-        else { return [] }
-        return Set(names.filter { !self.transaction.contains($0) }).sorted()
-    }
-
-    private mutating func run(_ arguments: Arguments) throws -> Reply {
-        guard let command = arguments.keyword(0).flatMap(CommandTable.find) else { return .error(Self.unknown) }
-        guard command.accepts(arguments.count) else {
-            return .error("ERR Wrong number of args calling Redis command from script")
-        }
-        if self.script.isReadOnly, command.flags.contains(.write) {
-            return .error("ERR Write commands are not allowed from read-only scripts.")
-        }
-        if case .publish = command.handler { return try self.publish(arguments[2], on: arguments[1]) }
-        guard case .data = command.handler, !command.flags.contains(.blocking) else { return .error(Self.notAllowed) }
-        let names = try command.names(arguments, in: self.script.bucket)
-        // Its user's permissions were checked for one database.
-        guard names.allSatisfy({ $0.bucket == self.script.bucket }) else { return .error(Self.notAllowed) }
-        if !names.allSatisfy({ self.transaction.contains($0) }) {
-            switch self.read(self.missingKeys(of: arguments)) {
-            case .success(let keys): for key in keys { self.transaction.add(key) }
-            case .failure(let failure): throw ReplyError(limit: Reply.text(of: failure))
+        self.writes = true
+        for word in words.dropFirst() {
+            guard word.hasPrefix("flags=") else { throw ReplyError("ERR Unknown lua shebang option: \(word)") }
+            for flag in word.dropFirst("flags=".count).split(separator: ",") where !Self.idleFlags.contains(flag) {
+                guard flag == "no-writes" else { throw ReplyError("ERR Unexpected flag in script shebang: \(flag)") }
+                self.writes = false
             }
         }
-        return command.apply(arguments, on: names, in: &self.transaction)
-    }
-
-    private mutating func publish(_ message: ByteBuffer, on channel: ByteBuffer) throws -> Reply {
-        self.publishedBytes += message.readableBytes + channel.readableBytes + Reservation.itemBytes
-        guard self.publishedBytes <= Self.bytesMax else {
-            throw ReplyError(limit: "ERR a script publishes at most \(Self.bytesMax >> 20) MiB")
-        }
-        self.transaction.messages.append((message, channel))
-        return .count(self.subscribers(channel))
     }
 }

@@ -13,11 +13,16 @@ final class ScriptStore {
     private static let bytesMax = 16 << 20
     /// After so long a script is looked for in the bucket again: this node may have missed a `SCRIPT FLUSH`.
     private static let trustSpan = TimeSpan.seconds(1)
+    /// A script that only `EVAL` has sent is stored with this TTL, in milliseconds. A use in its second half renews it.
+    private static let life: UInt64 = 30 * 86_400_000
+    private static let turnedOff = Failure.badRequest("scripts are turned off on this node (--scripts off)")
 
     private struct Known {
         let body: ByteBuffer
         /// When it was last seen in the bucket; nil while it is known here alone.
         var storedAt: Instant?
+        /// Whether it had no TTL there.
+        var isLoaded = false
         /// Until then a client that runs it causes no request to the bucket.
         var restsUntil = Instant.start
     }
@@ -26,8 +31,8 @@ final class ScriptStore {
     private var known: [String: Known] = [:]
     /// The other way round, for clients that send the text each time.
     private var hashes: [ByteBuffer: String] = [:]
-    /// By hash, who waits for a put that is under way.
-    private var adding: [String: [(Result<String, Failure>) -> Void]] = [:]
+    /// By hash, who waits for the write of an `EVAL` that is under way.
+    private var adding: [String: [() -> Void]] = [:]
     private var bytes = 0
     /// Counts flushes. What the bucket said before one is not kept.
     private var generation = 0
@@ -39,6 +44,14 @@ final class ScriptStore {
         if case .body(let body) = text { _ = self.remember(body) }
     }
 
+    /// The SHA-1 of a script, in lower case.
+    func hash(of text: Script.Text) -> String {
+        switch text {
+        case .body(let body): self.remember(body)
+        case .hash(let hash): hash
+        }
+    }
+
     private func remember(_ body: ByteBuffer) -> String {
         if let hash = self.hashes[body] { return hash }
         if self.bytes + body.readableBytes > Self.bytesMax { (self.known, self.hashes, self.bytes) = ([:], [:], 0) }
@@ -48,10 +61,11 @@ final class ScriptStore {
         return hash
     }
 
-    private func noteStored(_ body: ByteBuffer, in generation: Int) {
+    private func noteStored(_ body: ByteBuffer, isLoaded: Bool, in generation: Int) {
         guard generation == self.generation else { return }
         let (hash, now) = (self.remember(body), self.service.host.instant)
         self.known[hash]?.storedAt = now
+        self.known[hash]?.isLoaded = isLoaded
         self.known[hash]?.restsUntil = now.advanced(by: Self.trustSpan)
     }
 
@@ -73,6 +87,7 @@ final class ScriptStore {
 
     /// The text to run; nil for a hash that nobody has sent. A new text is stored first, so that all nodes know it when its answer comes.
     func body(of text: Script.Text, then: @escaping (Result<ByteBuffer?, Failure>) -> Void) {
+        guard self.service.host.runsScripts else { return then(.failure(Self.turnedOff)) }
         switch text {
         case .body(let body):
             let hash = self.remember(body)
@@ -80,11 +95,10 @@ final class ScriptStore {
                 self.check(hash)
             } else if self.known[hash].map({ self.service.host.instant >= $0.restsUntil }) ?? true {
                 // The script runs even where its bucket cannot be written.
-                return self.add(body) { _ in then(.success(body)) }
+                return self.add(body, hash) { then(.success(body)) }
             }
             then(.success(body))
         case .hash(let hash):
-            let hash = hash.lowercased()
             guard let known = self.known[hash] else { return self.find(hash, then: then) }
             if known.storedAt != nil { self.check(hash) }
             then(.success(known.body))
@@ -99,23 +113,46 @@ final class ScriptStore {
         self.find(hash) { _ in }
     }
 
-    /// Keeps a script for all nodes; `then` gets its hash, or why it is not kept.
-    func add(_ body: ByteBuffer, then: @escaping (Result<String, Failure>) -> Void) {
-        let hash = self.remember(body)
-        guard !self.isTrusted(hash), let name = Self.name(hash) else { return then(.success(hash)) }
+    /// Stores the script of an `EVAL` for a time, unless it is there: `SCRIPT LOAD` may have stored it for good.
+    private func add(_ body: ByteBuffer, _ hash: String, then: @escaping () -> Void) {
+        guard let name = Self.name(hash) else { return then() }
         self.adding[hash, default: []].append(then)
         guard self.adding[hash]?.count == 1 else { return }
         let generation = self.generation
-        let put = PutRequest(id: self.service.executor.nextID(), name: name, seen: .overwrite, value: body)
-        self.service.ask(.put(put)) { response in
-            var result = Result<String, Failure>.success(hash)
-            if case .failed(let failure) = response {
-                result = .failure(failure)
-                self.known[hash]?.restsUntil = self.service.host.instant.advanced(by: Self.trustSpan * 5)
+        self.write("SET", name, [body] + ["NX", "PX", "\(Self.life)"].map(ByteBuffer.init(string:))) { isDone in
+            if isDone {
+                self.noteStored(body, isLoaded: false, in: generation)
             } else {
-                self.noteStored(body, in: generation)
+                self.known[hash]?.restsUntil = self.service.host.instant.advanced(by: Self.trustSpan * 5)
             }
-            for then in self.adding.removeValue(forKey: hash) ?? [] { then(result) }
+            for then in self.adding.removeValue(forKey: hash) ?? [] { then() }
+        }
+    }
+
+    private func write(_ word: Keyword, _ name: ObjectName, _ rest: [ByteBuffer], then: @escaping (Bool) -> Void) {
+        guard let command = CommandTable.find(word) else { preconditionFailure("there is no such command") }
+        let arguments = Arguments([ByteBuffer(string: command.name), name.key] + rest)
+        CommandWork.run(command, arguments, [name], self.service) { then(!$0.reply.isError) }
+    }
+
+    /// `SCRIPT LOAD`: stores a script that compiles for good.
+    func load(_ body: ByteBuffer, for user: UserName?, _ done: @escaping (Reply) -> Void) {
+        guard self.service.host.runsScripts else { return done(Reply(Self.turnedOff)) }
+        let hash = self.hashes[body] ?? self.service.host.hash(ofScript: body)
+        guard !self.isTrusted(hash) || self.known[hash]?.isLoaded == false, let name = Self.name(hash) else {
+            return done(.text(hash))
+        }
+        let source: ScriptSource
+        do { source = try ScriptSource(body, hash: hash) } catch { return done(.error(error.text)) }
+        self.service.host.compile(source, for: user) { error in
+            if let error { return done(error) }
+            let generation = self.generation
+            let put = PutRequest(id: self.service.executor.nextID(), name: name, seen: .overwrite, value: body)
+            self.service.ask(.put(put)) { response in
+                if case .failed(let failure) = response { return done(Reply(failure)) }
+                self.noteStored(body, isLoaded: true, in: generation)
+                done(.text(hash))
+            }
         }
     }
 
@@ -126,13 +163,16 @@ final class ScriptStore {
         if let known = self.known[hash], storedAt == nil || self.isTrusted(hash) { return then(.success(known.body)) }
         guard let name = Self.name(hash) else { return then(.success(nil)) }
         let generation = self.generation
-        self.service.ask(.get(GetRequest(name: name))) { response in
-            if case .failed(let failure) = response { return then(.failure(failure)) }
+        self.service.executor.read(name, headOnly: false) { result in
+            if case .failure(let failure) = result { return then(.failure(failure)) }
             // Whoever may write to the bucket could put another script there.
-            if case .found(let record) = response, let body = Siblings.latestValue(of: record),
+            if case .success(let key) = result, let body = try? key.string(),
                 self.service.host.hash(ofScript: body) == hash
             {
-                self.noteStored(body, in: generation)
+                self.noteStored(body, isLoaded: key.ttl == nil, in: generation)
+                if let ttl = key.ttl, ttl < Self.life / 2 {
+                    self.write("PEXPIRE", name, ["\(Self.life)", "GT"].map(ByteBuffer.init(string:))) { _ in }
+                }
                 return then(.success(body))
             }
             if let storedAt, let known = self.known[hash], known.storedAt == storedAt {

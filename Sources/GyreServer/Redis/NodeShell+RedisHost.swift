@@ -3,10 +3,8 @@ import GyreData
 import GyreMessages
 import GyreNode
 import GyreRedis
-import GyreSecurity
 import Logging
 import NIOCore
-import NIOPosix
 
 /// The world of the Redis layer in the server.
 extension NodeShell: RedisHost {
@@ -51,40 +49,4 @@ extension NodeShell: RedisHost {
     }
 
     func warn(_ message: String, reason: String) { self.log.warning("\(message)", metadata: ["reason": "\(reason)"]) }
-
-    // MARK: - Scripts
-
-    func hash(ofScript body: ByteBuffer) -> String { ScriptHash.of(body) }
-    func objection(toScript body: ByteBuffer) -> String? { LuaRunner.objection(to: body) }
-
-    /// On another thread, which has the transaction meanwhile, and waits for what it asks of the loop.
-    func run(
-        _ script: Script, _ body: ByteBuffer, in execution: Execution,
-        then: @escaping (Result<Reply, ReplyError>) -> Void
-    ) {
-        let (loop, hasSubscribers) = (self.loop, self.redis.hasSubscribers)
-        let bound = NIOLoopBound((shell: self, execution: execution, then: then), eventLoop: loop)
-        let session = ScriptSession(script) { names in
-            let found = loop.flatSubmit {
-                let promise = loop.makePromise(of: Result<[KeyState], Failure>.self)
-                bound.value.shell.readClock()
-                bound.value.execution.read(names) { promise.succeed($0) }
-                return promise.futureResult
-            }
-            return (try? found.wait()) ?? .failure(.notMember)
-        } subscribers: { channel in
-            hasSubscribers ? (try? loop.submit { bound.value.shell.redis.subscribers(of: channel) }.wait()) ?? 0 : 0
-        }
-        let runner = LuaRunner(session)
-        // Without a copy, or each script of a transaction would copy what those before it have changed.
-        swap(&runner.session.transaction, &execution.transaction)
-        NIOThreadPool.singleton.submit { _ in
-            let result = runner.run(body)
-            loop.execute {
-                bound.value.shell.readClock()
-                swap(&runner.session.transaction, &bound.value.execution.transaction)
-                bound.value.then(result)
-            }
-        }
-    }
 }

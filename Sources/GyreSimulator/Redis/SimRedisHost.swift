@@ -149,46 +149,4 @@ final class SimRedisHost: RedisHost {
     func hash(ofScript body: ByteBuffer) -> String {
         String(repeating: hexadecimal(StableHash.xxh3(body)), count: 40).prefix(40).lowercased()
     }
-    func objection(toScript body: ByteBuffer) -> String? { nil }
-
-    /// There is no Lua here. A script is commands with `;` between them, and replies with all their replies. `SLEEP n` takes so
-    /// many milliseconds.
-    func run(
-        _ script: Script, _ body: ByteBuffer, in execution: Execution,
-        then: @escaping (Result<Reply, ReplyError>) -> Void
-    ) {
-        let counts = Dictionary(
-            script.arguments.map { ($0, self.service.subscribers(of: $0)) }, uniquingKeysWith: { first, _ in first })
-        var session = ScriptSession(script) { _ in
-            .failure(.overloaded)
-        } subscribers: {
-            counts[$0] ?? 0
-        }
-        var (replies, span) = ([Reply](), TimeSpan.microseconds(50))
-        var lines = String(buffer: body).split(separator: ";").map { $0.split(separator: " ") }[...]
-        session.transaction = execution.transaction
-        // Nothing can wait here, so a key that is not named is read before the command that uses it.
-        func runOn(mayRead: Bool) {
-            while let words = lines.first {
-                let arguments = Arguments(words.map { ByteBuffer(substring: $0) })
-                let missing = mayRead ? session.missingKeys(of: arguments) : []
-                guard missing.isEmpty else {
-                    return execution.read(missing) { result in
-                        let keys = try? result.get()
-                        for key in keys ?? [] { session.transaction.add(key) }
-                        self.later { runOn(mayRead: keys != nil) }
-                    }
-                }
-                lines.removeFirst()
-                if words.first == "SLEEP" {
-                    span = .milliseconds(words.last.flatMap { Int64($0) } ?? 0)
-                } else if let reply = session.call(arguments) {
-                    replies.append(reply)
-                }
-            }
-            execution.transaction = session.transaction
-            self.later(span) { then(session.result(ByteBuffer(), wasStopped: false).map { _ in .array(replies) }) }
-        }
-        runOn(mayRead: true)
-    }
 }

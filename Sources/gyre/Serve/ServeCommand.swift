@@ -73,6 +73,9 @@ struct ServeCommand: AsyncParsableCommand {
         help: "Whether healthy nodes are fallbacks for owners that cannot be reached: on or off. Default on.",
         completion: .list(["on", "off"]))
     var sloppy: String?
+    @Option(
+        help: "Whether Redis clients may run Lua scripts: on or off. Default on.", completion: .list(["on", "off"]))
+    var scripts: String?
     @Option(help: "HOST:PORT of the HTTP interface with the status page; port 0 takes a free one. Off unless given.")
     var http: String?
     @Option(help: "A name besides localhost that HTTP clients on this machine use for the node, or *; repeatable.")
@@ -305,11 +308,14 @@ struct ServeCommand: AsyncParsableCommand {
             guard bytes >= 0 else { throw CommandFailure(.usage, "hints must be a number of bytes, not \(bytes)") }
             options.hintBytesMax = UInt64(bytes)
         }
-        switch try settings.text(self.sloppy, "sloppy") {
-        case nil, "on": break
-        case "off": options.isSloppy = false
-        case let text?: throw CommandFailure(.usage, "sloppy must be on or off, not '\(text)'")
-        }
+        options.isSloppy = try Self.isOn(settings.text(self.sloppy, "sloppy"), "sloppy")
+        options.runsScripts = try Self.isOn(settings.text(self.scripts, "scripts"), "scripts")
+    }
+
+    private static func isOn(_ text: String?, _ name: String) throws(CommandFailure) -> Bool {
+        guard let text, text != "on" else { return true }
+        guard text == "off" else { throw CommandFailure(.usage, "\(name) must be on or off, not '\(text)'") }
+        return false
     }
 
     private static func span(_ duration: Duration) -> TimeSpan {

@@ -1,0 +1,72 @@
+// What the parts of a script process share. It has one thread, and runs one script at a time.
+#ifndef GYRE_INTERPRETER_H
+#define GYRE_INTERPRETER_H
+
+#if !__has_include(<lua5.1/lua.h>)
+#error "lua.h is missing. Debian and Ubuntu: apt-get install liblua5.1-0-dev lua-cjson-dev lua-bitop-dev"
+#endif
+#include <lua5.1/lauxlib.h>
+#include <lua5.1/lua.h>
+#include <lua5.1/lualib.h>
+#include <string.h>
+
+#include "scripts.h"
+
+struct word {
+    const char *bytes;
+    size_t count;
+};
+
+// What belongs to the script that runs.
+extern struct run {
+    // The versions of the Redis protocol that its client speaks, and that it has chosen with `redis.setresp`.
+    int client_version, version;
+    bool is_seeded;
+} gyre_run;
+
+// process.c: the message to the node.
+
+void gyre_begin_message(void);
+// Adds to the last word, or begins one where that was ended.
+void gyre_add_bytes(const void *bytes, size_t count);
+void gyre_end_word(void);
+void gyre_add_number(double number);
+// Sends the message. The answer is valid until the next one. Does not return if the node ends the script.
+struct word gyre_ask(enum gyre_script_kind kind, uint32_t value);
+_Noreturn void gyre_exhausted(void);
+
+// fence.c
+
+// Gives up files, sockets and further processes for good. True if a seccomp filter is in force.
+bool gyre_fence(void);
+
+// states.c
+
+// Makes the state that every script begins with.
+void gyre_prepare_states(const char *redis_version);
+// A state that no script has run in, with the script of that hash on its stack. NULL if that is not kept.
+lua_State *gyre_restore_state(struct word hash);
+// The same from its text. Where that does not compile, the error is on the stack.
+lua_State *gyre_compile_state(struct word hash, struct word text);
+// Says that the state holds memory which only closing it gives back.
+void gyre_note_foreign_memory(void);
+// Ends the state; returns the most bytes that it had.
+size_t gyre_drop_state(void);
+
+// libraries.c
+
+// Gives a new state what scripts of Redis clients find there, and nothing of the machine.
+void gyre_open_libraries(lua_State *state, const char *redis_version);
+// As `luaL_loadbuffer`, for text only.
+int gyre_load_text(lua_State *state, struct word text, const char *name);
+
+// replies.c
+
+// Pushes a reply in the Redis protocol as a value of Lua.
+void gyre_push_reply(lua_State *state, struct word reply);
+// Adds the value at the top of the stack to the message as a reply, and pops it.
+void gyre_add_reply(lua_State *state);
+// Makes the message the reply for the error at the top of the stack; `prefix` goes before one that is a text.
+void gyre_add_error(lua_State *state, const char *prefix);
+
+#endif

@@ -1,0 +1,58 @@
+import GyreBase
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// Which keys of a database a client or a script asks for. Pure value.
+struct Listing {
+    static let tooLarge = Reply.error("TOOLARGE the keys have more than \(RedisService.replyBytesMax) bytes; use SCAN")
+
+    let bucket: ByteBuffer
+    /// For the next page.
+    var request: ListRequest
+    /// The `TYPE` of a `SCAN`.
+    private(set) var type: Keyword?
+    private let pattern: GlobPattern?
+
+    /// All keys that match, in long pages.
+    init(_ bucket: ByteBuffer, pattern: GlobPattern? = nil) {
+        (self.bucket, self.pattern) = (bucket, pattern)
+        self.request = ListRequest(bucket: bucket, prefix: pattern?.prefix ?? ByteBuffer(), limit: 5_000)
+    }
+
+    init(scan arguments: Arguments, in bucket: ByteBuffer) throws {
+        guard let from = UInt64(String(buffer: arguments[1])).flatMap(ListPosition.init(rawValue:)) else {
+            throw ReplyError("ERR invalid cursor")
+        }
+        var (pattern, count, type) = (GlobPattern?.none, Int64(10), Keyword?.none)
+        for index in stride(from: 2, to: arguments.count, by: 2) {
+            guard index + 1 < arguments.count else { throw ReplyError.syntax }
+            switch arguments.keyword(index) {
+            case "MATCH": pattern = try GlobPattern(arguments[index + 1])
+            case "COUNT": count = try arguments.integer(index + 1)
+            case "TYPE": type = arguments.keyword(index + 1)
+            default: throw ReplyError.syntax
+            }
+            guard count > 0 else { throw ReplyError.syntax }
+        }
+        self.init(bucket, pattern: pattern)
+        (self.request.from, self.request.limit) = (from, UInt32(min(count, Int64(ListRequest.limitMax))))
+        self.type = type
+    }
+
+    /// Those of a page that match, and that the user may see.
+    func shown(_ keys: [ByteBuffer], to rights: (any Rights)?) throws(ReplyError) -> [ByteBuffer] {
+        guard let found = self.pattern.map({ $0.filter(keys) }) ?? keys else {
+            throw ReplyError(limit: "ERR the pattern takes too long to match; use a shorter one")
+        }
+        guard let rights else { return found }
+        return found.filter { (try? ObjectName(bucket: self.bucket, key: $0)).map(rights.sees) ?? false }
+    }
+
+    func hasType(of key: KeyState) -> Bool { key.exists && Keyword(stringLiteral: key.typeName) == self.type }
+
+    /// That of `SCAN`.
+    static func reply(_ keys: [ByteBuffer], next: ListPosition?) -> Reply {
+        .array([.text(String(next?.rawValue ?? 0)), .bulks(keys)])
+    }
+}

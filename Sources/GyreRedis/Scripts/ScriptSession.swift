@@ -1,0 +1,188 @@
+package import GyreBase
+package import GyreData
+package import GyreMessages
+package import NIOCore
+
+/// The node, as a script that runs on another thread sees it. Each call waits for its result.
+package protocol ScriptWorld {
+    /// Fetches keys that were not named.
+    func read(_ names: [ObjectName]) -> Result<[KeyState], Failure>
+    /// Fetches a page of names.
+    func list(_ request: ListRequest) -> ClientResponse
+    /// How many clients get a message on this channel.
+    func subscribers(of channel: ByteBuffer) -> Int
+    /// Takes room in the node's memory until the script has ended; false when there is none.
+    func reserve(_ bytes: Int) -> Bool
+}
+
+/// A script that runs, as the interpreter sees it. Its commands change a transaction that is committed once it has ended, so a script that is
+/// stopped has changed nothing.
+///
+/// `@unchecked Sendable`: handed to one thread, and back when that is done with it.
+package final class ScriptSession: @unchecked Sendable {
+    /// The longest reply that a script gets, and the most that it publishes.
+    private static let bytesMax = 64 << 20
+    private static let unknown = "ERR Unknown Redis command called from script"
+    private static let notAllowed = "ERR This Redis command is not allowed from script"
+
+    /// What is run.
+    package let script: Script
+    /// Its text.
+    package let source: ScriptSource
+    /// Who runs it.
+    package let user: UserName?
+    /// What its commands have made of the keys so far.
+    package var transaction = Transaction(at: WallTime(milliseconds: 0))
+    let rights: (any Rights)?
+    /// The database that it has selected.
+    private(set) var bucket: ByteBuffer
+    private var publishedBytes = 0
+    /// What the transaction had grown by in memory before the script, and what is reserved for the script.
+    private var (grownBefore, reservedBytes) = (0, Reservation.freeBytes)
+    /// The error of a limit that Redis does not have, or of the store. No script expects it, so none goes on after it.
+    private var stop: String?
+    /// The calls that the logs have not seen with `EVAL`: one that was refused, and the first of each command in another database.
+    private var noted: [(command: Command, arguments: Arguments, bucket: ByteBuffer)] = []
+
+    private init(_ script: Script, _ source: ScriptSource, _ user: User) {
+        (self.script, self.source, self.bucket) = (script, source, script.bucket)
+        (self.user, self.rights) = (user.name, user.rights())
+    }
+
+    /// Has the host run a script on the transaction of a paused execution.
+    static func run(
+        _ script: Script, _ body: ByteBuffer, for user: User, in execution: Execution, _ service: RedisService,
+        then: @escaping (Result<Reply, ReplyError>) -> Void
+    ) {
+        let source: ScriptSource
+        do {
+            source = try ScriptSource(body, hash: service.scripts.hash(of: script.text))
+        } catch { return then(.success(.error(error.text))) }
+        if script.isReadOnly, source.writes == true {
+            return then(.success(.error("ERR Can not execute a script with write flag using *_ro command.")))
+        }
+        let session = ScriptSession(script, source, user)
+        // Without a copy, or each script of a transaction would copy what those before it have changed.
+        swap(&session.transaction, &execution.transaction)
+        session.grownBefore = session.transaction.growth.footprint
+        service.host.run(session, in: execution) { result in
+            swap(&session.transaction, &execution.transaction)
+            let calls = session.noted.map { Call(command: $0, arguments: $1, database: $2, user: user) }
+            for call in calls { user.note(call.command, call.arguments, in: call.database) }
+            // The batch asks once more for `EVAL` itself, which is about one database.
+            if case .error(let text) = calls.refusal { session.stop = session.stop ?? text }
+            then(session.judge(result, hasWrites: execution.transaction.hasWrites))
+        }
+    }
+
+    /// Runs a command of the script; nil where the script has to stop.
+    package func call(_ arguments: Arguments, in world: some ScriptWorld) -> Reply? {
+        guard self.stop == nil else { return nil }
+        let reply: Reply
+        var isLimit = false
+        do { reply = try self.bounded(self.run(arguments, in: world), in: world) } catch {
+            (reply, isLimit) = (Reply(thrown: error), (error as? ReplyError)?.isLimit ?? false)
+        }
+        guard case .error(let text) = reply, isLimit || reply.isFailure else { return reply }
+        self.stop = text
+        return nil
+    }
+
+    /// What the script comes to, whose interpreter has ended like this.
+    private func judge(_ result: Result<Reply, ReplyError>, hasWrites: @autoclosure () -> Bool) -> Result<
+        Reply, ReplyError
+    > {
+        var reason = self.stop
+        // Redis may well have that command. A script can probe for one with `pcall`, and then it goes on.
+        if reason == nil, case .success(.raw(let reply)) = result, reply.readableBytesView.first == UInt8(ascii: "-"),
+            hasWrites()
+        {
+            reason = [Self.unknown, Self.notAllowed].first { reply.readableBytesView.dropFirst().starts(with: $0.utf8) }
+        }
+        guard let reason else { return result }
+        let isSaid = reason.hasSuffix("nothing was changed")
+        return .failure(ReplyError(isSaid ? reason : "\(reason); the script was stopped and has changed nothing"))
+    }
+
+    /// The keys that a command would have to read first.
+    package func missingKeys(of arguments: Arguments) -> [ObjectName] {
+        guard let command = arguments.keyword(0).flatMap(CommandTable.find), command.accepts(arguments.count),
+            let names = try? command.names(arguments, in: self.bucket)
+        else { return [] }
+        return self.missing(names)
+    }
+
+    private func missing(_ names: [ObjectName]) -> [ObjectName] {
+        Set(names.filter { !self.transaction.contains($0) }).sorted()
+    }
+
+    /// Makes these keys a part of the transaction.
+    func read(_ names: [ObjectName], in world: some ScriptWorld) throws {
+        guard !names.allSatisfy({ self.transaction.contains($0) }) else { return }
+        switch world.read(self.missing(names)) {
+        case .success(let keys): for key in keys { self.transaction.add(key) }
+        case .failure(let failure): throw ReplyError(limit: Reply.text(of: failure))
+        }
+    }
+
+    private func run(_ arguments: Arguments, in world: some ScriptWorld) throws -> Reply {
+        guard let command = arguments.keyword(0).flatMap(CommandTable.find) else { return .error(Self.unknown) }
+        guard command.accepts(arguments.count) else {
+            return .error("ERR Wrong number of args calling Redis command from script")
+        }
+        if command.flags.contains(.write), self.script.isReadOnly || self.source.writes == false {
+            return .error("ERR Write commands are not allowed from read-only scripts.")
+        }
+        switch (command.handler, command.name) {
+        case (.data, _):
+            let names = try command.names(arguments, in: self.bucket)
+            try self.permit(command, arguments, on: names)
+            try self.read(names, in: world)
+            return command.apply(arguments, on: names, in: &self.transaction)
+        case (.publish, _):
+            try self.permit(command, arguments)
+            return try self.publish(arguments[2], on: arguments[1], in: world)
+        case (_, "select"):
+            try self.permit(command, arguments)
+            self.bucket = Database.buckets[try arguments.database(1)]
+            return .ok
+        case (_, "keys"), (_, "scan"), (_, "dbsize"):
+            try self.permit(command, arguments)
+            return try self.list(command, arguments, in: world)
+        default: return .error(Self.notAllowed)
+        }
+    }
+
+    private func permit(_ command: Command, _ arguments: Arguments, on names: [ObjectName] = []) throws {
+        let refusal = self.rights?.refusal(of: command, arguments, in: self.bucket)
+        let isElsewhere = self.bucket != self.script.bucket || names.contains { $0.bucket != self.script.bucket }
+        if refusal != nil
+            || isElsewhere && !self.noted.contains(where: { $0.command === command && $0.bucket == self.bucket })
+        {
+            self.noted.append((command, arguments, self.bucket))
+        }
+        if case .error(let text) = refusal { throw ReplyError(limit: text) }
+    }
+
+    /// The reply, unless it is too long or its command has made the node keep too much.
+    private func bounded(_ reply: Reply, in world: some ScriptWorld) throws -> Reply {
+        guard !self.transaction.isTooLarge else { return Reply(ExecutionError.tooLarge) }
+        let more = self.publishedBytes + self.transaction.growth.footprint - self.grownBefore - self.reservedBytes
+        if more > 0 {
+            guard world.reserve(more) else { return .overloaded }
+            self.reservedBytes += more
+        }
+        guard reply.bytesExpected > Self.bytesMax else { return reply }
+        throw ReplyError(limit: "TOOLARGE a reply to a script has at most \(Self.bytesMax >> 20) MiB")
+    }
+
+    private func publish(_ message: ByteBuffer, on channel: ByteBuffer, in world: some ScriptWorld) throws -> Reply {
+        try Channel.check(channel)
+        self.publishedBytes += message.readableBytes + channel.readableBytes + Reservation.itemBytes
+        guard self.publishedBytes <= Self.bytesMax else {
+            throw ReplyError(limit: "ERR a script publishes at most \(Self.bytesMax >> 20) MiB")
+        }
+        self.transaction.messages.append((message, channel))
+        return .count(world.subscribers(of: channel))
+    }
+}

@@ -1,0 +1,87 @@
+import GyreBase
+import GyreData
+import GyreMessages
+import GyreRedis
+import GyreSecurity
+import NIOCore
+
+/// Scripts, as the Redis layer asks for them.
+extension NodeShell {
+    /// The node for a script on another thread, which waits for what it asks of the loop.
+    ///
+    /// `@unchecked Sendable`: `reserved` belongs to that thread until the script has ended.
+    private final class World: ScriptWorld, @unchecked Sendable {
+        let bound: NIOLoopBound<(shell: NodeShell, execution: Execution, then: (Result<Reply, ReplyError>) -> Void)>
+        private let memory: MemoryBudget
+        private let hasSubscribers: Bool
+        private(set) var reserved = 0
+
+        init(_ shell: NodeShell, _ execution: Execution, _ then: @escaping (Result<Reply, ReplyError>) -> Void) {
+            self.bound = NIOLoopBound((shell, execution, then), eventLoop: shell.loop)
+            (self.memory, self.hasSubscribers) = (shell.memory, shell.redis.hasSubscribers)
+        }
+
+        private func wait<Value: Sendable>(
+            for ask: @escaping @Sendable (NodeShell, Execution, @escaping (Value) -> Void) -> Void
+        ) -> Value? {
+            try? self.bound.eventLoop.flatSubmit { [bound = self.bound] in
+                let promise = bound.eventLoop.makePromise(of: Value.self)
+                bound.value.shell.readClock()
+                ask(bound.value.shell, bound.value.execution) { promise.succeed($0) }
+                return promise.futureResult
+            }.wait()
+        }
+
+        func read(_ names: [ObjectName]) -> Result<[KeyState], Failure> {
+            self.wait { $1.read(names, then: $2) } ?? .failure(.notMember)
+        }
+
+        func list(_ request: ListRequest) -> ClientResponse {
+            self.wait { $0.ask(.list(request), timeout: $0.limits.respUpdateTimeout, then: $2) } ?? .failed(.notMember)
+        }
+
+        func subscribers(of channel: ByteBuffer) -> Int {
+            self.hasSubscribers ? self.wait { $2($0.redis.subscribers(of: channel)) } ?? 0 : 0
+        }
+
+        func reserve(_ bytes: Int) -> Bool {
+            guard self.memory.take(bytes) else { return false }
+            self.reserved += bytes
+            return true
+        }
+    }
+
+    var runsScripts: Bool { self.limits.runsScripts }
+
+    /// What status says of scripts.
+    var scriptCounters: [StatusReport.Counter] {
+        self.runsScripts && !ScriptProcess.hasSeccomp ? [.init(name: "scripts_without_seccomp", value: 1)] : []
+    }
+
+    func hash(ofScript body: ByteBuffer) -> String { ScriptHash.of(body) }
+    func killScripts(where isMeant: (UserName?) -> Bool) -> Bool { self.scriptProcesses.kill(where: isMeant) }
+
+    func compile(_ source: ScriptSource, for user: UserName?, then: @escaping (Reply?) -> Void) {
+        let bound = NIOLoopBound((shell: self, then: then), eventLoop: self.loop)
+        self.scriptProcesses.submit(for: user) { process in
+            let error = ScriptRun.compile(source, for: user, by: process)
+            bound.eventLoop.execute {
+                bound.value.shell.readClock()
+                bound.value.then(error)
+            }
+        }
+    }
+
+    func run(_ session: ScriptSession, in execution: Execution, then: @escaping (Result<Reply, ReplyError>) -> Void) {
+        let world = World(self, execution, then)
+        self.scriptProcesses.submit(for: session.user, kill: session.script.kill) { process in
+            let result = ScriptRun.run(session, in: world, by: process)
+            world.bound.eventLoop.execute {
+                let (shell, _, then) = world.bound.value
+                shell.readClock()
+                shell.memory.give(world.reserved)
+                then(result)
+            }
+        }
+    }
+}

@@ -1,0 +1,149 @@
+import CScripts
+import Glibc
+import GyreCausality
+import GyreMessages
+import GyreRedis
+import GyreSecurity
+import NIOCore
+
+/// The node's side of one job of a script process: answers what the script asks, and keeps its limits.
+struct ScriptRun {
+    private typealias Trouble = ScriptProcess.Trouble
+
+    /// How much processor time a script may take, with that of its commands: its keys are locked meanwhile.
+    private static let processorSpan = TimeAmount.seconds(1)
+    /// What the pipes cost a command is not held against the script, for so many commands.
+    private static let (callSpan, freeCalls) = (TimeAmount.microseconds(15), 200_000)
+    /// How long it may take with all its waiting for the store and for a processor.
+    private static let wholeSpan = TimeAmount.seconds(60)
+    /// `LUAI_MAXCSTACK`.
+    private static let argumentsMax = 8_000
+
+    private let process: ScriptProcess
+    private let source: ScriptSource
+    private let kill: Script.Kill?
+    private let beganAt = NIODeadline.now()
+    private var lookedAt = NIODeadline.now()
+    /// The processor time at the first look. Most scripts are over by then, and are spared the system calls.
+    private var usedBefore: TimeAmount?
+    private var calls = 0
+
+    /// Runs a script to its end, or says why it was stopped.
+    static func run(_ session: ScriptSession, in world: some ScriptWorld, by process: ScriptProcess) -> Result<
+        Reply, ReplyError
+    > {
+        let script = session.script
+        var run = ScriptRun(process: process, source: session.source, kill: script.kill)
+        return run.converse(
+            script.version == .two ? gyre_script_run_resp2 : gyre_script_run_resp3, script.keys, script.arguments,
+            version: script.version, for: session.user
+        ) { session.call($0, in: world) }.map(Reply.raw)
+    }
+
+    /// The error of a script that does not compile.
+    static func compile(_ source: ScriptSource, for user: UserName?, by process: ScriptProcess) -> Reply? {
+        var run = ScriptRun(process: process, source: source, kill: nil)
+        switch run.converse(gyre_script_compile, [], [], version: .two, for: user, call: { _ in nil }) {
+        case .success(let reply): return reply.readableBytes == 0 ? nil : .raw(reply)
+        case .failure(let error): return .error(error.text)
+        }
+    }
+
+    private mutating func converse(
+        _ kind: gyre_script_kind, _ keys: [ByteBuffer], _ arguments: [ByteBuffer], version: ProtocolVersion,
+        for user: UserName?, call: (Arguments) -> Reply?
+    ) -> Result<ByteBuffer, ReplyError> {
+        let (process, hash) = (self.process, self.source.hash)
+        do throws(Trouble) {
+            if self.kill?.isSet == true { throw .killed }
+            try process.prepare(for: user)
+            try self.send(kind, value: keys.count, count: 1 + keys.count + arguments.count) { out in
+                out.writeWord { $0.writeString(hash) }
+                for word in [keys, arguments].joined() { out.writeWord { $0.writeImmutableBuffer(word) } }
+            }
+            while true {
+                let message = try process.receive { () throws(Trouble) in try self.look() }
+                guard message.kind == gyre_script_result else {
+                    try self.answer(message, call)
+                    continue
+                }
+                if message.value != 0 { process.end() }
+                return .success(try Self.reply(message, version))
+            }
+        } catch {
+            process.end()
+            return .failure(ReplyError(Self.text(of: error)))
+        }
+    }
+
+    private mutating func send(_ kind: gyre_script_kind, value: Int = 0, count: Int, fill: (inout ByteBuffer) -> Void)
+        throws(Trouble)
+    {
+        let process = self.process
+        try process.send(kind, value: value, count: count, look: { () throws(Trouble) in try self.look() }, fill: fill)
+    }
+
+    private mutating func answer(_ message: consuming ScriptProcess.Message, _ call: (Arguments) -> Reply?)
+        throws(Trouble)
+    {
+        var words: [ByteBuffer] = []
+        while let word = try message.next(number: { ByteBuffer(string: $0.text) }) {
+            guard words.count < Self.argumentsMax else { throw .broken }
+            words.append(word)
+        }
+        self.calls += 1
+        let fill: (inout ByteBuffer) -> Void
+        switch message.kind {
+        case gyre_script_text: fill = { [code = self.source.code] in $0.writeImmutableBuffer(code) }
+        case gyre_script_sha1: fill = { $0.writeString(ScriptHash.of(words.first ?? ByteBuffer())) }
+        case gyre_script_call where !words.isEmpty:
+            guard let reply = call(Arguments(words)) else {
+                return try self.send(gyre_script_abandon, count: 0) { _ in }
+            }
+            let version: ProtocolVersion = message.value == 3 ? .three : .two
+            fill = { ReplyEncoder.write(reply, version, into: &$0) }
+        case gyre_script_exhausted: throw .tooLarge
+        default: throw .broken
+        }
+        try self.send(gyre_script_answer, count: 1) { $0.writeWord(fill) }
+    }
+
+    private static func reply(_ message: consuming ScriptProcess.Message, _ version: ProtocolVersion) throws(Trouble)
+        -> ByteBuffer
+    {
+        func number(_ value: Double) -> ByteBuffer {
+            var bytes = ByteBuffer()
+            ReplyEncoder.write(.double(value), version, into: &bytes)
+            return bytes
+        }
+        var reply = try message.next(number: number) ?? ByteBuffer()
+        while let word = try message.next(number: number) {
+            guard reply.readableBytes <= gyre_script_bytes_max else { throw .tooLarge }
+            reply.writeImmutableBuffer(word)
+        }
+        return reply
+    }
+
+    /// Gives up on a script that is beyond a limit.
+    private mutating func look() throws(Trouble) {
+        let now = NIODeadline.now()
+        guard now - self.lookedAt >= ScriptProcess.lookInterval else { return }
+        self.lookedAt = now
+        if self.kill?.isSet == true { throw .killed }
+        let used = self.process.processorTime + ScriptProcess.time(of: CLOCK_THREAD_CPUTIME_ID)
+        let before = self.usedBefore ?? used
+        self.usedBefore = before
+        let allowed = Self.processorSpan + Self.callSpan * min(self.calls, Self.freeCalls)
+        guard used - before <= allowed, now - self.beganAt <= Self.wholeSpan else { throw .tooLong }
+    }
+
+    private static func text(of trouble: Trouble) -> String {
+        switch trouble {
+        case .tooLong, .tooLarge:
+            "ERR the script took too long or too much memory and was stopped; it has changed nothing"
+        case .killed: "ERR Script killed by user with SCRIPT KILL; it has changed nothing"
+        case .broken: "ERR the script has ended its interpreter; it has changed nothing"
+        case .cannotStart(let reason): "UNAVAILABLE no script process could be started: \(reason)"
+        }
+    }
+}

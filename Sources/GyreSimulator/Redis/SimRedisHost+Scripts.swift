@@ -1,0 +1,49 @@
+import GyreBase
+import GyreData
+import GyreMessages
+import GyreRedis
+import NIOCore
+
+/// There is no Lua here. A script is commands with `;` between them, and replies with all their replies. `SLEEP n` takes so many milliseconds.
+extension SimRedisHost {
+    /// Nothing can wait here, so a key that is not named is read before the command that uses it.
+    private struct World: ScriptWorld {
+        let service: RedisService
+
+        func read(_ names: [ObjectName]) -> Result<[KeyState], Failure> { .failure(.overloaded) }
+        func list(_ request: ListRequest) -> ClientResponse { .failed(.overloaded) }
+        func subscribers(of channel: ByteBuffer) -> Int { self.service.subscribers(of: channel) }
+        func reserve(_ bytes: Int) -> Bool { true }
+    }
+
+    var runsScripts: Bool { true }
+
+    func compile(_ source: ScriptSource, for user: UserName?, then: @escaping (Reply?) -> Void) { then(nil) }
+    func killScripts(where isMeant: (UserName?) -> Bool) -> Bool { false }
+
+    func run(_ session: ScriptSession, in execution: Execution, then: @escaping (Result<Reply, ReplyError>) -> Void) {
+        var (replies, span) = ([Reply](), TimeSpan.microseconds(50))
+        var lines = String(buffer: session.source.code).split(separator: ";").map { $0.split(separator: " ") }[...]
+        func runOn(mayRead: Bool) {
+            while let words = lines.first {
+                let arguments = Arguments(words.map { ByteBuffer(substring: $0) })
+                let missing = mayRead ? session.missingKeys(of: arguments) : []
+                guard missing.isEmpty else {
+                    return execution.read(missing) { result in
+                        let keys = try? result.get()
+                        for key in keys ?? [] { session.transaction.add(key) }
+                        self.later { runOn(mayRead: keys != nil) }
+                    }
+                }
+                lines.removeFirst()
+                if words.first == "SLEEP" {
+                    span = .milliseconds(words.last.flatMap { Int64($0) } ?? 0)
+                } else if let reply = session.call(arguments, in: World(service: self.service)) {
+                    replies.append(reply)
+                }
+            }
+            self.later(span) { then(.success(.array(replies))) }
+        }
+        runOn(mayRead: true)
+    }
+}

@@ -1,0 +1,244 @@
+"""Scripts run in processes of their own: none ends or stalls a node, and none leaves anything for the next.
+
+usage: scripts.py GYRE [TEST...]
+"""
+
+import hashlib
+import os
+import random
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from nodes import Error, cluster, is_error, run_tests, served, together, until
+
+GYRE = sys.argv[1]
+STOPPED = "ERR the script took too long or too much memory"
+LOOP = "while true do end"
+
+
+def processes(node):
+    """The IDs of its script processes."""
+    found = subprocess.run(["pgrep", "--parent", str(node.process.pid)], check=False, capture_output=True, text=True)
+    return [int(word) for word in found.stdout.split()]
+
+
+def state(process):
+    """The fields of /proc/PID/stat from the state on; none once the process is gone."""
+    try:
+        return Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()
+    except OSError:
+        return []
+
+
+def seconds_used(process):
+    return sum(map(int, state(process)[11:13])) / os.sysconf("SC_CLK_TCK")
+
+
+def busy_process(node, client, *words):
+    """Sends a script that takes long, and returns the process that runs it."""
+    before = {process: seconds_used(process) for process in processes(node)}
+    client.send([words])
+    busy = []
+    until(lambda: busy.extend(p for p in processes(node) if seconds_used(p) > before.get(p, 0) + 0.1) or busy, "it runs")
+    return busy[0]
+
+
+def runaways_end_without_effect(nodes):
+    def run(body):
+        client = nodes[0].client()
+        reply = client("EVAL", f"redis.call('set', ARGV[1], 1) {body}", 0, body)
+        assert isinstance(reply, Error) and reply.endswith("it has changed nothing"), (body, reply)
+        assert client("EXISTS", body) == 0
+
+    bodies = [
+        "string.find(string.rep('a',200000), string.rep('a?',200000))",
+        f"xpcall(function() {LOOP} end, function() {LOOP} end)",
+        "local s = string.rep('x', 1e6) while true do pcall(s.upper, s) end",
+        "string.find(string.rep('a',100), string.rep('a*',100) .. 'b')",
+        "local t = {} while true do pcall(function() t[#t+1] = string.rep('x', 1e6) .. #t end) end",
+    ]
+    used = seconds_used(nodes[0].process.pid)
+    together(*(lambda body=body: run(body) for body in bodies))
+    client = nodes[0].client()
+    assert is_error(client("SCRIPT", "LOAD", "return x" + " and x" * 400_000), STOPPED)
+    assert seconds_used(nodes[0].process.pid) - used < 3, "the node itself has done the work"
+    assert client("EVAL", "return 1", 0) == 1
+
+
+def a_process_has_nothing_of_its_node(nodes):
+    assert nodes[0].client()("EVAL", "return 1", 0) == 1
+    process = Path(f"/proc/{processes(nodes[0])[0]}")
+    status = dict(line.split(":\t", 1) for line in (process / "status").read_text().splitlines() if ":\t" in line)
+    said = subprocess.run([GYRE, "status", f"--node=127.0.0.1:{nodes[0].ports['listen']}"], check=True, capture_output=True, text=True)
+    assert status["Seccomp"] == "2" or "seccomp" in said.stdout
+    assert (status["Name"], status["Threads"], status["NoNewPrivs"]) == ("gyre-script", "1", "1")
+    limits = (process / "limits").read_text()
+    assert all(line.split()[-3:-1] == ["0", "0"] for line in limits.splitlines() if "open files" in line or "processes" in line)
+    # Only root may look into a process that cannot be dumped.
+    if os.access(process / "fd", os.R_OK):
+        assert [os.readlink(file)[:5] for file in (process / "fd").iterdir()] == ["pipe:"] * 2
+        assert b"PATH=" not in (process / "environ").read_bytes().replace(b"LD_LIBRARY_PATH=", b"")
+
+
+def a_lost_process_is_replaced(nodes):
+    client = nodes[1].client()
+    os.kill(busy_process(nodes[1], client, "EVAL", f"redis.call('set', 'lost', 1) {LOOP}", 0), signal.SIGKILL)
+    assert is_error(client.reply(), "ERR the script has ended its interpreter") and client("EXISTS", "lost") == 0
+    assert client("EVAL", "return 1", 0) == 1
+    for process in processes(nodes[1]):
+        os.kill(process, signal.SIGKILL)
+        until(lambda process=process: state(process)[:1] in ([], ["Z"]), "it has ended")
+    assert client("EVAL", "return 2", 0) == 2
+
+
+def script_kill_stops_a_script(nodes):
+    client, other = nodes[0].client(), nodes[0].client()
+    assert is_error(other("SCRIPT", "KILL"), "NOTBUSY")
+    busy_process(nodes[0], client, "EVAL", f"redis.call('set', KEYS[1], 1) {LOOP}", 1, "killed")
+    assert other("SCRIPT", "KILL") == "OK"
+    assert is_error(client.reply(), "ERR Script killed by user") and other("EXISTS", "killed") == 0
+
+
+def a_run_leaves_nothing_for_the_next(nodes):
+    script = """
+        local seen = {rawget(_G, 'left') or 0, string.left or 0, cjson.encode(1/3), type(redis.call('get', 'none'))}
+        rawset(_G, 'left', 1) string.left = 1 cjson.encode_number_precision(2) redis.setresp(3)
+        local large = string.rep('x', tonumber(ARGV[1]))
+        return seen"""
+    client = nodes[0].client()
+    for size in [0, 0, 8_000_000, 0, 30_000_000, 0]:
+        assert client("EVAL", script, 0, size // 2) == [0, 0, "0.33333333333333", "boolean"]
+    client("EVAL", "math.randomseed(1)", 0)
+    first = client("EVAL", "return math.random(1e9)", 0)
+    client("EVAL", "math.randomseed(1)", 0)
+    assert client("EVAL", "return math.random(1e9)", 0) != first
+
+
+def similar_texts_stay_one_string_each(nodes):
+    """Lua compares strings by their addresses, and Gyre replaces its hash of long ones."""
+    script = """
+        local seen = {}
+        for round = 1, 3 do
+            for i = 1, 20000 do
+                local text = string.rep('x', 100) .. i .. string.rep('y', 400)
+                if i % 2 == 0 then seen[text] = (seen[text] or 0) + 1 end
+            end
+        end
+        local count = 0
+        for _, times in pairs(seen) do count = count + (times == 3 and 1 or 1e6) end
+        return count"""
+    assert nodes[0].client()("EVAL", script, 0) == 10_000
+
+
+def keys_are_listed_with_the_scripts_own_writes(nodes):
+    client = nodes[2].client()
+    assert client("SELECT", 5) == "OK"
+    names = [f"cache:{number}" for number in range(2_000)]
+    assert client("MSET", *(word for name in [*names, "other"] for word in (name, 1))) == "OK"
+    listing = """
+        local r, found, cursor = redis.call, {}, '0'
+        r('del', 'cache:0') r('rpush', 'cache:new', 1)
+        repeat
+            local page = r('scan', cursor, 'match', 'cache:*', 'count', 100, unpack(ARGV))
+            for _, key in ipairs(page[2]) do found[#found + 1] = key end
+            cursor = page[1]
+        until cursor == '0'
+        return {found, r('keys', 'cache:*'), r('dbsize')}"""
+    scanned, listed, count = client("EVAL", listing, 0)
+    assert sorted(scanned) == sorted(listed) == sorted([*names[1:], "cache:new"]) and count == 2_001
+    assert client("EVAL", listing, 0, "type", "list")[0] == ["cache:new"]
+    clear = "for _, key in ipairs(redis.call('keys', ARGV[1])) do redis.call('del', key) end return redis.call('keys', '*')"
+    assert client("EVAL", clear, 0, "cache:*") == client("KEYS", "*") == ["other"]
+
+
+def as_in_redis_7_2(nodes):
+    """What the Redis of same.py may be too old for, or words its errors otherwise."""
+    client = nodes[0].client()
+    assert client("RPUSH", "jobs", "a") == 1
+    pops = "return {redis.call('blpop', KEYS[1], 0), redis.call('blpop', KEYS[1], 0), redis.call('blmove', KEYS[1], 'x', 'left', 'left', 0)}"
+    assert client("EVAL", pops, 1, "jobs") == [["jobs", "a"], None, None]
+    numbers = "redis.call('rpush', KEYS[1], 0.1, 1e15, -2.5, 1/3) return redis.call('lrange', KEYS[1], 0, -1)"
+    assert client("EVAL", numbers, 1, "numbers") == ["0.1", "1000000000000000", "-2.5", "0.3333333333333333"]
+    assert is_error(client("EVAL", "error({code=1})", 0), "ERR unknown error")
+    write = "\nreturn redis.call('set', 'flags', 1)"
+    assert client("EVAL", "#!lua" + write, 0) == client("EVAL", "#!lua flags=allow-oom,no-cluster\r" + write, 0) == "OK"
+    assert client("EVAL_RO", "#!lua flags=no-writes\nreturn redis.call('get', 'flags')", 0) == "1"
+    for words, error in [
+        (["EVAL", "#!lua flags=no-writes" + write, 0], "ERR Write commands are not allowed"),
+        (["EVAL_RO", "#!lua\nreturn 1", 0], "ERR Can not execute a script with write flag"),
+        (["EVAL", "#!lua flags=fast" + write, 0], "ERR Unexpected flag in script shebang: fast"),
+        (["SCRIPT", "LOAD", "#!js" + write], "ERR Unexpected engine"),
+        (["SCRIPT", "LOAD", "#!lua name=x" + write], "ERR Unknown lua shebang option"),
+        (["EVAL", "#!lua", 0], "ERR Invalid script shebang"),
+        (["SCRIPT", "LOAD", "#!lua\n\nreturn +"], "ERR Error compiling script (new function): user_script:3:"),
+    ]:
+        assert is_error(reply := client(*words), error), (words, reply)
+
+
+def only_loaded_scripts_are_stored_for_good(nodes):
+    def expires(script):
+        place = [f"--node=127.0.0.1:{nodes[0].ports['listen']}", "--bucket=redis:scripts", hashlib.sha1(script.encode()).hexdigest()]
+        return '"ttl_s":2' in subprocess.run([GYRE, "get", "--json", *place], check=True, capture_output=True, text=True).stdout
+
+    first, second = (f"return {random.random()}" for _ in range(2))
+    assert nodes[0].client()("EVAL", first, 0) == 0 and expires(first)
+    assert not isinstance(nodes[0].client()("SCRIPT", "LOAD", first), Error) and not expires(first)
+    assert not isinstance(nodes[0].client()("SCRIPT", "LOAD", second), Error)
+    assert nodes[1].client()("EVAL", second, 0) == 0 and not expires(second)
+
+
+def processes_end_with_their_node(_):
+    with tempfile.TemporaryDirectory() as home, cluster(GYRE, home, 1, "--replicas=1") as (node,):
+        for how in signal.SIGKILL, signal.SIGTERM:
+            client = node.client()
+            assert served(lambda client=client: client("SET", "k", 1)) == "OK"
+            process = busy_process(node, client, "EVAL", LOOP, 0)
+            node.stop(how)
+            until(lambda process=process: state(process)[:1] in ([], ["Z"]), "it has ended", 10)
+            node.start()
+
+
+def scripts_can_be_turned_off(_):
+    with tempfile.TemporaryDirectory() as home, cluster(GYRE, home, 1, "--replicas=1", "--scripts=off") as (node,):
+        client = node.client()
+        replies = [client("EVAL", "return 1", 0), client("EVALSHA", "0" * 40, 0), client("SCRIPT", "LOAD", "return 1")]
+        replies.append(client.multi(["SET", "k", 1], ["EVAL", "return 1", 0]))
+        assert all(is_error(reply, "ERR scripts are turned off") for reply in replies), replies
+        assert client("EXISTS", "k") == 0 and not processes(node)
+
+
+def no_user_keeps_anothers_scripts_waiting(_):
+    with tempfile.TemporaryDirectory() as home, cluster(GYRE, home, 1, "--replicas=1", "--memory=64MiB") as (node,):
+        clients = [node.client() for _ in range(5)]
+        for user in "one", "two":
+            assert served(lambda user=user: clients[0]("ACL", "SETUSER", user, "on", ">a long password", "~*", "+@all")) == "OK"
+        for client, user in zip(clients, ["two", *["one"] * 4], strict=True):
+            assert client("AUTH", user, "a long password") == "OK"
+        assert clients[0]("EVAL", "return 2", 0) == 2
+        (own,) = processes(node)
+        for client in clients[1:]:
+            client.send([["EVAL_RO", LOOP, 0]])
+        until(lambda: len(busy := set(processes(node)) - {own}) == 2 and min(map(seconds_used, busy)) > 0.05, "two scripts run")
+        running = set(processes(node))
+        assert clients[0]("EVAL", "return 2", 0) == 2
+        assert set(processes(node)) == running, "it has waited for a script of the other user"
+        began = time.monotonic()
+        assert all(is_error(client.reply(), STOPPED) for client in clients[1:]) and time.monotonic() - began < 30
+
+
+def main():
+    tests = [
+        runaways_end_without_effect, a_process_has_nothing_of_its_node, a_lost_process_is_replaced, script_kill_stops_a_script,
+        a_run_leaves_nothing_for_the_next, similar_texts_stay_one_string_each, keys_are_listed_with_the_scripts_own_writes,
+        as_in_redis_7_2, only_loaded_scripts_are_stored_for_good, processes_end_with_their_node, scripts_can_be_turned_off,
+        no_user_keeps_anothers_scripts_waiting,
+    ]  # fmt: skip
+    return run_tests(GYRE, 3, tests, sys.argv[2:])
+
+
+if __name__ == "__main__":
+    sys.exit(main())
