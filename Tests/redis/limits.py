@@ -271,17 +271,17 @@ def many_members(node):
 def deep_map(node):
     process = Path(f"/proc/{node.process.pid}")
 
-    def post(depth):
-        document = {"update": {f"{number}_counter": {"increment": 1} for number in range(20_000)}}
+    def post(depth, attempt):
+        document = {"update": {f"{number}_counter": 1 for number in range(20_000)}}
         for _ in range(depth):
             document = {"update": {"a_map": document}}
         client, body = http.client.HTTPConnection("127.0.0.1", node.ports["http"], timeout=60), json.dumps(document)
         before = seconds(process)
-        client.request("POST", f"/types/maps/buckets/b/datatypes/{depth}", body, {"Content-Type": "application/json"})
-        assert client.getresponse().status == 204
+        client.request("POST", f"/types/maps/buckets/b/datatypes/{depth}-{attempt}?timeout=60000", body, {"Content-Type": "application/json"})
+        assert (reply := client.getresponse()).status == 204, reply.read()
         return seconds(process) - before
 
-    flat, deep = (min(post(depth) for _ in range(3)) for depth in (0, 15))
+    flat, deep = (min(post(depth, attempt) for attempt in range(3)) for depth in (0, 15))
     assert deep < 4 * flat + 0.1, f"a deep map takes {deep:.2f} s, and a flat one {flat:.2f} s"
 
 
