@@ -277,7 +277,9 @@ def deep_map(node):
             document = {"update": {"a_map": document}}
         client, body = http.client.HTTPConnection("127.0.0.1", node.ports["http"], timeout=60), json.dumps(document)
         before = seconds(process)
-        client.request("POST", f"/types/maps/buckets/b/datatypes/{depth}-{attempt}?timeout=60000", body, {"Content-Type": "application/json"})
+        client.request(
+            "POST", f"/types/maps/buckets/b/datatypes/{depth}-{attempt}?timeout=60000", body, {"Content-Type": "application/json"}
+        )
         assert (reply := client.getresponse()).status == 204, reply.read()
         return seconds(process) - before
 

@@ -159,7 +159,7 @@ def as_in_redis_7_2(nodes):
     """What the Redis of same.py may be too old for, or words its errors otherwise."""
     client = nodes[0].client()
     assert client("RPUSH", "jobs", "a") == 1
-    pops = "return {redis.call('blpop', KEYS[1], 0), redis.call('blpop', KEYS[1], 0), redis.call('blmove', KEYS[1], 'x', 'left', 'left', 0)}"
+    pops = "local r, k = redis.call, KEYS[1] return {r('blpop', k, 0), r('blpop', k, 0), r('blmove', k, 'x', 'left', 'left', 0)}"
     assert client("EVAL", pops, 1, "jobs") == [["jobs", "a"], None, None]
     numbers = "redis.call('rpush', KEYS[1], 0.1, 1e15, -2.5, 1/3) return redis.call('lrange', KEYS[1], 0, -1)"
     assert client("EVAL", numbers, 1, "numbers") == ["0.1", "1000000000000000", "-2.5", "0.3333333333333333"]

@@ -1,7 +1,6 @@
 import GyreBase
 import GyreMessages
 package import NIOCore
-import Synchronization
 
 /// What one `EVAL` is about. Pure value.
 package struct Script: Sendable {
@@ -10,19 +9,16 @@ package struct Script: Sendable {
         case hash(String)
     }
 
-    /// Set by `SCRIPT KILL`. It outlasts a run, since a transaction that is abandoned may begin again.
-    package final class Kill: Sendable {
-        private let flag = Atomic(false)
-
-        /// Whether the script has to stop.
-        package var isSet: Bool { self.flag.load(ordering: .relaxed) }
-        /// From any thread.
-        package func set() { self.flag.store(true, ordering: .relaxed) }
+    /// Outlasts a run, since a transaction that is abandoned may begin again. `@unchecked Sendable`: touched on the node's thread only.
+    final class Fate: @unchecked Sendable {
+        var isKilled = false
     }
 
+    /// The error of a script that `SCRIPT KILL` has stopped.
+    package static let killed = "ERR Script killed by user with SCRIPT KILL; it has changed nothing"
+
     let text: Text
-    /// Stops it.
-    package let kill = Kill()
+    let fate = Fate()
     /// `KEYS`.
     package let keys: [ByteBuffer]
     /// `ARGV`.

@@ -54,6 +54,7 @@ package final class ScriptSession: @unchecked Sendable {
         _ script: Script, _ body: ByteBuffer, for user: User, in execution: Execution, _ service: RedisService,
         then: @escaping (Result<Reply, ReplyError>) -> Void
     ) {
+        guard !script.fate.isKilled else { return then(.failure(ReplyError(Script.killed))) }
         let source: ScriptSource
         do {
             source = try ScriptSource(body, hash: service.scripts.hash(of: script.text))
@@ -67,6 +68,7 @@ package final class ScriptSession: @unchecked Sendable {
         session.grownBefore = session.transaction.growth.footprint
         service.host.run(session, in: execution) { result in
             swap(&session.transaction, &execution.transaction)
+            if case .failure(let error) = result { script.fate.isKilled = error.text == Script.killed }
             let calls = session.noted.map { Call(command: $0, arguments: $1, database: $2, user: user) }
             for call in calls { user.note(call.command, call.arguments, in: call.database) }
             // The batch asks once more for `EVAL` itself, which is about one database.

@@ -73,9 +73,9 @@ extension NodeShell {
     }
 
     func run(_ session: ScriptSession, in execution: Execution, then: @escaping (Result<Reply, ReplyError>) -> Void) {
-        let world = World(self, execution, then)
-        self.scriptProcesses.submit(for: session.user, kill: session.script.kill) { process in
-            let result = ScriptRun.run(session, in: world, by: process)
+        let (world, kill) = (World(self, execution, then), ScriptProcesses.Kill())
+        self.scriptProcesses.submit(for: session.user, kill: kill) { process in
+            let result = ScriptRun.run(session, in: world, by: process, kill: kill)
             world.bound.eventLoop.execute {
                 let (shell, _, then) = world.bound.value
                 shell.readClock()

@@ -1,5 +1,4 @@
 import GyreMessages
-import GyreRedis
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -8,6 +7,14 @@ import Synchronization
 ///
 /// One more script may run than one user may run, so that no user keeps the others waiting. Sendable: a lock around all that changes.
 final class ScriptProcesses: Sendable {
+    /// Asks a script that runs to stop.
+    final class Kill: Sendable {
+        private let flag = Atomic(false)
+
+        var isSet: Bool { self.flag.load(ordering: .relaxed) }
+        fileprivate func set() { self.flag.store(true, ordering: .relaxed) }
+    }
+
     /// A process is reckoned with so much memory.
     private static let processBytes = 128 << 20
     /// So many idle processes are kept besides, for users that take turns.
@@ -18,7 +25,7 @@ final class ScriptProcesses: Sendable {
     private struct Job {
         let number: UInt64
         let user: UserName?
-        let kill: Script.Kill?
+        let kill: Kill?
         let work: @Sendable (ScriptProcess) -> Void
     }
 
@@ -51,7 +58,7 @@ final class ScriptProcesses: Sendable {
     deinit { self.pool.shutdownGracefully { _ in } }
 
     /// Calls `work` on another thread, with a process that nobody else uses meanwhile.
-    func submit(for user: UserName?, kill: Script.Kill? = nil, _ work: @escaping @Sendable (ScriptProcess) -> Void) {
+    func submit(for user: UserName?, kill: Kill? = nil, _ work: @escaping @Sendable (ScriptProcess) -> Void) {
         let needsThread = self.state.withLock { state in
             state.jobs += 1
             state.lines[user, default: Line()].waiting.append(

@@ -21,7 +21,7 @@ struct ScriptRun {
 
     private let process: ScriptProcess
     private let source: ScriptSource
-    private let kill: Script.Kill?
+    private let kill: ScriptProcesses.Kill?
     private let beganAt = NIODeadline.now()
     private var lookedAt = NIODeadline.now()
     /// The processor time at the first look. Most scripts are over by then, and are spared the system calls.
@@ -29,11 +29,11 @@ struct ScriptRun {
     private var calls = 0
 
     /// Runs a script to its end, or says why it was stopped.
-    static func run(_ session: ScriptSession, in world: some ScriptWorld, by process: ScriptProcess) -> Result<
-        Reply, ReplyError
-    > {
+    static func run(
+        _ session: ScriptSession, in world: some ScriptWorld, by process: ScriptProcess, kill: ScriptProcesses.Kill
+    ) -> Result<Reply, ReplyError> {
         let script = session.script
-        var run = ScriptRun(process: process, source: session.source, kill: script.kill)
+        var run = ScriptRun(process: process, source: session.source, kill: kill)
         return run.converse(
             script.version == .two ? gyre_script_run_resp2 : gyre_script_run_resp3, script.keys, script.arguments,
             version: script.version, for: session.user
@@ -55,7 +55,6 @@ struct ScriptRun {
     ) -> Result<ByteBuffer, ReplyError> {
         let (process, hash) = (self.process, self.source.hash)
         do throws(Trouble) {
-            if self.kill?.isSet == true { throw .killed }
             try process.prepare(for: user)
             try self.send(kind, value: keys.count, count: 1 + keys.count + arguments.count) { out in
                 out.writeWord { $0.writeString(hash) }
@@ -141,7 +140,7 @@ struct ScriptRun {
         switch trouble {
         case .tooLong, .tooLarge:
             "ERR the script took too long or too much memory and was stopped; it has changed nothing"
-        case .killed: "ERR Script killed by user with SCRIPT KILL; it has changed nothing"
+        case .killed: Script.killed
         case .broken: "ERR the script has ended its interpreter; it has changed nothing"
         case .cannotStart(let reason): "UNAVAILABLE no script process could be started: \(reason)"
         }
