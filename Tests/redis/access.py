@@ -349,7 +349,19 @@ def tls_has_no_cbc(other):
         assert [shakes_hands(ciphers) for ciphers in ("ECDHE+AESGCM", "ECDHE+CHACHA20", "AES:!AESGCM:!AESCCM")] == [True, True, False]
 
 
+def stored_scripts_are_everybodys(node):
+    team = node.user("scripter", "~* +@all")
+    digest = node.login("ops")("SCRIPT", "LOAD", "return 'kept'")
+    assert node.gyre("bucket", "clear", "redis:scripts", user="scripter")[0] != 0
+    assert node.gyre("put", "--bucket=redis:scripts", digest, "return 1", user="scripter")[0] != 0
+    assert node.http("scripter", "DELETE", f"/buckets/redis:scripts/keys/{digest}")[0] == 403
+    assert is_error(team("GYRE.PUT", "redis:scripts", digest, "return 1"), "NOPERM")
+    assert node.http("scripter", "GET", f"/buckets/redis:scripts/keys/{digest}") == (200, "return 'kept'")
+    assert team("EVALSHA", team("SCRIPT", "LOAD", "return 'own'"), 0) == "own"
+
+
 TESTS = [
+    stored_scripts_are_everybodys,
     messages_and_scripts_need_a_grant,
     subscribers_hear_of_their_own_keys_only,
     a_rule_changes_only_what_it_names,

@@ -34,11 +34,24 @@ package final class Allowance: Rights {
     private func lack(of need: AccessNeed) -> String? {
         switch self.holder {
         case .owner: nil
-        case .user(let name): self.rights.objection(to: need, of: name)
+        case .user(let name): self.rights.objection(to: need, of: name) ?? self.lack(onScripts: need, of: name)
         case .unknown: need == .nothing ? nil : Requester.loginFirst
         case .removedNode:
             need == .nothing || need == .status ? nil : "the certificate is that of a node that was removed"
         }
+    }
+
+    /// The bucket of scripts is everybody's, though a grant on `redis:*` covers its name.
+    private func lack(onScripts need: AccessNeed, of name: UserName) -> String? {
+        guard case .bucket(let permissions, let bucket) = need, bucket == ScriptStore.bucket,
+            permissions.contains(.write), self.rights.objection(to: .everywhere(.write), of: name) != nil
+        else { return nil }
+        return self.rights.objection(to: .everywhere(.admin), of: name)
+    }
+
+    /// What a user without rules may do with a bucket for certain.
+    package func plainPermissions(on bucket: ByteBuffer) -> Permissions {
+        bucket == ScriptStore.bucket ? [] : self.rights.permissions(on: bucket)
     }
 
     private func lacks(_ what: String) -> String {

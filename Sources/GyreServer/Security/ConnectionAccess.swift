@@ -34,7 +34,7 @@ struct ConnectionAccess: Sendable {
         guard case .bucket(let permissions, let bucket) = need else { return false }
         if let latest = self.latest, latest.bucket == bucket { return latest.permissions.isSuperset(of: permissions) }
         guard self.allowance.rights.isEnabled, self.allowance.rights.rules.isEmpty else { return false }
-        let allowed = self.allowance.rights.permissions(on: bucket)
+        let allowed = self.allowance.plainPermissions(on: bucket)
         // A copy, as the name is a part of all that came with it.
         self.latest = (ByteBuffer(bytes: bucket.readableBytesView), allowed)
         return allowed.isSuperset(of: permissions)
