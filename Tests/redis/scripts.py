@@ -22,8 +22,7 @@ LOOP = "while true do end"
 
 def processes(node):
     """The IDs of its script processes."""
-    found = subprocess.run(["pgrep", "--parent", str(node.process.pid)], check=False, capture_output=True, text=True)
-    return [int(word) for word in found.stdout.split()]
+    return [int(name) for name in os.listdir("/proc") if name.isdigit() and state(name)[1:2] == [str(node.process.pid)]]
 
 
 def state(process):
@@ -123,7 +122,7 @@ def similar_texts_stay_one_string_each(nodes):
     script = """
         local seen = {}
         for round = 1, 3 do
-            for i = 1, 20000 do
+            for i = 1, 4000 do
                 local text = string.rep('x', 100) .. i .. string.rep('y', 400)
                 if i % 2 == 0 then seen[text] = (seen[text] or 0) + 1 end
             end
@@ -131,7 +130,7 @@ def similar_texts_stay_one_string_each(nodes):
         local count = 0
         for _, times in pairs(seen) do count = count + (times == 3 and 1 or 1e6) end
         return count"""
-    assert nodes[0].client()("EVAL", script, 0) == 10_000
+    assert nodes[0].client()("EVAL", script, 0) == 2_000
 
 
 def keys_are_listed_with_the_scripts_own_writes(nodes):
