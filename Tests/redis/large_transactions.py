@@ -50,8 +50,8 @@ with tempfile.TemporaryDirectory() as home, cluster(sys.argv[1], home, 3, f"--me
         found = served(partial(reader, "EXISTS", *keys(number)))
         assert found in KEYS_AFTER.get(str(reply).split()[0], []), f"{found} of {KEYS} keys are there after {reply!r}"
     assert set(replies) != {"OK"}, "the crowd is too small to reach the limit"
-    # What docs/operations.md says to allow, and room for the caches and the store's buffers, which do not shrink with the budget.
-    assert grown < 4 * MEMORY + (128 << 20), "the memory is not bounded"
+    # Three times the budget, as in docs/operations.md, and room for the caches and the store's buffers, which do not shrink with it.
+    assert grown < 3 * MEMORY + (128 << 20), "the memory is not bounded"
     for number, node in enumerate(nodes):
         assert (reply := transact(node.client(), number)) == "OK", f"after the crowd: {reply}"
         assert metric(node, "gyre_transactions_not_atomic_total") == 0
