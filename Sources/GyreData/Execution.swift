@@ -19,7 +19,7 @@ package final class Execution {
 
     /// How often locks are renewed, and what must be left of each lease when the first write begins.
     static let renewInterval = TimeSpan.milliseconds(500)
-    /// Locks end when nothing has gone forward for so long: a script may be stuck in the interpreter.
+    /// Locks end when nothing has gone forward for so long: a script may wait long for a process.
     private static let stuckAfter = TimeSpan.seconds(10)
     /// It begins again after a lost lock until both of these are used up.
     private static let (attemptsMax, patience) = (3, TimeSpan.seconds(3))
