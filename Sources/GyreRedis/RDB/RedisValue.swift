@@ -6,7 +6,7 @@ package import NIOCore
 /// All that a key holds. Pure value.
 package enum RedisValue: Sendable {
     case string(ByteBuffer)
-    case collection(Collection)
+    indirect case collection(Collection)
 
     /// That of a key; nil where it does not exist.
     package init?(_ key: inout KeyState) throws(KeyError) {
