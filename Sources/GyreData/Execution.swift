@@ -306,7 +306,7 @@ package final class Execution {
         var transaction = Transaction(
             at: self.executor.store.clusterTime, seed: self.executor.random.next(),
             wantsEvents: self.executor.wantsEvents)
-        transaction.format = self.executor.store.diskFormat
+        (transaction.format, transaction.node) = (self.executor.store.diskFormat, self.executor.store.nodeID)
         for key in keys { transaction.add(key) }
         (self.transaction, self.applied, self.appliedAt) = (transaction, 0, self.forwardAt)
         guard self.executor.store.isTurnOver else { return self.resume() }

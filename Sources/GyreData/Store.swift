@@ -5,6 +5,8 @@ package import GyreMessages
 ///
 /// All calls and replies are on one thread. A reply may come before the call returns.
 package protocol Store: AnyObject {
+    /// Who the node is.
+    var nodeID: NodeID { get }
     /// The time of the event that is being handled.
     var instant: Instant { get }
     /// What the cluster's clocks show, by which keys expire.

@@ -40,6 +40,8 @@ package struct Transaction: Sendable {
     package let time: WallTime
     /// The newest format that commands may write.
     package var format = FormatVersion.newest
+    /// The node that runs it.
+    package var node = NodeID(rawValue: 0)
     /// The only source of chance for commands.
     package var random: SeededRandom
     /// Messages that are published after the commit.

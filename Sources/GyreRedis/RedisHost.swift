@@ -5,8 +5,6 @@ package import NIOCore
 
 /// The process around a node, as the Redis layer sees it: the server, or the simulator.
 package protocol RedisHost: Store {
-    /// The node's identity.
-    var nodeID: NodeID { get }
     /// To how many other nodes it has a link.
     var peerCount: Int { get }
     /// Whether it is about to stop or to leave.

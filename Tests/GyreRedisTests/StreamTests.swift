@@ -43,6 +43,17 @@ struct StreamTests {
             """)
     }
 
+    @Test(arguments: ["1-1", "99999999999999-1"])
+    func eachNodeHasAutomaticIDsOfItsOwn(last: String) throws {
+        let cluster = try RedisCluster(nodes: 3)
+        try converse("XADD s \(last) f v", in: cluster)
+        let ends = try (0..<3).map { node in
+            let ids = try cluster.ask(cluster.connect(node), Array(repeating: "XADD s * f v", count: 50))
+            return Set(ids.matches(of: /-(\d+)/).map { UInt32(truncatingIfNeeded: UInt64($0.1) ?? 0) })
+        }
+        #expect(ends.map(\.count) == [1, 1, 1] && Set(ends).count == 3)
+    }
+
     @Test func olderNodesGetNoHeaderAndNoGroups() throws {
         let cluster = try RedisCluster(nodes: 3, isUpgraded: false)
         try converse("XADD s 5-1 f v\nwait 100", in: cluster)

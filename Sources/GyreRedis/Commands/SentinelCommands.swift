@@ -1,4 +1,5 @@
 import GyreBase
+import GyreData
 import NIOCore
 
 /// What clients ask a Sentinel, and the master that it names (docs/failover.md).

@@ -24,9 +24,6 @@ enum Streams {
         Command("xsetid", arity: -3, [.write, .denyOOM, .fast], run: Self.setID),
     ]
 
-    /// The step to the next automatic ID is a random number of so many bits, so that two sides that go on from the same entry do not meet under one ID.
-    private static let randomBits: UInt64 = 40
-
     @Sendable private static func add(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply {
         let trim = try StreamTrim(arguments)
         guard trim.end + 1 < arguments.count, (arguments.count - trim.end) % 2 == 1 else {
@@ -60,14 +57,17 @@ enum Streams {
         return .text(id.text)
     }
 
+    /// Its lowest 32 bits are those of the node's identity, so two sides that go on from the same entry do not meet under one ID.
     private static func automaticID(from least: EntryID, in transaction: inout Transaction) -> EntryID {
-        let (now, drawn) = (transaction.key.now, transaction.random.below(1 << Self.randomBits))
-        guard now <= least.milliseconds else { return EntryID(milliseconds: now, sequence: drawn) }
+        let (now, own) = (transaction.key.now, transaction.node.rawValue & 0xFFFF_FFFF)
+        guard now <= least.milliseconds else { return EntryID(milliseconds: now, sequence: own) }
         // Java's clients read both numbers as signed ones.
         if least.sequence < 1 << 62 {
-            return EntryID(milliseconds: least.milliseconds, sequence: least.sequence + drawn)
+            // While the stream is ahead of the clock, one node has the time to change sides.
+            let step = 1 + (now < least.milliseconds ? transaction.random.below(1 << 16) : 0)
+            return EntryID(milliseconds: least.milliseconds, sequence: (least.sequence >> 32 + step) << 32 | own)
         }
-        return least.milliseconds == .max ? least : EntryID(milliseconds: least.milliseconds + 1, sequence: drawn)
+        return least.milliseconds == .max ? least : EntryID(milliseconds: least.milliseconds + 1, sequence: own)
     }
 
     private static func range(isReversed: Bool) -> Command.DataHandler {
