@@ -39,8 +39,12 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
     package static let replicas = Self.inquiries
     /// Streams have a header and consumer groups. A program that does not know them would show them as entries.
     package static let streams = Self(rawValue: 14)
+    /// Long lists lie in segments. A program that does not know them would show a list without most of its elements.
+    package static let segments = Self(rawValue: 15)
+    /// Locks have a shorter lease and are read with the grant, which came with the same version.
+    package static let quickLocks = Self.segments
     /// What this program reads, and writes where all members read it.
-    package static let newest = Self.streams
+    package static let newest = Self.segments
 
     /// Whether a form of this version stays on disks: once one was written, a program that does not read it must not open them.
     package var staysOnDisks: Bool { self == .access || self == .valueFiles || self >= .transactions }
@@ -56,6 +60,7 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
         case 12: "0.6.0"
         case 13: "0.7.0"
         case 14: "0.8.0"
+        case 15: "0.9.0"
         default: nil
         }
     }

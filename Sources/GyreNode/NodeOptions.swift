@@ -55,9 +55,8 @@ package struct NodeOptions: Sendable {
     /// did it.
     package var resendMost = TimeSpan.milliseconds(500)
     /// How long a node may write after it has read an object that is held for it.
-    package var lockLease = TimeSpan.seconds(2)
-    /// How long an object stays held for a node whose connection was lost, and how long a node that was started again holds nothing:
-    /// longer than `lockLease`, so that whoever may still write is let to.
+    package var lockLease = TimeSpan.milliseconds(1_500)
+    /// How long a node that was started again holds nothing: longer than the lease of any version, so that whoever may still write is let to.
     package var lockFarewell = TimeSpan.milliseconds(2_200)
     /// Corrupt records being healed at once.
     package var healsMax = 64

@@ -81,17 +81,35 @@ import Testing
         }
     }
 
-    @Test func aHolderThatDiedKeepsNobodyWaiting() throws {
-        let cluster = try TestCluster(count: 3)
+    @Test(arguments: [(FormatVersion.streams, 2_000), (.newest, 1_500)])
+    func aHolderThatDiedKeepsNobodyWaiting(format: FormatVersion, lease: Int64) throws {
+        let cluster = try TestCluster(count: 3, format: format)
+        cluster.advance(.seconds(2))
         cluster.ask(0, try cluster.put("v", "k", seen: .overwrite))
         #expect(values(try self.hold(cluster, 0, RequestID(client: 7, sequence: 1), "k")) == ["v"])
         cluster.silent = [cluster.ids[0]]
         for other in 1..<3 { cluster.deliver(other, .peerDown(cluster.ids[0])) }
         #expect(try self.hold(cluster, 1, RequestID(client: 7, sequence: 2), "k") == nil)
-        cluster.advance(.milliseconds(1_900))
+        cluster.advance(.milliseconds(lease))
         #expect(cluster.latestAnswer(1) == nil, "it may still write")
-        cluster.advance(.milliseconds(700))
+        cluster.advance(.milliseconds(400))
         #expect(values(cluster.latestAnswer(1)) == ["v"])
+    }
+
+    @Test func aSlowDiskGetsMoreTimeThanOneLease() throws {
+        let cluster = try TestCluster(count: 3)
+        let id = RequestID(client: 7, sequence: 1)
+        _ = try self.hold(cluster, 0, id, "k")
+        cluster.nodes[0].diskStuck = true
+        let put = PutRequest(id: id, name: try cluster.name("k"), seen: .overwrite, value: ByteBuffer(string: "v"))
+        #expect(cluster.ask(0, .put(put), timeout: .seconds(3)) == nil)
+        cluster.advance(.milliseconds(1_800))
+        cluster.nodes[0].diskStuck = false
+        cluster.flush(0)
+        guard case .stored = cluster.latestAnswer(0) else {
+            Issue.record("\(cluster.nodes[0].answers)")
+            return
+        }
     }
 
     @Test func theWriteOfAHolderEndsItsHold() throws {

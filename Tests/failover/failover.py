@@ -23,7 +23,7 @@ CA, SECRET = f"{HOME}/certs/ca.pem", "gyre_" + "5e" * 32
 # No certificate has this address unless it is asked for.
 BALANCER = "127.0.0.100"
 PAUSE_MOST = 2
-# A queue may stay locked for 2.2 s after a crash, and Celery pauses before it connects again.
+# A queue may stay locked for 1.7 s after a crash, and Celery pauses before it connects again.
 CELERY_PAUSE_MOST = 8
 
 

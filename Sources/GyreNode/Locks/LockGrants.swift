@@ -44,9 +44,15 @@ extension Node {
         return .refused
     }
 
+    /// How long an object stays locked for a node that says no more. Older programs write for longer.
+    var leaseAtOwner: TimeSpan {
+        self.membership.me.diskFormat >= .quickLocks
+            ? TimeSpan(nanoseconds: self.options.lockLease.nanoseconds + 200_000_000) : self.options.lockFarewell
+    }
+
     /// Locks an object for another lease; false where the grant has ended.
     mutating func renewGrant(_ tag: UInt64, of holder: NodeID, for name: ObjectName) -> Bool {
-        let until = self.now.instant.advanced(by: self.options.lockFarewell)
+        let until = self.now.instant.advanced(by: self.leaseAtOwner)
         return self.locks.grants.renew(tag, of: holder, for: name, until: until)
     }
 

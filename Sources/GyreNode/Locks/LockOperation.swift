@@ -142,9 +142,25 @@ extension LockOperation {
     /// How long a read is known that did not write in time, so that its write is not taken for one that needs no lock.
     private static let memory = TimeSpan.seconds(10)
 
+    /// With so much of its first lease left a lock is renewed unasked: a slow disk gets more time than a crash costs.
+    static let renewBefore = TimeSpan.seconds(1)
+
+    /// Whether it was read, and its owners still lock it.
+    var isHeld: Bool {
+        switch self.phase {
+        case .locked, .writing: !self.owners.isEmpty
+        case .looking, .asking, .reading: false
+        }
+    }
+
+    func wantsRenewal(at now: Instant) -> Bool {
+        self.isHeld && self.renewal == nil && now < self.writeBy && self.writeBy.since(now) <= Self.renewBefore
+    }
+
     /// Whether time alone changes something.
     func isDue(at now: Instant) -> Bool {
         switch self.phase {
+        case _ where self.wantsRenewal(at: now): true
         case .locked: now >= (self.owners.isEmpty ? self.writeBy.advanced(by: Self.memory) : self.writeBy)
         case .writing: false
         case .looking(let again): now >= again || now >= self.deadline

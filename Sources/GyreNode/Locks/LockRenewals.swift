@@ -57,9 +57,7 @@ extension Node {
     }
 
     private mutating func lockedIndex(of id: RequestID) -> Int? {
-        guard let tag = self.locks.tags[id], let index = self.locks.index(of: tag),
-            case .locked = self.locks[index].phase,
-            !self.locks[index].owners.isEmpty
+        guard let tag = self.locks.tags[id], let index = self.locks.index(of: tag), self.locks[index].isHeld
         else { return nil }
         return index
     }

@@ -194,7 +194,9 @@ extension Node {
             (delete.writes, delete.primaryWrites) = sizes
             write = .delete(delete)
         }
-        self.onRequest(.write(write), .lock(self.locks.tag(index)), timeout: left)
+        let unasked = self.options.lockLease.nanoseconds - LockOperation.renewBefore.nanoseconds
+        let timeout = TimeSpan(nanoseconds: left.nanoseconds + (self.locks[index].renewal == nil ? unasked : 0))
+        self.onRequest(.write(write), .lock(self.locks.tag(index)), timeout: timeout)
     }
 
     /// Ends the writes that were done under locks and have their answer.
@@ -296,6 +298,7 @@ extension Node {
         let due = self.found
         for index in due {
             switch self.locks[index].phase {
+            case _ where self.locks[index].wantsRenewal(at: now.instant): self.renew(self.locks[index].id)
             case .writing: continue
             case .locked where !self.locks[index].owners.isEmpty: self.letGo(index)
             case .locked: self.endLock(index, nil)
@@ -325,7 +328,7 @@ extension Node {
 
     /// `node` can no longer be reached: whoever still waits for it asks others, and what is locked for it ends soon.
     mutating func failLocks(at node: NodeID) {
-        self.locks.grants.shorten(node, to: self.now.instant.advanced(by: self.options.lockFarewell))
+        self.locks.grants.shorten(node, to: self.now.instant.advanced(by: self.leaseAtOwner))
         self.found.removeAll(keepingCapacity: true)
         self.locks.indices(into: &self.found) { operation in
             switch operation.phase {

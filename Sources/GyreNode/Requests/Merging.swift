@@ -17,11 +17,11 @@ extension Node {
         self.buckets.table.properties(of: bucket)?.siblings ?? SiblingRule.standard(of: bucket) == .lastWriteWins
     }
 
-    /// As for transactions, the own disk's format is enough. That of streams is taken at once too: at the first consumer group a node may be down.
+    /// As for transactions, the own disk's format is enough. Later ones are taken at once too: at the first consumer group or backlog a node may be down.
     mutating func enableMerging() {
         guard self.transactions.areKnown else { return }
-        if self.membership.me.diskFormat < min(.streams, self.membership.me.format), self.knowsAllOwners {
-            _ = self.mayWrite(.streams) || self.mayWrite(.merging)
+        if self.membership.me.diskFormat < min(.segments, self.membership.me.format), self.knowsAllOwners {
+            _ = self.mayWrite(.segments) || self.mayWrite(.streams) || self.mayWrite(.merging)
         }
         self.tombstones.mergesByRules = self.membership.me.diskFormat >= .merging
     }
