@@ -1,0 +1,63 @@
+"""Three nodes beside three Valkey servers that make the same promise: two disks have a write before its client goes on."""
+
+import argparse
+import socket
+import subprocess
+from statistics import median
+
+from rig import Rig, until
+
+SCRIPT = "local~n=redis.call('INCR',KEYS[1])~redis.call('EXPIRE',KEYS[1],3600)~return~n"
+ROWS = {
+    "SET": "SET s:KEY VALUE100",
+    "GET": "GET s:KEY",
+    "INCR": "INCR n:KEY",
+    "HSET": "HSET h:KEY field VALUE100",
+    "EXEC": "MULTI|INCR n:KEY|INCR n:KEY|EXEC",
+    "script": f"EVAL {SCRIPT} 1 n:KEY",
+}
+FILLED_BY = {"GET": "SET", "EXEC": "INCR", "script": "INCR"}
+
+
+def twin(rig: Rig, program: str) -> int:
+    """The port of a primary with two replicas."""
+    ports: list[int] = []
+    for _ in range(3):
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            port = free.getsockname()[1]
+        (home := rig.home / str(port)).mkdir()
+        role = f"--replicaof 127.0.0.1 {ports[0]}" if ports else "--repl-diskless-sync-delay 0"
+        rig.start(
+            f"{program} --bind 127.0.0.1 --port {port} --dir {home} --logfile log --save '' --appendonly yes --appendfsync always {role}"
+        )
+        ports.append(port)
+    until(lambda: subprocess.getoutput(f"redis-cli -p {ports[0]} info replication").count("state=online") == 2)
+    return ports[0]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("valkey", help="valkey-server; - compares the others with the first")
+    parser.add_argument("gyre", nargs="+")
+    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--seconds", type=float, default=2)
+    parser.add_argument("--only", default=",".join(ROWS))
+    parser.add_argument("--slow", action="store_true", help="a sync takes a millisecond")
+    options = parser.parse_args()
+    with Rig() as rig:
+        before = rig.slow if options.slow else ""
+        sides = [] if options.valkey == "-" else [([twin(rig, before + options.valkey)], "|WAITAOF 1 1 0")]
+        sides += [([node.port for node in rig.cluster(before + program)], "") for program in options.gyre]
+        for fill in sorted({FILLED_BY.get(row, row) for row in options.only.split(",")}):
+            for ports, wait in sides:
+                rig.load(ports, "|".join([ROWS[fill].replace("KEY", "NEXT")] * 16) + wait, 60)
+        for row in options.only.split(","):
+            runs = [
+                [rig.load(ports, ROWS[row] + wait * (row != "GET"), options.seconds).rate for ports, wait in sides]
+                for _ in range(options.rounds)
+            ]
+            rates = [median(side) for side in zip(*runs, strict=True)]
+            print(f"{row:8}", *(f"{rate:8.0f}/s {rate / rates[0]:.2f} x" for rate in rates), flush=True)
+
+
+main()
