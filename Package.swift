@@ -105,7 +105,8 @@ let package = Package(
         // Archives and not the shared libraries, as libyaml below: a bare Debian runs the program as it is.
         .target(
             name: "CLevelLog", publicHeadersPath: "include",
-            linkerSettings: [":libleveldb.a", ":libsnappy.a", "stdc++"].map { .linkedLibrary($0) }),
+            linkerSettings: [":libleveldb.a", ":libsnappy.a", "stdc++"].map { .linkedLibrary($0) }
+                + [.unsafeFlags(["-Xlinker", "--wrap=_ZN7leveldb7Version11UpdateStatsERKNS0_8GetStatsE"])]),
 
         module("GyreBase", ["CXXHash", nioCore]),
         module("GyreCausality", ["GyreBase", nioCore]),

@@ -247,9 +247,7 @@ extension GyreServer {
             case .interval: .interval
             case .none: .none
             }
-        let share = (options.memoryMax ?? SystemMemory.share) / 8
-        settings.recordCacheBytes = max(settings.recordCacheBytes, min(64 << 20, share))
-        settings.largeCacheBytes = min(256 << 20, share)
+        settings.share(cacheBytes: options.cacheBytes)
         settings.hintBytesMax = options.hintBytesMax
         let directory: DataDirectory
         do throws(DataDirectoryError) {

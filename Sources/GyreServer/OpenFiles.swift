@@ -28,9 +28,10 @@ extension ShellLimits {
     ///
     /// - Returns: how many tables may stay open.
     package mutating func fit(files: Int) -> Int {
-        let tables = min(500, files / 8)
         let share = OpenFiles.share(of: files)
         let others = 64
+        // More than 500 only of what no connection needs.
+        let tables = max(min(500, files / 8), (files - self.connectionsMax - 2 * share - others) / 2)
         self.peerConnectionsMax = min(self.peerConnectionsMax, share)
         self.connectionsMax = max(1, min(self.connectionsMax, files - tables - 2 * share - others))
         return tables

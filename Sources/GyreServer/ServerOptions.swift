@@ -40,6 +40,9 @@ package struct ServerOptions: Sendable {
     package var leastAccess = AccessMode.off
     /// The most bytes that clients make this node keep; nil for a share of what the process may use.
     package var memoryMax: Int?
+    /// The most bytes of the store's caches; nil lets them follow `memoryMax`.
+    package var cacheMax: Int?
+    var cacheBytes: Int { self.cacheMax ?? max(128 << 20, (self.memoryMax ?? SystemMemory.share) / 2) }
     /// Threads that read, write and encrypt for Redis clients; nil for as many as suit the machine.
     package var socketThreads: Int?
     /// More than that would wait for the node's own thread.

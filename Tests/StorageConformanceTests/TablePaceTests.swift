@@ -27,6 +27,15 @@ struct TablePaceTests {
         #expect(pace.isBehind(after: 1, at: Self.interval * 40, levelZero: { tables }) == isBehind)
     }
 
+    @Test func writesSlowDownBeforeLevelDBStopsThem() {
+        let milliseconds = (6...12).map { tables in
+            var pace = TablePace(bufferBytes: 8 << 20)
+            for _ in 0..<2 { _ = pace.isBehind(after: 400_000, at: Self.interval, levelZero: { tables }) }
+            return (pace.takeDelay() + pace.takeDelay()) / 1_000_000
+        }
+        #expect(milliseconds == [0, 8, 24, 80, 240, 500, 500])
+    }
+
     @Test(arguments: [(3 << 20, false), (5 << 20, true), (800 << 20, true)])
     func soDoWritesThatFillTheMemoryTableWithinSeconds(_ bytesPerSecond: Int, _ isBehind: Bool) {
         var pace = TablePace(bufferBytes: 8 << 20)

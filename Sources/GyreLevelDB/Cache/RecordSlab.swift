@@ -36,7 +36,7 @@ struct RecordSlab: ~Copyable {
 
     /// A record is not kept when its entry is longer: one would push out a hundred others.
     static let entryBytesMax = 16 << 10
-    /// So that the table never fills up.
+    /// So that the table of a small one has room for all.
     private static let entryBytesMin = 96
     /// Entries that go to the front again while room is made for one, at most; wanted ones behind them leave all the same.
     private static let sparedMax = 16
@@ -63,7 +63,8 @@ struct RecordSlab: ~Copyable {
     init(bytesMax: Int) {
         let bytesMax = min(bytesMax, 16 << 30)
         var places = 1
-        while places < bytesMax / 64 { places *= 2 }
+        // The table is resident from the start, so that of a large cache is made for longer records.
+        while places < max(min(bytesMax / 64, 1 << 20), bytesMax / 512) { places *= 2 }
         let capacity = bytesMax < 4 << 10 ? 0 : (bytesMax - places * 8) & ~7
         self.capacity = capacity
         self.mask = places - 1
@@ -195,7 +196,7 @@ struct RecordSlab: ~Copyable {
         while true {
             let left = self.capacity - self.head % self.capacity
             let wanted = bytes <= left ? bytes : left + bytes
-            if self.capacity - (self.head - self.tail) >= wanted { break }
+            if self.capacity - (self.head - self.tail) >= wanted, self.count < self.mask / 4 * 3 { break }
             guard self.dropOldest(&spared) else { return nil }
         }
         let left = self.capacity - self.head % self.capacity

@@ -40,6 +40,7 @@ package final class LevelDBEngine: Sendable {
     package let collectionSizes = CollectionSizes()
     let database: LevelDB
     let counters = EngineCounters()
+    let lookupPace = LookupPace()
     let cache: RecordCache
     let values: ValueFiles
     private let keepsFiles: Atomic<Bool>
@@ -109,23 +110,33 @@ package final class LevelDBEngine: Sendable {
         self.cache.copy(name, into: &buffer)
     }
 
-    /// As `read`, through the cache.
+    /// As `read`, through the cache. Where it `isOneOfMany`, nil for what takes much memory.
     func readThrough(
-        _ name: ObjectName, _ depth: ReadDepth, scratch: inout ByteBuffer
-    ) throws(StorageFailure) -> StorageOutcome {
+        _ name: ObjectName, _ depth: ReadDepth, scratch: inout ByteBuffer, isOneOfMany: Bool = false
+    ) throws(StorageFailure) -> StorageOutcome? {
         switch self.cache.look(name, depth) {
         case .found(let outcome): return outcome
         case .missed(let ticket):
-            let held = try self.held(RecordPlace(name), scratch: &scratch)
-            if let ticket, case .held(let record) = held { self.cache.add(name, record, ticket) }
+            let most = isOneOfMany ? Lookups.recordBytesMax : .max
+            guard let held = try self.held(RecordPlace(name), scratch: &scratch, bytesMax: most) else { return nil }
+            if case .held(let record) = held {
+                if let ticket { self.cache.add(name, record, ticket) }
+                if isOneOfMany, record.startMissing(for: depth) != nil { return nil }
+            }
             return RecordRules.read(try self.completed(held, of: name, for: depth), depth: depth)
         }
     }
 
     /// As `read`, without judging the record; `scratch` is reused for the storage key.
     package func held(_ place: RecordPlace, scratch: inout ByteBuffer) throws(StorageFailure) -> HeldRecord {
+        try self.held(place, scratch: &scratch, bytesMax: .max) ?? .corrupt
+    }
+
+    /// Nil for a longer one.
+    func held(_ place: RecordPlace, scratch: inout ByteBuffer, bytesMax: Int) throws(StorageFailure) -> HeldRecord? {
         place.setKey(&scratch)
-        let maybesBefore = self.maybes
+        let (maybesBefore, began) = (self.maybes, Mailbox.clock)
+        defer { self.lookupPace.note(nanoseconds: Mailbox.clock - began) }
         let value: ByteBuffer
         switch try self.stored(scratch) {
         case .value(let found): value = found
@@ -134,6 +145,7 @@ package final class LevelDBEngine: Sendable {
             self.counters.falsePositives.wrappingAdd(self.maybes &- maybesBefore, ordering: .relaxed)
             return .absent
         }
+        guard ValuePlace(value).map({ Int($0.length) }) ?? value.readableBytes <= bytesMax else { return nil }
         let held = try self.record(value, of: place.name, at: scratch)
         if case .corrupt = held { self.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed) }
         return held

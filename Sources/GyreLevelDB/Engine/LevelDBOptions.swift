@@ -64,6 +64,15 @@ package struct LevelDBOptions: Sendable {
     /// Where a sync is rare, nothing is gained by a log that is longer than what was written.
     var logStep: Int { self.durability == .always ? self.logStepBytes : 0 }
 
+    /// Shares the setting `--cache` out. Each part is taken only as data comes.
+    package mutating func share(cacheBytes: Int) {
+        self.recordCacheBytes = cacheBytes / 4
+        self.largeCacheBytes = min(256 << 20, cacheBytes / 8)
+        // Index and filter have some 45 bytes for each block. LevelDB takes no more than 50,000 files.
+        let each = self.tableBytes / self.blockBytes * 45
+        self.openFilesMax = min(50_000, (cacheBytes - self.recordCacheBytes - self.largeCacheBytes) / each)
+    }
+
     /// The defaults.
     package init() {}
 }

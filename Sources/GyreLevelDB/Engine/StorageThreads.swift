@@ -1,4 +1,5 @@
 import Glibc
+import GyreBase
 package import GyreStorage
 import NIOCore
 import Synchronization
@@ -41,7 +42,7 @@ package final class StorageThreads: Sendable {
     private let onFailure: @Sendable (StorageFailure) -> Void
 
     /// A group of lookups is answered after this many, or so many bytes, so that the first need not wait for the last.
-    private static let readsPerCallMax = 256
+    private static let readsPerCallMax = 16
     private static let readBytesPerCall = 256 << 10
     private let isClosing = Atomic<Bool>(false)
     private let mayRead: @Sendable (Int) -> Bool
@@ -157,6 +158,8 @@ package final class StorageThreads: Sendable {
             pace.note(began: began, ended: ended, writes: replies.count)
             self.engine.counters.noteCommit(nanoseconds: ended - began, writes: replies.count)
             self.answer(replies)
+            let delay = writer.takeDelay() - (ended - began)
+            if delay > 0, !self.isClosing.load(ordering: .relaxed) { usleep(UInt32(delay / 1_000)) }
         }
         requests.removeAll(keepingCapacity: true)
     }
@@ -194,6 +197,8 @@ package final class StorageThreads: Sendable {
     private func serveReads() {
         var requests: [StorageRequest] = []
         var scratch = ByteBuffer()
+        let lookups = Lookups()
+        var ahead: ArraySlice<StorageOutcome?> = []
         do throws(StorageFailure) {
             while true {
                 let wake = self.reads.take(into: &requests, until: nil)
@@ -206,7 +211,14 @@ package final class StorageThreads: Sendable {
                     replies.reserveCapacity(end - start)
                     var bytes = 0
                     for request in requests[start..<end] {
-                        let outcome = try self.outcome(of: request, &scratch)
+                        if ahead.isEmpty, requests.count - start > 1, self.engine.lookupPace.isSlow {
+                            guard replies.isEmpty else { break }
+                            ahead = lookups.map(requests[start...].prefix(Lookups.widthMax), self.lookUp)[...]
+                        }
+                        let outcome =
+                            if case let found?? = ahead.popFirst() { found } else {
+                                try self.outcome(of: request, &scratch)
+                            }
                         if case .record(let record, _) = outcome { bytes += record.readableBytes }
                         replies.append(StorageReply(tag: request.tag, outcome: outcome))
                         start += 1
@@ -223,12 +235,19 @@ package final class StorageThreads: Sendable {
         } catch { self.fail(error) }
     }
 
+    /// On any thread. What fails is left to the reader's.
+    private func lookUp(_ request: StorageRequest) -> StorageOutcome? {
+        guard case .read(_, let name, let depth) = request else { return nil }
+        var scratch = ByteBuffer()
+        return try? self.engine.readThrough(name, depth, scratch: &scratch, isOneOfMany: true)
+    }
+
     private func outcome(
         of request: StorageRequest, _ scratch: inout ByteBuffer
     ) throws(StorageFailure) -> StorageOutcome {
         switch request {
         case .read(_, let name, let depth):
-            return try self.engine.readThrough(name, depth, scratch: &scratch)
+            return try self.engine.readThrough(name, depth, scratch: &scratch) ?? .refused(.corrupt)
         case .hint(_, let hint):
             return try self.engine.outcome(of: hint, scratch: &scratch)
         case .list(_, let range):
@@ -284,8 +303,7 @@ package final class StorageThreads: Sendable {
         }
     }
 
-    private static func start(_ name: String, _ run: @escaping @Sendable () -> Void) throws(StorageFailure) -> pthread_t
-    {
+    static func start(_ name: String, _ run: @escaping @Sendable () -> Void) throws(StorageFailure) -> pthread_t {
         var thread = pthread_t()
         let body = Unmanaged.passRetained(Body(name, run))
         let result = pthread_create(

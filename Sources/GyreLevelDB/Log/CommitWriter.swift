@@ -41,6 +41,9 @@ package struct CommitWriter: ~Copyable {
     var mayWalk = false
     /// What was looked up ahead for the commit under way.
     var ahead: [ObjectName: HeldRecord] = [:]
+    /// The same for its next requests, on a slow disk.
+    var together: [ObjectName: HeldRecord] = [:]
+    let lookups = Lookups()
     /// Commits that do without, as a walk was slow.
     private var commitsWithoutWalk = 0
     private static let commitsAfterSlowWalk = 256
@@ -80,6 +83,7 @@ package struct CommitWriter: ~Copyable {
         var index = start
         self.batchBytes = 0
         try self.lookAhead(requests[start..<end])
+        var lookedAhead = start
         while index < end, self.batchBytes < Self.commitBytesMax {
             if (index - start).isMultiple(of: Self.expectedMost) {
                 self.engine.cache.expect(requests.writtenTokens(in: (index..<end).prefix(Self.expectedMost)))
@@ -88,6 +92,10 @@ package struct CommitWriter: ~Copyable {
             // begin a commit.
             let request = requests[index]
             if request.seesDiskOnly, self.batch.count > 0 { break }
+            if index >= lookedAhead, end - index > 1, self.engine.lookupPace.isSlow {
+                lookedAhead = min(end, index + Lookups.widthMax)
+                self.lookUpTogether(requests[index..<lookedAhead])
+            }
             if !self.prepared.isEmpty { self.offer = self.prepared.removeValue(forKey: index) }
             let outcome = try self.outcome(of: request)
             self.declineOffer()
@@ -132,6 +140,9 @@ package struct CommitWriter: ~Copyable {
         if self.entryScratch.capacity > 1 << 20 { self.entryScratch = ByteBuffer() }
         return index
     }
+
+    /// `TablePace.takeDelay`.
+    mutating func takeDelay() -> Int64 { self.tablePace.takeDelay() }
 
     /// Syncs what was written without; LevelDB syncs its log with the next write that asks for it, an empty one too.
     package mutating func sync() throws(StorageFailure) {
@@ -268,6 +279,7 @@ package struct CommitWriter: ~Copyable {
         if self.walk?.wasSlow ?? false { self.commitsWithoutWalk = Self.commitsAfterSlowWalk }
         self.walk = nil
         self.mayWalk = false
+        if !self.together.isEmpty { self.together = [:] }
         if !self.ahead.isEmpty { self.ahead.removeAll(keepingCapacity: true) }
     }
 
@@ -296,6 +308,7 @@ package struct CommitWriter: ~Copyable {
         if place.target == nil {
             if !onDisk, let record = self.engine.cache.record(place.name) { return .held(record) }
             if !self.ahead.isEmpty, let held = self.ahead[place.name] { return held }
+            if !self.together.isEmpty, let held = self.together[place.name] { return held }
             if let held = try self.walked(place.name) { return held }
         }
         if let offer = self.offer {

@@ -11,6 +11,24 @@ extension CommitWriter {
     /// What is looked up ahead stays in memory until the commit ends; from so many bytes on, the others are looked up one by one.
     private static let aheadBytesMost = 4 << 20
 
+    /// Asks the disk at once for what clients' writes replace. LevelDB does not change meanwhile: this is its only writer.
+    mutating func lookUpTogether(_ requests: ArraySlice<StorageRequest>) {
+        var names: [ObjectName] = []
+        for request in requests where !request.isPatient && request.writtenBytes < StorageRequest.largeBytes {
+            if case .hint = request { continue }
+            guard let name = request.written, self.ahead[name] == nil, self.engine.cache.record(name) == nil else {
+                continue
+            }
+            names.append(name)
+        }
+        let found = self.lookups.map(names[...]) { [engine = self.engine] name -> HeldRecord? in
+            var scratch = ByteBuffer()
+            return try? engine.held(RecordPlace(name), scratch: &scratch, bytesMax: Lookups.recordBytesMax)
+        }
+        self.together = [:]
+        for (name, held) in zip(names, found) { self.together[name] = held }
+    }
+
     /// Looks up what a commit deletes, in storage order and along one cursor, if it deletes much.
     ///
     /// Whoever clears a bucket deletes page after page of neighbours, several pages at the same time. Looked up alone, each of them would

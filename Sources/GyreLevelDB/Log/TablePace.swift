@@ -8,6 +8,12 @@ struct TablePace {
     /// The memory table must last so many seconds.
     private static let bufferSeconds: Int64 = 2
 
+    /// Nanoseconds for each byte that is written, from seven tables in level 0 on. At twelve LevelDB stops all writes until it has merged the
+    /// levels below, which in a store of gigabytes takes longer than clients wait. Its own delay is one millisecond for a whole commit.
+    private static let delays: [Int64] = [20, 60, 200, 600, 2_000]
+    private static let delayMax: Int64 = 500_000_000
+
+    private var (tables, delay) = (0, Int64(0))
     private let bufferBytes: Int64
     private var bytes: Int64 = 0
     private var lastLook: Int64 = 0
@@ -19,11 +25,19 @@ struct TablePace {
     /// with so many tables in level 0.
     mutating func isBehind(after bytes: Int, at now: Int64, levelZero: () -> Int) -> Bool? {
         self.bytes += Int64(bytes)
+        if self.tables >= 7 { self.delay = Int64(bytes) * Self.delays[min(self.tables, 11) - 7] }
         let passed = now - self.lastLook
         guard passed >= Self.interval else { return nil }
         let bytesPerSecond = self.bytes * 1_000 / max(1, passed / 1_000_000)
         self.bytes = 0
         self.lastLook = now
-        return bytesPerSecond > self.bufferBytes / Self.bufferSeconds || levelZero() > Self.levelZeroCalm
+        self.tables = levelZero()
+        return bytesPerSecond > self.bufferBytes / Self.bufferSeconds || self.tables > Self.levelZeroCalm
+    }
+
+    /// How long the commit that was counted last should take at least, in nanoseconds.
+    mutating func takeDelay() -> Int64 {
+        defer { self.delay = 0 }
+        return self.tables >= 7 ? min(self.delay, Self.delayMax) : 0
     }
 }

@@ -117,6 +117,7 @@ package struct SettingsInForce: Sendable {
         ]
         all += [
             ("hints", Self.size(Int(clamping: options.hintBytesMax))), ("memory", options.memoryMax.map(Self.size)),
+            ("cache", Self.size(options.cacheBytes)),
             ("io-threads", options.socketThreads.map { "\($0)" }), ("away-max", "\(Self.time(options.awayMax))"),
             ("expiry-delay", "\(Self.time(options.expiryDelay))"),
             ("replace-after", "\(Self.time(options.replaceAfter))"),

@@ -69,6 +69,8 @@ struct ServeCommand: AsyncParsableCommand {
             "Bytes that clients may make the node keep, such as 512MiB: requests, and answers that they do not take. Default: a quarter of the memory that it may use."
     )
     var memory: String?
+    @Option(help: "Bytes for the store's caches, such as 512MiB. Default: half of --memory, 128MiB at least.")
+    var cache: String?
     @Option(
         help:
             "Threads that read, write and encrypt for Redis clients. Default: a quarter of the processors, at most 4; with fewer than 8, none."
@@ -208,6 +210,16 @@ struct ServeCommand: AsyncParsableCommand {
                 throw CommandFailure(.usage, "memory must be at least 33554432 bytes, not \(bytes)")
             }
             options.memoryMax = bytes
+        }
+        if let bytes = try settings.bytes(self.cache, "cache") {
+            guard bytes >= 32 << 20 else {
+                throw CommandFailure(.usage, "cache must be at least 32MiB, not \(bytes) bytes")
+            }
+            guard bytes <= SystemMemory.most else {
+                throw CommandFailure(
+                    .usage, "cache is more than the \(SystemMemory.most >> 20)MiB of memory that the node may use")
+            }
+            options.cacheMax = bytes
         }
         if let count = try settings.integer(self.ioThreads, "io-threads") {
             guard (0...ServerOptions.socketThreadsMax).contains(count) else {
