@@ -106,6 +106,8 @@ package enum PeerMessage: Hashable, Sendable {
 package enum LockMessage: Hashable, Sendable {
     /// Hold the object for the sender, for at most so long: answered by `waits`, `granted` or `refused`.
     case acquire(tag: UInt64, milliseconds: UInt32, name: ObjectName)
+    /// The same if the object is free, answered by `fetched` with the digest. Otherwise by `refused`, or by `waits` without a place in line.
+    case acquireAndRead(tag: UInt64, milliseconds: UInt32, name: ObjectName)
     /// The sender needs it no longer; not answered.
     case release(tag: UInt64, name: ObjectName)
     /// Somebody else holds the object: `granted` comes later.

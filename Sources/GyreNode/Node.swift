@@ -27,6 +27,8 @@ package struct Node: ~Copyable {
     package internal(set) var otherRing: Ring?
     /// Counts the changes of the ring that are over.
     package var ringEpoch: UInt64 { self.ringChange.state.version }
+    /// That of the own record, which has it as a text.
+    package private(set) var diskFormat: FormatVersion
     /// What happened so far.
     package internal(set) var counters = NodeCounters()
 
@@ -108,7 +110,7 @@ package struct Node: ~Copyable {
         me.note(leased: recovered.counterFloor)
         self.options = options
         self.now = now
-        self.me = me.node
+        (self.me, self.diskFormat) = (me.node, me.diskFormat)
         self.membership = Membership(
             me: me, seeds: seeds, known: known, options: options.membership, now: now.instant)
         self.ring = ring
@@ -457,7 +459,9 @@ package struct Node: ~Copyable {
             case .becameNormal: self.event(.normal)
             case .persist: self.effects.append(.persist(self.membership.members))
             case .duplicateIdentity(let address): self.event(.duplicateIdentity(address))
-            case .keepFormat(let format): self.effects.append(.keepFormat(format))
+            case .keepFormat(let format):
+                self.diskFormat = format
+                self.effects.append(.keepFormat(format))
             case .diskIsBehind: self.event(.diskIsBehind)
             }
         }

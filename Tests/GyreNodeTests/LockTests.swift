@@ -81,7 +81,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [(FormatVersion.streams, 2_000), (.newest, 1_500)])
+    @Test(arguments: [(FormatVersion.streams, Int64(2_000)), (.newest, 1_500)])
     func aHolderThatDiedKeepsNobodyWaiting(format: FormatVersion, lease: Int64) throws {
         let cluster = try TestCluster(count: 3, format: format)
         cluster.advance(.seconds(2))

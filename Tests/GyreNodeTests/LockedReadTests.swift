@@ -25,6 +25,17 @@ import Testing
         if case .stored = answer {} else { Issue.record("\(String(describing: answer))") }
     }
 
+    @Test(arguments: [(FormatVersion.streams, 11), (.newest, 7)])
+    func aLockedWriteTakesSoManyMessages(format: FormatVersion, count: Int) throws {
+        let cluster = try TestCluster(count: 3, format: format)
+        cluster.advance(.seconds(2))
+        for index in 0..<3 {
+            cluster.sent = []
+            try self.write(cluster, at: index, UInt64(index), .none)
+            #expect(cluster.sent.count == count)
+        }
+    }
+
     private func owners(_ cluster: TestCluster) throws -> [Int] {
         guard case .location(let place) = cluster.ask(0, .admin(.locate(try cluster.name("k")))) else { return [] }
         return place.owners.compactMap { cluster.ids.firstIndex(of: $0) }
@@ -77,7 +88,7 @@ import Testing
             cluster.deliver(0, .renew(Self.id(1)))
             #expect(try self.hold(cluster, 1, 2 + round) == nil, "it waits")
         }
-        #expect(cluster.nodes[0].node.leaseLeft(of: Self.id(1), at: cluster.now.instant) == .seconds(2))
+        #expect(cluster.nodes[0].node.leaseLeft(of: Self.id(1), at: cluster.now.instant) == .milliseconds(1_500))
         let put = PutRequest(id: Self.id(1), name: try cluster.name("k"), seen: .blind, value: ByteBuffer(string: "v"))
         if case .stored = cluster.ask(0, .put(put)) {} else { Issue.record("the write was refused") }
     }

@@ -77,7 +77,7 @@ struct RingChangeTests {
         }
         try #require(self.cluster.nodes[1].node.ringState.next == nil)
         try #require(try lock(at: 1, 1) == .notFound(context: VersionVector()))
-        self.cluster.advance(.milliseconds(1_900))
+        self.cluster.advance(.milliseconds(1_400))
         try #require(
             self.cluster.nodes[0].node.ringState.next != nil || self.cluster.nodes[0].node.ringOwners.count == 1)
         #expect(try lock(at: 0, 2) == .failed(.exists))

@@ -106,6 +106,7 @@ enum Golden {
             ("claim-refused", peer(.lock(.refused(tag: 1)))),
             ("claim-renew", peer(.lock(.renew(tag: 1, round: 2, name: name)))),
             ("claim-renewed", peer(.lock(.renewed(tag: 1, round: 2)))),
+            ("claim-read", peer(.lock(.acquireAndRead(tag: 1, milliseconds: 2, name: name)))),
             ("tombstones-list", peer(.tombstones(.list(round: 1, view: 2, from: Token(rawValue: 3), countMax: 4)))),
             ("tombstones-listed", peer(.tombstones(.listed(round: 1, marks: [mark], last: Token(rawValue: 4))))),
             ("tombstones-finish", peer(.tombstones(.finish(round: 1)))),

@@ -48,7 +48,8 @@ struct RandomFrames {
     }
 
     private mutating func lockMessage() -> PeerMessage {
-        switch self.random.below(8) {
+        switch self.random.below(9) {
+        case 8: .lock(.acquireAndRead(tag: self.random.next(), milliseconds: self.word32(), name: self.name()))
         case 5: .lock(.renew(tag: self.random.next(), round: self.word32(), name: self.name()))
         case 6: .lock(.renewed(tag: self.random.next(), round: self.word32()))
         case 0: .lock(.acquire(tag: self.random.next(), milliseconds: self.word32(), name: self.name()))

@@ -48,6 +48,14 @@ struct LockGrantTable {
         Self.enter(grant, in: &self.lines[name, default: []])
     }
 
+    /// Locks an object that is free; false for any other, and then nothing stands in line.
+    mutating func take(_ grant: LockGrant, for name: ObjectName) -> Bool {
+        { (line: inout [LockGrant]) in
+            if line.isEmpty { line.append(grant) }
+            return line[0].tag == grant.tag && line[0].holder == grant.holder
+        }(&self.lines[name, default: []])
+    }
+
     private static func enter(_ grant: LockGrant, in line: inout [LockGrant]) -> (Answer, stillBehind: NodeID?) {
         if let place = line.firstIndex(where: { $0.tag == grant.tag && $0.holder == grant.holder }) {
             return place == 0 ? (.granted, nil) : (.waits, line[0].holder)

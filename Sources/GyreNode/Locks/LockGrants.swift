@@ -1,5 +1,6 @@
 import GyreBase
 import GyreMessages
+import GyreStorage
 import NIOCore
 
 /// The owner's side of locking an object for one node at a time (docs/internals/conditional-writes.md).
@@ -7,12 +8,16 @@ extension Node {
     /// A peer wants to be the only one that changes an object, is done with it, or answers the same wish of this node.
     mutating func onLockMessage(from node: NodeID, _ message: LockMessage) {
         switch message {
-        case .acquire(let tag, let milliseconds, let name):
+        case .acquire(let tag, let milliseconds, let name), .acquireAndRead(let tag, let milliseconds, let name):
             guard !self.draining, self.now.instant >= self.locks.from else {
                 return self.send(node, .lock(.refused(tag: tag)))
             }
             let span = min(.milliseconds(Int64(milliseconds)), self.options.timeoutMost)
             let grant = LockGrantTable.LockGrant(holder: node, tag: tag, until: self.now.instant.advanced(by: span))
+            if case .acquireAndRead = message {
+                guard self.locks.grants.take(grant, for: name) else { return self.send(node, .lock(.waits(tag: tag))) }
+                return self.onFetch(from: node, tag, name, .digest)
+            }
             let answer: LockMessage =
                 switch self.admit(grant, for: name) {
                 case .granted: .granted(tag: tag)
@@ -46,7 +51,7 @@ extension Node {
 
     /// How long an object stays locked for a node that says no more. Older programs write for longer.
     var leaseAtOwner: TimeSpan {
-        self.membership.me.diskFormat >= .quickLocks
+        self.diskFormat >= .quickLocks
             ? TimeSpan(nanoseconds: self.options.lockLease.nanoseconds + 200_000_000) : self.options.lockFarewell
     }
 

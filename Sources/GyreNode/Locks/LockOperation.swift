@@ -97,6 +97,8 @@ struct LockOperation {
     var generation: UInt64 = 0
     /// Whether they are fewer than would suffice, since all others are taken for dead.
     var isLockedByFew = false
+    /// Whether they are this node and one that is read with its grant, in that order; nil before the first choice.
+    var isQuick: Bool?
     /// How many of them lock it so far.
     var granted = 0
     /// Who is read: these, and all other owners that can be reached.

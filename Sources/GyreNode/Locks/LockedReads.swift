@@ -1,6 +1,7 @@
 import GyreBase
 import GyreCausality
 import GyreMessages
+import GyreRing
 import GyreStorage
 import NIOCore
 
@@ -32,6 +33,36 @@ extension Node {
         for (place, node) in readers.enumerated() { self.fetchLocked(index, from: node, whole: place == 0) }
     }
 
+    /// Where this node and one other suffice, it takes its own grant, and has the other read with its grant: a digest counts only if all locked
+    /// the object when it was read. Neither stands in line, so their order cannot lead to a deadlock. False where nothing was done.
+    mutating func lockQuickly(_ index: Int) -> Bool {
+        let (tag, name) = (self.locks.tag(index), self.locks[index].name)
+        let until = self.locks[index].deadline.advanced(by: self.options.lockFarewell)
+        guard self.locks[index].owners.count == 2, let own = self.locks[index].owners.firstIndex(of: self.me),
+            self.locks[index].chore == nil, self.otherRing == nil, self.diskFormat >= .quickLocks,
+            self.locks.grants.take(LockGrantTable.LockGrant(holder: self.me, tag: tag, until: until), for: name)
+        else { return false }
+        self.locks[index].owners.swapAt(0, own)
+        // Without fallbacks, these two have every write that W owners have acknowledged.
+        if self.locks[index].needs.all <= 2, !self.locks[index].isLockedByFew,
+            self.ring.members.count <= self.quorum.replicas
+        {
+            self.locks[index].readers = self.locks[index].owners
+        }
+        self.locks[index].granted = 1
+        self.locks[index].phase = .asking(since: self.now.instant, isInLine: false)
+        self.locks[index].answers = Array(repeating: nil, count: self.locks[index].readers.count)
+        let milliseconds = UInt32(clamping: until.since(self.now.instant).wholeMilliseconds)
+        for node in self.locks[index].readers.dropFirst() {
+            if node == self.locks[index].owners[1] {
+                self.send(node, .lock(.acquireAndRead(tag: tag, milliseconds: milliseconds, name: name)))
+            } else {
+                self.fetchLocked(index, from: node, whole: false)
+            }
+        }
+        return true
+    }
+
     private mutating func fetchLocked(_ index: Int, from node: NodeID, whole: Bool) {
         let (tag, name, wish) = (self.locks.tag(index), self.locks[index].name, self.locks[index].wish)
         switch (self.locks[index].owner(replacedBy: node), node == self.me) {
@@ -61,11 +92,19 @@ extension Node {
     /// An owner has said what it has.
     mutating func onHeld(from node: NodeID, _ tag: UInt64, _ outcome: FetchOutcome) {
         guard let index = self.locks.index(of: tag) else { return }
-        if case .asking = self.locks[index].phase {
-            // It speaks an older version of the protocol, without grants.
-            return self.onLockAnswer(from: node, tag, .granted)
+        switch self.locks[index].phase {
+        case .asking where self.locks[index].isQuick == true:
+            guard node == self.locks[index].owners[1] else { break }
+            self.locks[index].granted = 2
+            self.locks[index].phase = .reading(since: self.now.instant)
+            self.beginLease(index)
+            self.fetchLocked(index, from: self.me, whole: true)
+        // It speaks an older version of the protocol, without grants.
+        case .asking: return self.onLockAnswer(from: node, tag, .granted)
+        case .reading: break
+        case .looking, .locked, .writing: return
         }
-        guard case .reading = self.locks[index].phase, let place = self.locks[index].readers.firstIndex(of: node),
+        guard let place = self.locks[index].readers.firstIndex(of: node),
             case .none = self.locks[index].answers[place]
         else { return }
         // A late answer to the question before.

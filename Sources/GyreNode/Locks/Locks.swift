@@ -113,7 +113,14 @@ extension Node {
         self.locks[index].isLockedByFew = !suffices
         if self.locks[index].isLockedByFew { self.counters.lockedByFew += 1 }
         (self.locks[index].owners, self.locks[index].generation) = (owners, self.ringChange.generation)
-        self.askNext(index)
+        self.locks[index].isQuick = self.locks[index].isQuick == nil && self.lockQuickly(index)
+        if self.locks[index].isQuick == false { self.askNext(index) }
+    }
+
+    /// All owners have granted the lock. They count from the deadline, however late their word is read.
+    mutating func beginLease(_ index: Int) {
+        let from = min(self.now.instant, self.locks[index].deadline)
+        self.locks[index].writeBy = from.advanced(by: self.options.lockLease)
     }
 
     /// The place of an owner in the order that all nodes agree on, whatever they know of the ring.
@@ -124,9 +131,7 @@ extension Node {
     /// Asks the next owner to lock the object, or reads it when all do.
     private mutating func askNext(_ index: Int) {
         guard self.locks[index].granted < self.locks[index].owners.count else {
-            // The owners count from the deadline, however late their word is read.
-            let from = min(self.now.instant, self.locks[index].deadline)
-            self.locks[index].writeBy = from.advanced(by: self.options.lockLease)
+            self.beginLease(index)
             return self.readLocked(index)
         }
         let tag = self.locks.tag(index)
@@ -150,6 +155,7 @@ extension Node {
         switch answer {
         case .waits:
             guard self.locks[index].waits else { return self.endLock(index, .failed(.exists)) }
+            if self.locks[index].isQuick == true { return self.chooseOthers(index, than: nil) }
             self.locks[index].phase = .asking(since: since, isInLine: true)
             self.locks[index].inLineSince = self.locks[index].inLineSince ?? self.now.instant
         case .refused:
@@ -279,11 +285,12 @@ extension Node {
         self.locks.releasesOwed.removeAll { $0.node == node }
     }
 
-    mutating func chooseOthers(_ index: Int, than node: NodeID) {
+    mutating func chooseOthers(_ index: Int, than node: NodeID?) {
         self.letGo(index)
         // A new tag: an answer to the grants of before must not be taken for one to those that come.
         var operation = self.locks.remove(index)
-        operation.unfit.append(node)
+        if let node { operation.unfit.append(node) }
+        operation.isQuick = false
         let index = self.locks.place(operation)
         self.chooseOwners(index)
     }
@@ -349,6 +356,7 @@ extension Node {
     private mutating func loseReader(_ index: Int, _ place: Int) {
         guard case .reading = self.locks[index].phase else {
             self.locks[index].readers.remove(at: place)
+            if self.locks[index].isQuick == true { self.locks[index].answers.remove(at: place) }
             return
         }
         guard self.locks[index].answers[place] == nil else { return }

@@ -219,6 +219,7 @@ extension LockMessage {
         static let refused: UInt8 = 5
         static let renew: UInt8 = 6
         static let renewed: UInt8 = 7
+        static let holdAndRead: UInt8 = 8
     }
 
     /// Appends the kind, then the parts in the order of the declaration.
@@ -227,6 +228,10 @@ extension LockMessage {
         case .acquire(let tag, let milliseconds, let name):
             buffer.writeInteger(Kind.hold)
             buffer.writeInteger(tag)
+            buffer.writeInteger(milliseconds)
+            name.encode(into: &buffer)
+        case .acquireAndRead(let tag, let milliseconds, let name):
+            Self.encode(Kind.holdAndRead, tag, into: &buffer)
             buffer.writeInteger(milliseconds)
             name.encode(into: &buffer)
         case .release(let tag, let name):
@@ -259,6 +264,8 @@ extension LockMessage {
         case Kind.hold:
             let milliseconds = try buffer.readFixed(as: UInt32.self)
             self = .acquire(tag: tag, milliseconds: milliseconds, name: try ObjectName(decoding: &buffer))
+        case Kind.holdAndRead:
+            self = try .acquireAndRead(tag: tag, milliseconds: buffer.readFixed(), name: ObjectName(decoding: &buffer))
         case Kind.release: self = .release(tag: tag, name: try ObjectName(decoding: &buffer))
         case Kind.waits: self = .waits(tag: tag)
         case Kind.granted: self = .granted(tag: tag)
