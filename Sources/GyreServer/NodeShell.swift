@@ -87,6 +87,8 @@ final class NodeShell {
     var dialFaults: [PeerAddress: LinkFault] = [:]
     private var dirtyCallers: [Caller] = []
     private var dirtyLinks: [PeerLink] = []
+    /// The last long record that was sent in this turn.
+    var longFrame: (message: PeerMessage, bytes: ByteBuffer)?
     private var flushIsScheduled = false
 
     private(set) var tickTask: RepeatedTask?
@@ -223,7 +225,7 @@ final class NodeShell {
     var name: String { self.node.membership.me.name }
 
     /// What peers must read, because it is on disks.
-    var diskFormat: FormatVersion { self.node.membership.me.diskFormat }
+    var diskFormat: FormatVersion { self.node.diskFormat }
 
     /// What the cluster's clocks show: what values live by.
     var clusterTime: WallTime { self.node.clusterTime(at: self.now) }
@@ -463,7 +465,7 @@ final class NodeShell {
 
     func flush() {
         self.flushIsScheduled = false
-        self.longBytes = 0
+        (self.longBytes, self.longFrame) = (0, nil)
         self.submitBatch()
         // What becomes dirty while writing waits for the next turn.
         let links = self.dirtyLinks

@@ -286,13 +286,33 @@ final class PeerLink: ChannelInboundHandler {
     }
 
     private func write(_ message: PeerMessage) -> Bool {
-        do throws(WireError) { try FrameEncoder.encode(message, into: &self.output.bytes) } catch {
+        do throws(WireError) {
+            if case .replicate(_, _, let record) = message, record.readableBytes > 4 << 20 {
+                try self.write(long: message)
+            } else {
+                try FrameEncoder.encode(message, into: &self.output.bytes)
+            }
+        } catch {
             self.shell.counters.framesUnsendable += 1
             return false
         }
         self.shell.counters.peerSent[PeerKind.of(message).rawValue] &+= 1
         self.markDirty()
         return true
+    }
+
+    /// All owners get the same frame, so it is made once. It leaves at once: whatever was appended would copy it.
+    private func write(long message: PeerMessage) throws(WireError) {
+        var frame = self.shell.longFrame.flatMap { $0.message == message ? $0.bytes : nil } ?? ByteBuffer()
+        if frame.readableBytes == 0 { try FrameEncoder.encode(message, into: &frame) }
+        self.shell.longFrame = (message, frame)
+        self.flush()
+        if self.output.bytes.readableBytes == 0 {
+            self.output.bytes = frame
+        } else {
+            self.output.bytes.writeBuffer(&frame)
+        }
+        self.flush()
     }
 
     /// Writes what this turn produced.
