@@ -42,9 +42,9 @@ package struct Backup: Sendable {
     /// How often the name of a backup may be taken, a quarter of a second apart.
     private static let namesMax = 40
 
-    private let client: GyreClient
-    private let directory: BackupDirectory
-    private let meter: any BackupMeter
+    let client: GyreClient
+    let directory: BackupDirectory
+    let meter: any BackupMeter
 
     /// Joins the parts.
     package init(_ client: GyreClient, _ directory: BackupDirectory, _ meter: any BackupMeter) {
@@ -75,6 +75,7 @@ package struct Backup: Sendable {
         receipt.auth = access?.mode.text
         receipt.users = access?.users.map { UInt64($0.count { !$0.rights.isRemoved }) }
         if status.allRead(.merging) { receipt.format = status.allRead(.streams) ? 3 : 2 }
+        if finished.contains(where: \.hasSegments) { receipt.format = 4 }
         receipt.silent = Set(finished.flatMap(\.silent)).sorted().map { node in
             status.members.first { $0.node == node }?.name ?? "\(node)"
         }
@@ -164,7 +165,8 @@ package struct Backup: Sendable {
         var changed: Set<Token> = []
         for _ in 0..<Self.passesMax {
             let shape = try MerkleShape(partitionCount: Int(status.reports[0].partitionCount))
-            let finished = try await self.pass(status.reports[0], shape, receipt)
+            var finished = try await self.pass(status.reports[0], shape, receipt)
+            try await self.completeLists(&finished, shape, receipt)
             receipt.keysFetched += finished.reduce(0) { $0 + $1.fetched }
             receipt.bytesWritten += finished.reduce(0) { $0 + $1.written }
             for partition in finished { changed.formUnion(partition.changed) }
@@ -226,7 +228,11 @@ package struct Backup: Sendable {
         _ partition: Int, _ owners: [NodeID], _ shape: MerkleShape, _ receipt: BackupReceipt, earlier: String?
     ) async throws -> FinishedPartition {
         let copy = PartitionCopy(partition, self.client, shape, self.directory, of: receipt)
-        let earlier = earlier.flatMap { self.begin(copy, with: $0) ? $0 : nil }
+        var lists = LongLists()
+        func note(_ name: ObjectName, _ record: ByteBuffer) {
+            lists.note(name, record, at: WallTime(milliseconds: receipt.beganMilliseconds))
+        }
+        let earlier = earlier.flatMap { self.begin(copy, with: $0, note) ? $0 : nil }
         var silent: [NodeID] = []
         var trouble: GyreError?
         // Not all begin with the same one.
@@ -244,18 +250,24 @@ package struct Backup: Sendable {
         }
         var finished = try copy.finish(earlier: earlier)
         finished.silent = silent
-        if finished.index != earlier { _ = try self.directory.wholeIndex(finished.index) }
+        if finished.index != earlier {
+            lists = LongLists()
+            _ = try self.directory.wholeIndex(finished.index, note)
+        }
+        finished.lists = lists
         return finished
     }
 
     /// Lets `copy` begin with what is sound of an earlier index; true when that is all of it. Damage is no reason not to make a backup.
-    private func begin(_ copy: PartitionCopy, with earlier: String) -> Bool {
+    private func begin(_ copy: PartitionCopy, with earlier: String, _ onRecord: (ObjectName, ByteBuffer) -> Void)
+        -> Bool
+    {
         func warn(_ fault: BackupError) {
             self.meter.warn("\(fault); its keys are copied again. Older backups that need it cannot be restored")
         }
         do throws(BackupError) {
             let index = try self.directory.index(earlier)
-            let faults = self.directory.faults(of: index)
+            let faults = self.directory.faults(of: index, onRecord)
             for (_, fault) in faults.sorted(by: { $0.key < $1.key }) { warn(fault) }
             return copy.begin(with: index, without: Set(faults.keys)) && faults.isEmpty
         } catch {

@@ -35,7 +35,7 @@ extension BackupDirectory {
     /// What is wrong with the files of an index, by their place in it.
     ///
     /// The hash of a file does not vouch for its records: older programs copied them from file to file unseen, damaged ones too.
-    func faults(of index: PartitionIndex) -> [Int: BackupError] {
+    func faults(of index: PartitionIndex, _ onRecord: (ObjectName, ByteBuffer) -> Void) -> [Int: BackupError] {
         var places = [[Int]](repeating: [], count: index.files.count)
         for (number, entry) in index.objects.enumerated() {
             if let place = entry.object.place { places[place.file].append(number) }
@@ -47,7 +47,8 @@ extension BackupDirectory {
                 for number in places[file] {
                     let (name, object) = index.objects[number]
                     guard let place = object.place else { continue }
-                    _ = try self.record(of: name, digest: object.digest, at: place, in: reader, named: fileName)
+                    onRecord(
+                        name, try self.record(of: name, digest: object.digest, at: place, in: reader, named: fileName))
                 }
             } catch {
                 faults[file] = error
@@ -57,9 +58,11 @@ extension BackupDirectory {
     }
 
     /// The index of that name, once all its records were checked too.
-    func wholeIndex(_ name: String) throws(BackupError) -> PartitionIndex {
+    func wholeIndex(_ name: String, _ onRecord: (ObjectName, ByteBuffer) -> Void = { _, _ in }) throws(BackupError)
+        -> PartitionIndex
+    {
         let index = try self.index(name)
-        if let fault = self.faults(of: index).min(by: { $0.key < $1.key }) { throw fault.value }
+        if let fault = self.faults(of: index, onRecord).min(by: { $0.key < $1.key }) { throw fault.value }
         return index
     }
 

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 package import NIOCore
 
 /// Which keys of a backup are meant; all of them unless something is set. Pure value.
@@ -23,7 +24,9 @@ package struct KeySelection: Sendable {
     func has(bucket: ByteBuffer) -> Bool { self.bucket.map { $0 == bucket } ?? true }
 
     func has(_ name: ObjectName) -> Bool {
-        guard self.has(bucket: name.bucket), !RestoreNote.isPage(name) else { return false }
+        guard self.has(bucket: name.bucket), !RestoreNote.isPage(name), name.bucket != SegmentID.bucket else {
+            return false
+        }
         return !self.namesKeys || self.keys.contains(name.key)
             || self.prefixes.contains { name.key.readableBytesView.starts(with: $0.readableBytesView) }
     }

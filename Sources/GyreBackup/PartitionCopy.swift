@@ -307,9 +307,9 @@ final class PartitionCopy {
         var finished = FinishedPartition(
             partition: self.partition, files: index.files, fetched: self.fetched, written: self.writer?.bytes ?? 0,
             witness: self.witness, changed: self.changed)
-        for (_, object) in index.objects {
+        for (name, object) in index.objects {
             guard let place = object.place else { continue }
-            finished.keys += 1
+            if name.bucket == SegmentID.bucket { finished.hasSegments = true } else { finished.keys += 1 }
             finished.bytes += UInt64(place.length)
         }
         if let earlier, self.held == self.known {
@@ -321,6 +321,18 @@ final class PartitionCopy {
             finished.written += writer.bytes
         }
         return finished
+    }
+
+    /// The same partition with another record of one object, or none.
+    func amend(_ old: FinishedPartition, _ name: ObjectName, with record: ByteBuffer?) throws -> FinishedPartition {
+        _ = self.begin(with: try self.directory.index(old.index), without: [])
+        self.remove(name)
+        (self.witness, self.changed, self.fetched) = (old.witness, old.changed, old.fetched)
+        if let record { try self.merge(NamedRecord(name: name, record: record), tombstone: nil) }
+        var new = try self.finish(earlier: old.index)
+        (new.silent, new.written) = (old.silent, old.written + new.written)
+        _ = try self.directory.wholeIndex(new.index)
+        return new
     }
 
     /// Files sort by partition, then by age.
@@ -357,6 +369,9 @@ struct FinishedPartition: Sendable {
     /// Records that were fetched from nodes, and bytes that were written.
     let fetched: UInt64
     var written: UInt64
+    /// Whether it has anything of the bucket of segments, which counts as no key.
+    var hasSegments = false
+    var lists = LongLists()
     /// Owners that did not answer.
     var silent: [NodeID] = []
     let witness: Witness

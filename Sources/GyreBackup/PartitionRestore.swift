@@ -86,6 +86,7 @@ struct PartitionRestore: Sendable {
         // One step later it has another fingerprint, so that no note of an earlier restore lets a later one remove it.
         if self.options.picksKeys { wanted = wanted.map { $0.dated($0.time.next) } }
         let found = try await self.requests.read(name)
+        try await self.job.mend(found, of: name)
         var replaced = pass.replaced[name]
         func compared(_ outcome: RestoreReport.Outcome) -> Comparison {
             Comparison(
@@ -103,14 +104,16 @@ struct PartitionRestore: Sendable {
         if let replaced { wanted = wanted.dated(after: replaced) }
         guard !pass.isDry else { return compared(.written) }
         var seen = Seen.given(found.context)
-        for version in wanted {
-            var put = PutRequest(
-                id: self.requests.nextID(), name: name, seen: seen, value: version.value,
-                metadata: version.withoutControls.metadata,
-                timeToLiveMilliseconds: self.job.timeToLive(of: version, in: name.bucket))
-            put.time = version.time
-            try await self.requests.put(put)
-            seen = .blind
+        try await self.job.restore(wanted.segments, of: name) {
+            for version in wanted {
+                var put = PutRequest(
+                    id: self.requests.nextID(), name: name, seen: seen, value: version.value,
+                    metadata: version.withoutControls.metadata,
+                    timeToLiveMilliseconds: self.job.timeToLive(of: version, in: name.bucket))
+                put.time = version.time
+                try await self.requests.put(put)
+                seen = .blind
+            }
         }
         return compared(.written)
     }

@@ -34,6 +34,9 @@ package struct Restore: Sendable {
             throw BackupError(
                 "the backup is of 0.8.0 or later, whose streams older nodes misread; upgrade all nodes first")
         }
+        guard backup.receipt.format < 4 || status.allRead(.segments) else {
+            throw BackupError("the backup has long lists, which nodes before 0.9.0 misread; upgrade all nodes first")
+        }
         if self.options.backup == nil { try self.requireMeant(backup, for: status) }
         var job = try self.job(backup, status)
         if self.options.backup == nil, !self.options.isDry, !self.options.picksKeys, job.rule.target == .sameCluster,
@@ -97,7 +100,8 @@ package struct Restore: Sendable {
             target: self.options.into != nil ? .otherBucket : isOwn ? .sameCluster : .otherCluster,
             beganMilliseconds: backup.receipt.beganMilliseconds, nodes: nodes)
         return RestoreJob(
-            requests: RestoreRequests(self.client), backup: backup, options: self.options, rule: rule, source: source,
+            requests: RestoreRequests(self.client), meter: self.meter, backup: backup, options: self.options,
+            rule: rule, source: source,
             clockAhead: Int64(clamping: status.clock) - Int64(clamping: wallMilliseconds()))
     }
 

@@ -34,6 +34,7 @@ struct RestoreJob: Sendable {
     private static let century: UInt64 = 100 * 365 * 86_400_000
 
     let requests: RestoreRequests
+    let meter: any BackupMeter
     let backup: StoredBackup
     let options: RestoreOptions
     let rule: RestoreRule

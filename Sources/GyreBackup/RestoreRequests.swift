@@ -9,7 +9,7 @@ final class RestoreRequests: Sendable {
     private static let attemptsMax = 12
     private static let patience = Duration.seconds(10)
 
-    private let client: GyreClient
+    let client: GyreClient
     private let name = UInt64.random(in: 1...(.max))
     private let sequence = Atomic<UInt64>(0)
 
@@ -38,11 +38,18 @@ final class RestoreRequests: Sendable {
         return try await body()
     }
 
-    /// What a get shows.
+    /// What a get shows; of a long list the head.
     func read(_ name: ObjectName) async throws -> Siblings {
-        switch try await self.client.call(.get(GetRequest(name: name, reads: .quorum)), timeout: Self.patience) {
+        let response: ClientResponse
+        do {
+            response = try await self.client.call(.get(GetRequest(name: name, reads: .quorum)), timeout: Self.patience)
+        } catch {
+            guard error.isLongList else { throw error }
+            response = try await self.client.stored(name)
+        }
+        switch response {
         case .notFound(let context): return Siblings(context: context, sorted: [])
-        case .found(let record): if let siblings = try? Siblings(encoded: record) { return siblings }
+        case .found(let record): if let siblings = try? Siblings(encoded: record) { return siblings.withoutJournals() }
         default: break
         }
         throw GyreError(.unavailable, "\(BackupError.nonsense)")

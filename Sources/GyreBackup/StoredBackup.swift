@@ -61,7 +61,10 @@ package struct StoredBackup: Sendable {
     /// Checks every file and record of its keys. `sound` has the number of keys of each index that has passed, since backups share them.
     func checkKeys(sound: inout [String: UInt64]) throws(BackupError) {
         for name in self.indexes where sound[name] == nil {
-            sound[name] = UInt64(try self.directory.wholeIndex(name).objects.count { $0.object.place != nil })
+            sound[name] = UInt64(
+                try self.directory.wholeIndex(name).objects.count {
+                    $0.object.place != nil && $0.name.bucket != SegmentID.bucket
+                })
         }
         let keys = self.indexes.reduce(0) { $0 + sound[$1, default: 0] }
         guard keys == self.receipt.keys else {

@@ -47,7 +47,8 @@ extension GyreError {
         case .overflow: self.init(.badRequest, "the sum would overflow 64 bits; nothing was added")
         case .valueTooLarge: self.init(Failure.tooLarge(limit: UInt64(KeyState.valueBytesMax)))
         case .collectionTooLarge: self.init(Failure.tooLarge(limit: UInt64(Collection.bytesMax)))
-        case .corrupt: self.init(Failure.corrupt)
+        case .listTooLarge, .longList, .needsOwners: self.init(Failure.longList)
+        case .corrupt, .deferred: self.init(Failure.corrupt)
         }
     }
 

@@ -22,6 +22,9 @@ final class CollectionCache {
     /// A collection that nobody has asked for so long is let go.
     private static let idleMost = TimeSpan.seconds(300)
 
+    /// So many bytes of a collection are decoded, encoded or freed in a few milliseconds; more is done aside.
+    static let quickBytes = 1 << 20
+
     private unowned let store: any Store
     private let timeouts: Timeouts
     /// How much of the memory it takes at most.
@@ -30,6 +33,8 @@ final class CollectionCache {
     private var bytes = 0
     private var reservation: Reservation
     private var sweptAt = Instant.start
+    /// Large collections that are no longer needed, until their last users are likely to be done.
+    private var discarded: [(all: Collection, at: Instant)] = []
     /// By key, who waits for the next read; a key is there while one is under way.
     private var readers: [ObjectName: [Reader]] = [:]
 
@@ -81,11 +86,21 @@ final class CollectionCache {
         var get = get
         get.journal = before?.mark ?? .start
         self.store.ask(.get(get), timeout: self.timeout(lock)) { response in
+            if case .found(let record) = response, record.readableBytes > Self.quickBytes,
+                (try? Siblings(encoded: record))?.versions.contains(where: { $0.collectionKind != nil }) ?? false
+            {
+                return self.load(response, get, from: before.take(), then: then)
+            }
+            if let old = before, case .found(let record) = response, old.all.bytes > Self.quickBytes,
+                Siblings(journal: record)?.versions.first?.journal?.name != old.mark.name
+            {
+                self.discard(old.all)
+            }
             do throws(Failure) {
                 var key = try KeyState(response, name, at: self.store.clusterTime) { version in
                     version.journal.flatMap { self.follow(name, to: version, $0, from: before.take()) }
                 }
-                if before != nil { self.set(name, to: nil) }
+                if before != nil { self.forget(name) }
                 key.lock = lock
                 then(.success(key))
             } catch { then(.failure(error)) }
@@ -105,23 +120,68 @@ final class CollectionCache {
         return journal
     }
 
-    /// The write that stores what commands have made of a key; nil where there is none.
-    func request(_ key: KeyState, _ id: RequestID, mayAppend: Bool = true) throws(KeyError) -> ClientRequest? {
-        let request = try key.request(id, mayAppend: mayAppend, byRules: self.store.mergesByRules(key.name))
-        if key.wasJournal, request?.isAppending == false { self.set(key.name, to: nil) }
-        return request
+    /// Decodes a long record aside.
+    private func load(
+        _ response: ClientResponse, _ get: GetRequest, from before: CollectionJournal?, then: @escaping Reader
+    ) {
+        self.store.doAside { [now = self.store.clusterTime] in
+            Result { () throws(Failure) in
+                var key = try KeyState(response, get.name, at: now) { before?.following($0) ?? CollectionJournal($0) }
+                key.lock = get.lock
+                return key
+            }
+        } then: { result in
+            if let before { self.discard(before.all) }
+            self.set(get.name, to: (try? result.get())?.journal)
+            then(result)
+        }
     }
 
-    /// Does that write by itself; `then` gets what went wrong, or nil.
+    /// The writes that store what commands have made of keys. A large collection that is written whole is encoded aside.
+    func requests(
+        for keys: [KeyState], _ id: RequestID, mayAppend: Bool = true,
+        then: @escaping (Result<[WriteRequest], KeyError>) -> Void
+    ) {
+        let rules = keys.map { self.store.mergesByRules($0.name) }
+        @Sendable func encode(upTo most: Int) -> Result<[WriteRequest], KeyError> {
+            Result { () throws(KeyError) in
+                var writes: [WriteRequest] = []
+                for (key, byRules) in zip(keys, rules) {
+                    let request = try key.request(id, mayAppend: mayAppend, byRules: byRules, wholeBytesMax: most)
+                    if case .write(let write) = request { writes.append(write) }
+                }
+                return writes
+            }
+        }
+        func finish(_ result: Result<[WriteRequest], KeyError>) {
+            for write in self.known.isEmpty ? [] : (try? result.get()) ?? []
+            where !ClientRequest.write(write).isAppending {
+                self.forget(write.name)
+            }
+            then(result)
+        }
+        let quick = encode(upTo: Self.quickBytes)
+        if case .failure(.deferred) = quick {
+            self.store.doAside({ encode(upTo: .max) }, then: finish)
+        } else {
+            finish(quick)
+        }
+    }
+
+    /// Does such a write by itself; `then` gets what went wrong, or nil.
     func write(_ key: KeyState, _ id: RequestID, mayAppend: Bool = true, then: @escaping (ExecutionError?) -> Void) {
-        let request: ClientRequest?
-        do { request = try self.request(key, id, mayAppend: mayAppend) } catch { return then(.key(error)) }
-        guard let request else { return then(nil) }
-        let again = request.isAppending ? { self.write(key, id, mayAppend: false, then: then) } : nil
-        self.store.ask(request, timeout: self.timeouts.locked) { response in
-            if case .stored = response { return then(nil) }
-            if let again, response.refusesAppending { return again() }
-            then(.failed(Failure(response)))
+        self.requests(for: [key], id, mayAppend: mayAppend) { result in
+            let request: ClientRequest?
+            do throws(KeyError) { request = try result.get().first.map(ClientRequest.write) } catch {
+                return then(.key(error))
+            }
+            guard let request else { return then(nil) }
+            let again = request.isAppending ? { self.write(key, id, mayAppend: false, then: then) } : nil
+            self.store.ask(request, timeout: self.timeouts.locked) { response in
+                if case .stored = response { return then(nil) }
+                if let again, response.refusesAppending { return again() }
+                then(.failed(Failure(response)))
+            }
         }
     }
 
@@ -134,11 +194,29 @@ final class CollectionCache {
 
     // MARK: - Memory
 
+    /// Has a collection freed aside, which takes a tenth of a second for a million members.
+    func discard(_ all: Collection) {
+        guard all.count(at: 0) > Self.quickBytes / 32 else { return }
+        self.discarded.append((all, self.store.instant))
+        if self.discarded.count > 2 { self.freeOldest() }
+    }
+
+    private func freeOldest() { self.store.freeAside(self.discarded.removeFirst().all) }
+
+    private func forget(_ name: ObjectName) {
+        guard let old = self.known[name]?.journal.all else { return }
+        self.discard(old)
+        self.set(name, to: nil)
+    }
+
     /// Lets go of what nobody uses.
     func sweep(at now: Instant) {
+        if let at = self.discarded.first?.at, now.since(at) > .seconds(2) { self.freeOldest() }
         guard now.since(self.sweptAt) > Self.idleMost / 5 else { return }
         self.sweptAt = now
-        for (name, known) in self.known where now.since(known.usedAt) > Self.idleMost { self.set(name, to: nil) }
+        for name in self.known.filter({ now.since($0.value.usedAt) > Self.idleMost }).keys.sorted() {
+            self.forget(name)
+        }
     }
 
     /// Collections take up to half of the memory, and those go first that were used longest ago. The latest stays in any case.

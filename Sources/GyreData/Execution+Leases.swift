@@ -7,6 +7,7 @@ extension Execution {
     func commitOnlyKey() {
         let began = self.executor.store.instant
         let isPut = self.transaction.keys[0].isChanged && self.transaction.keys[0].exists
+        if self.transaction.keys[0].bytes > CollectionCache.quickBytes { self.keepLocksWhilePaused() }
         self.executor.cache.write(self.transaction.keys[0], self.locks[0].id) { error in
             // A put that is done unlocks its key.
             if isPut, error == nil { self.locks = [] }

@@ -1,4 +1,5 @@
 package import GyreBase
+import GyreCausality
 package import GyreMessages
 import NIOCore
 
@@ -15,7 +16,7 @@ package final class Execution {
     }
 
     /// Why paused work has not got a key, and so has given up.
-    private enum Interruption { case again, tooLarge }
+    enum Interruption { case again, tooLarge }
 
     /// How often locks are renewed, and what must be left of each lease when the first write begins.
     static let renewInterval = TimeSpan.milliseconds(500)
@@ -36,14 +37,18 @@ package final class Execution {
     /// The declared keys, in the order in which all nodes lock them, and those that paused work has asked for.
     private(set) var names: [ObjectName]
     private var undeclared: [ObjectName] = []
-    let mode: Executor.Mode
+    var mode: Executor.Mode
+    /// Whether its work is that of single commands, though a long list may make it a transaction.
+    private let isPlain: Bool
+    /// Whether lists may get segments, and how often it has asked for some.
+    var (maySeal, segmentReads) = (false, 0)
     private(set) var way: Way
     /// Where its work comes from, and further work waits.
     let queue: Executor.Queue?
     private var jobs: [Executor.Job]
     /// How many of them have run.
     private var applied = 0
-    private var interruption: Interruption?
+    var interruption: Interruption?
     /// The leases that were granted, by the place of their key in `names`.
     var locks: [(place: Int, id: RequestID)] = []
     private var reservation: Reservation
@@ -53,7 +58,7 @@ package final class Execution {
     private var grownBytes = 0
     /// Its number among those that renew their locks.
     private var number: UInt64?
-    private var (attempts, extensions) = (0, 0)
+    private(set) var (attempts, extensions) = (0, 0)
     /// Whether its first write has begun.
     var isCommitting = false
     private var beganAt = Instant.start
@@ -66,6 +71,7 @@ package final class Execution {
         queue: Executor.Queue? = nil
     ) {
         (self.executor, self.names, self.mode, self.jobs, self.queue) = (executor, names, mode, jobs, queue)
+        (self.isPlain, self.maySeal) = (!mode.contains(.exclusive), executor.store.diskFormat >= .segments)
         self.way = mode.contains(.readOnly) ? .unlocked : .leases
         self.transaction = Transaction(at: WallTime(milliseconds: 0))
         self.reservation = Reservation(in: executor.memory)
@@ -76,7 +82,7 @@ package final class Execution {
     func begin() {
         guard self.names.count != 1 || self.mode.contains(.exclusive) else {
             return self.read(0, waits: true) { result in
-                self.takeQueued()
+                if self.jobs.isEmpty { self.takeQueued() }
                 switch result {
                 case .success(let key):
                     self.forwardAt = self.executor.store.instant
@@ -135,6 +141,10 @@ package final class Execution {
         guard self.attempts < Self.attemptsMax || self.executor.store.instant.since(self.beganAt) < Self.patience else {
             return self.end(.lockLost)
         }
+        self.beginAgain()
+    }
+
+    func beginAgain() {
         self.unlock()
         self.names = (self.names + self.undeclared.takeAll()).sorted()
         for job in self.jobs { job.work.restart() }
@@ -260,6 +270,7 @@ package final class Execution {
             self.interruption = reason
             then(.failure(.exists))
         }
+        if names.first?.bucket == SegmentID.bucket { return self.read(segments: names, then: then) }
         let isFirst = self.undeclared.isEmpty
         self.undeclared += names
         guard self.names.count + self.undeclared.count <= TransactionLimits.keysMax else { return interrupt(.tooLarge) }
@@ -307,6 +318,7 @@ package final class Execution {
             at: self.executor.store.clusterTime, seed: self.executor.random.next(),
             wantsEvents: self.executor.wantsEvents)
         (transaction.format, transaction.node) = (self.executor.store.diskFormat, self.executor.store.nodeID)
+        transaction.maySeal = self.maySeal
         for key in keys { transaction.add(key) }
         (self.transaction, self.applied, self.appliedAt) = (transaction, 0, self.forwardAt)
         guard self.executor.store.isTurnOver else { return self.resume() }
@@ -319,12 +331,15 @@ package final class Execution {
         self.resumeLater()
     }
 
+    func keepLocksWhilePaused() {
+        guard self.way != .unlocked, self.number == nil else { return }
+        self.renewAt = self.forwardAt.advanced(by: Self.renewInterval)
+        self.keepLocks()
+    }
+
     /// Lets others be served first. The keys stay locked.
     private func resumeLater() {
-        if self.way != .unlocked, self.number == nil {
-            self.renewAt = self.forwardAt.advanced(by: Self.renewInterval)
-            self.keepLocks()
-        }
+        self.keepLocksWhilePaused()
         self.executor.store.goOnLater {
             self.forwardAt = self.executor.store.instant
             self.resume()
@@ -344,11 +359,10 @@ package final class Execution {
             case .unfinished: break
             case .abandoned: return self.abandon()
             case .paused(let elsewhere):
-                assert(self.mode.contains(.exclusive), "work that pauses cannot begin again")
                 self.forwardAt = self.executor.store.instant
                 return elsewhere(self)
             }
-            if self.mode.contains(.exclusive), let error = self.reserveGrowth() { return self.end(error) }
+            if !self.isPlain, let error = self.reserveGrowth() { return self.end(error) }
             if self.applied < self.jobs.count, self.executor.store.isTurnOver { return self.resumeLater() }
         }
         if self.undeclared.isEmpty { self.commit() } else { self.validate(then: self.commit) }
@@ -375,27 +389,26 @@ package final class Execution {
     // MARK: - Committing
 
     /// All writes leave through here.
-    private func commit() {
+    private func commit() { if !self.preparesLists(then: self.write) { self.write() } }
+
+    private func write() {
         switch self.way {
         case .unlocked: self.confirm()
         case .leases: if self.mode.contains(.exclusive) { self.commitInStages() } else { self.commitOnlyKey() }
         case .atomic(let id):
-            var writes: [WriteRequest] = []
-            do {
-                for key in self.transaction.keys {
-                    if case .write(let write) = try self.executor.cache.request(key, id) { writes.append(write) }
-                }
-            } catch { return self.end(.key(error)) }
-            self.isCommitting = true
-            self.executor.store.ask(.commit(id, writes)) { failure in
-                guard let failure else { return self.end(nil) }
-                if failure == .tooLarge(limit: UInt64(TransactionLimits.bytesMax)) {
-                    self.end(.tooLarge)
-                } else {
-                    self.fail(failure)
-                }
-            }
+            self.executor.cache.requests(for: self.transaction.keys, id) { self.commit($0, as: id) }
         }
+    }
+
+    private func commit(_ writes: Result<[WriteRequest], KeyError>, as id: RequestID) {
+        do {
+            self.isCommitting = true
+            self.executor.store.ask(.commit(id, try writes.get())) { failure in
+                guard let failure else { return self.end(nil) }
+                if failure == .tooLarge(limit: UInt64(TransactionLimits.bytesMax)) { return self.end(.tooLarge) }
+                self.fail(failure)
+            }
+        } catch { self.end(.key(error)) }
     }
 
     /// Work that may have read half of a transaction runs again under locks.
@@ -431,7 +444,7 @@ package final class Execution {
         }
         // The next execution changes a cached collection in place only if no copy of it is left.
         self.transaction = Transaction(at: self.transaction.time)
-        guard let queue = self.queue, self.mode.contains(.exclusive) else {
+        guard let queue = self.queue, !self.isPlain else {
             for job in self.jobs { job.work.finish(error) }
             if let queue = self.queue { self.executor.advance(queue, self.names) }
             return
@@ -467,21 +480,5 @@ package final class Execution {
         guard case .atomic(let id) = self.way else { return }
         self.way = .leases
         self.executor.store.release(id)
-    }
-}
-
-extension Array {
-    /// Returns all elements and keeps none, so that they have one owner.
-    package mutating func takeAll() -> [Element] {
-        var all: [Element] = []
-        swap(&all, &self)
-        return all
-    }
-}
-
-extension ObjectName {
-    /// The same in memory of its own: a slice keeps all that was received with it.
-    package var copied: ObjectName {
-        (try? ObjectName(bucket: self.bucket, key: ByteBuffer(bytes: self.key.readableBytesView))) ?? self
     }
 }

@@ -1,4 +1,5 @@
 package import GyreBase
+package import GyreCausality
 package import GyreMessages
 
 /// Commands that run as one transaction.
@@ -129,6 +130,10 @@ package final class Executor {
     unowned let store: any Store
     let memory: any Memory
     let cache: CollectionCache
+    let segments: SegmentStore
+    private lazy var sweep = SegmentSweep(self)
+    /// The simulator makes lists long sooner.
+    package var sealingRule = SealingRule()
     /// Whether transactions collect keyspace notifications.
     package var wantsEvents = false
     /// Hears of each commit before its work does.
@@ -149,6 +154,7 @@ package final class Executor {
     package init(_ store: any Store, memory: any Memory, timeouts: Timeouts, client: UInt64) {
         (self.store, self.memory, self.client, self.random) = (store, memory, client, SeededRandom(seed: client))
         self.cache = CollectionCache(store, memory, timeouts)
+        self.segments = SegmentStore(store, memory, timeout: timeouts.locked)
     }
 
     /// Names a lock or a write.
@@ -241,6 +247,8 @@ package final class Executor {
     package func onTick() {
         let now = self.store.instant
         self.cache.sweep(at: now)
+        self.segments.forgetIdle(at: now)
+        self.sweep.onTick(at: now)
         for number in self.renewing.filter({ $0.value.isRenewalDue(at: now) }).keys.sorted() {
             self.renewing[number]?.renew(at: now)
         }

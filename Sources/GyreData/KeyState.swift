@@ -3,22 +3,6 @@ package import GyreCausality
 package import GyreMessages
 package import NIOCore
 
-/// Why a key cannot be used or changed as it was asked. Each protocol has its own words for it.
-package enum KeyError: Error, Hashable, Sendable {
-    /// The key holds another type.
-    case wrongType
-    /// Its value is no whole number of 64 bits.
-    case notInteger
-    /// The sum would leave 64 bits.
-    case overflow
-    /// The value would have more than `KeyState.valueBytesMax`.
-    case valueTooLarge
-    /// The collection would grow beyond `Collection.bytesMax`.
-    case collectionTooLarge
-    /// Its collection cannot be read.
-    case corrupt
-}
-
 /// One key as it was read, and what was changed since. It checks types, overflows and sizes, and builds the write, for every protocol.
 ///
 /// Several commands may change it, one after the other, and lead to one write. Pure value.
@@ -76,6 +60,10 @@ package struct KeyState: Sendable {
     private var edit = Edit.none
     /// Whether nothing of what was read goes on, and whether a command has set or removed the TTL.
     private var (isReplaced, hasNewLife) = (false, false)
+    /// Whether it was read as a part of a long list.
+    var isSegment = false
+    /// Whether it is written for the write's sake.
+    private var isTouched = false
     /// That of a string which was put.
     private var metadata = VersionMetadata.none
 
@@ -157,6 +145,15 @@ package struct KeyState: Sendable {
 
     /// The collection of that type, without members where there is nothing. `byName` where no place or rank is looked at.
     package mutating func collection(_ kind: Collection.Kind, byName: Bool = false) throws(KeyError) -> Collection {
+        let all = try self.head(kind, byName: byName)
+        guard byName || !all.isLong else { throw .longList }
+        return all
+    }
+
+    /// The same for who knows that a list may be long.
+    package mutating func list() throws(KeyError) -> Collection { try self.head(.list, byName: false) }
+
+    private mutating func head(_ kind: Collection.Kind, byName: Bool) throws(KeyError) -> Collection {
         guard self.exists else { return Collection(kind) }
         guard self.kind == kind else { throw .wrongType }
         try self.load(byName: byName)
@@ -285,6 +282,14 @@ package struct KeyState: Sendable {
         )
     }
 
+    /// Has it written as it is, so that what was read is final.
+    mutating func touch() {
+        if !self.isChanged, self.context != VersionVector() { (self.edit, self.isTouched) = (.expiry, true) }
+    }
+
+    /// Takes another form of the same list.
+    package mutating func replaceMembers(with list: Collection) { self.members = list }
+
     /// Whether it is a collection above the limit that has grown since it had so many bytes, or since it was read.
     package func isTooLarge(after bytes: Int? = nil) -> Bool {
         guard let kind = self.kind, self.bytes > (kind == .stream ? StreamState.bytesMax : Collection.bytesMax) else {
@@ -297,9 +302,11 @@ package struct KeyState: Sendable {
 
     var isChanged: Bool { if case .none = self.edit { false } else { true } }
     /// Whether it was changed, to something else than nothing where there was nothing.
-    var needsWrite: Bool { self.isChanged && (self.exists || self.stored != nil) }
+    var needsWrite: Bool { self.isChanged && (self.exists || self.stored != nil || self.isTouched) }
     var wasCollection: Bool { self.stored?.version.collectionKind != nil }
     var wasJournal: Bool { self.stored?.journal != nil }
+    var journal: CollectionJournal? { self.stored?.journal }
+    var changedMembers: Collection? { self.hasOtherMembers ? self.members : nil }
     var hasOtherMembers: Bool { if case .members = self.edit { true } else { false } }
     /// Whether blocked clients should look: a list, sorted set or stream has come into being, or a stream has news or is gone.
     package var isFilled: Bool {
@@ -309,16 +316,17 @@ package struct KeyState: Sendable {
     }
 
     /// The write that stores what was changed; nil where nothing was. Without `mayAppend` a collection is written whole. `byRules`
-    /// only within a node that merges the bucket so.
+    /// only within a node that merges the bucket so. A collection above `wholeBytesMax` is `deferred` rather than written whole.
     package func request(
         _ id: RequestID, writes: QuorumSize = .standard, primaryWrites: QuorumSize = .standard, mayAppend: Bool = false,
-        byRules: Bool = false
+        byRules: Bool = false, wholeBytesMax: Int = .max
     ) throws(KeyError) -> ClientRequest? {
         guard self.needsWrite else { return nil }
         guard !self.isTooLarge() else { throw .collectionTooLarge }
         var put = PutRequest(
             id: id, name: self.name, seen: .given(self.context), value: self.value ?? ByteBuffer(),
-            timeToLiveMilliseconds: self.ttl.map { max(1, $0) }, writes: writes, primaryWrites: primaryWrites)
+            timeToLiveMilliseconds: self.ttl.map { max(1, $0) } ?? (self.isTouched ? PutRequest.forever : nil),
+            writes: writes, primaryWrites: primaryWrites)
         var intent = Intent(expiry: self.expiry)
         if !self.exists, byRules {
             put.metadata = Counter.ending
@@ -366,7 +374,9 @@ package struct KeyState: Sendable {
             intent.set(.hyperLogLog)
         case .none, .sum, .hyperLogLog, .members: break
         }
-        if let kind = self.kind { try self.encode(kind, into: &put, &intent, mayAppend: mayAppend, byRules: byRules) }
+        if let kind = self.kind {
+            try self.encode(kind, into: &put, &intent, mayAppend: mayAppend, byRules: byRules, wholeBytesMax)
+        }
         guard byRules else { return .put(put) }
         intent.set(.replaces, if: self.isReplaced || self.stored == nil && self.kind != nil)
         intent.set(.adds, if: self.gainedAt > 0)
@@ -376,7 +386,8 @@ package struct KeyState: Sendable {
     }
 
     private func encode(
-        _ kind: Collection.Kind, into put: inout PutRequest, _ intent: inout Intent, mayAppend: Bool, byRules: Bool
+        _ kind: Collection.Kind, into put: inout PutRequest, _ intent: inout Intent, mayAppend: Bool, byRules: Bool,
+        _ wholeBytesMax: Int
     ) throws(KeyError) {
         guard var members = self.members ?? self.stored.flatMap({ Collection($0.version) }) else { throw .corrupt }
         members.see(self.context)
@@ -385,6 +396,7 @@ package struct KeyState: Sendable {
             (put.value, put.metadata) = entry
             return
         }
+        guard members.bytes <= wholeBytesMax else { throw .deferred }
         if !self.isHollow { members.removeEnded(by: self.now - min(self.now, Self.expiredMargin)) }
         if byRules, self.isReplaced, let old = self.stored?.journal?.all, old.kind == kind {
             members.hideNumbers(of: old)

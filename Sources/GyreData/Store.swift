@@ -1,5 +1,6 @@
 package import GyreBase
 package import GyreMessages
+package import NIOCore
 
 /// A node as the executor sees it. The server and the simulator each give it theirs, so the executor owns no clock and no socket.
 ///
@@ -19,6 +20,16 @@ package protocol Store: AnyObject {
     var isTurnOver: Bool { get }
     /// Calls `body` when others have been served, and after those that were handed in before. It does at least one step of its work.
     func goOnLater(_ body: @escaping () -> Void)
+    /// Has `work` done where it keeps no client waiting, and hands its result to `then`.
+    func doAside<Result: Sendable>(_ work: @escaping @Sendable () -> Result, then: @escaping (Result) -> Void)
+    /// Lets go of a value there.
+    func freeAside(_ value: some Sendable)
+    /// False where the node's own disk is known to have none.
+    func mayHaveKeys(in bucket: ByteBuffer) -> Bool
+    /// Whether the node is the first among the owners that it reaches.
+    func isFirstOwner(of name: ObjectName) -> Bool
+    /// The W of that key, or a majority if that is more.
+    func safeWrites(like name: ObjectName) -> QuorumSize
     /// Hands a request to the node; `then` is called once.
     func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void)
     /// The same about a transaction; `then` gets nil for success.

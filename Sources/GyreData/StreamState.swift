@@ -132,7 +132,7 @@ package struct StreamState: Sendable {
 extension Collection {
     /// How many members clients see. Of a stream these are the entries, which come first.
     package func shownCount(at now: UInt64) -> Int {
-        self.kind == .stream ? self.place(of: StreamKey.header) : self.count(at: now)
+        self.kind == .stream ? self.place(of: StreamKey.header) : self.isLong ? self.length : self.count(at: now)
     }
 
     /// A copy for another key or a restore. That forgets who wrote what, so the late entries of a stream are noted first.

@@ -52,6 +52,9 @@ package struct Transaction: Sendable {
     package var fieldExpiries: [(name: ObjectName, expiry: UInt64)] = []
     /// The keys that the last command needs besides its own. It has done nothing then, and runs again when they are read.
     package var missing: [ObjectName] = []
+    /// Whether a list may pass the limit of a collection, since the commit can seal it.
+    package internal(set) var maySeal = false
+    var segments = SegmentsRead()
     /// All keys that were read.
     package private(set) var keys: [KeyState] = []
     /// By how much commands have made them grow: in the bytes that they are stored in, and in memory.
@@ -68,8 +71,12 @@ package struct Transaction: Sendable {
         (self.time, self.random, self.events) = (time, SeededRandom(seed: seed), wantsEvents ? [] : nil)
     }
 
-    /// Takes in a key that was read.
+    /// Takes in a key that was read, or a segment that a command has asked for.
     package mutating func add(_ key: consuming KeyState) {
+        if key.isSegment, let id = SegmentID(key: key.name.key) {
+            self.segments.values[id] = (try? key.collection(.hash))?.segmentBytes ?? ByteBuffer()
+            return
+        }
         assert(!self.contains(key.name), "a key was read twice")
         self.keys.append(key)
         guard self.keys.count > Self.fewKeys else { return }

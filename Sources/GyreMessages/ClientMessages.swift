@@ -216,3 +216,9 @@ extension ClientResponse {
         }
     }
 }
+
+extension Failure {
+    /// What a get of a long list is answered, unless its reader knows journals. Programs compare its text, which is therefore frozen.
+    package static let longList = Failure.badRequest(
+        "the list is too long to be read whole; use LRANGE of a Redis client")
+}

@@ -21,7 +21,9 @@ struct FormatSummary {
             let least = members.map(\.format).min(), let disk = members.map(\.diskFormat).max()
         else { return nil }
         self.readByAll = least
-        self.isFinal = [FormatVersion.transactions, .merging, .streams, .segments].contains { least < $0 && $0 <= newest.format }
+        self.isFinal = [FormatVersion.transactions, .merging, .streams, .segments].contains {
+            least < $0 && $0 <= newest.format
+        }
         self.older = members.filter { Self.isOlder($0.softwareVersion, $0.format, than: newest) }
         self.late = members.filter { $0.format < newest.format }
         let needed = max(disk, .unsaid)

@@ -220,6 +220,7 @@ package final class GyreServer: Sendable {
         disk?.storage.close()
         await self.audit?.log.close()
         await self.sockets?.close()
+        await NodeShell.finishAside()
         try? await self.loop.submit { shell.value = nil }.get()
         try? await self.group.shutdownGracefully()
     }

@@ -114,6 +114,10 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case gatherByValue
     /// The commands of a transaction run without locks, though keys are watched.
     case watchWithoutLocks
+    /// The head of a long list is committed while a segment that it names is still on its way.
+    case headBeforeSegment
+    /// Other owners tell what they had when the last grant of a lock was asked for, and not when it was given.
+    case digestBeforeGrant
     /// The keys of a transaction are written one by one.
     case commitKeyByKey
     /// A read of several keys stands although a transaction has written them meanwhile.
@@ -209,6 +213,8 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case appended
     /// A client took an element out of a queue.
     case popped
+    /// A list was long at the end.
+    case sealed
     /// Transactions of several keys had a serial order.
     case serialized
     /// A reader has found the sum of the bank after transfers.

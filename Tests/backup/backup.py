@@ -250,7 +250,7 @@ def backup_removes_only_what_it_made() -> None:
     sums, receipt = (store / old / "checksums.txt").read_text(), (store / old / "receipt.json").read_text()
     doubts = {
         "a list that was cut off": ("checksums.txt", "".join(sums.splitlines(keepends=True)[:4])),
-        "a receipt of a newer program": ("receipt.json", receipt.replace('"format":3', '"format":4')),
+        "a receipt of a newer program": ("receipt.json", receipt.replace('"format":3', '"format":5')),
         "a damaged receipt": ("receipt.json", receipt[:40]),
     }
     for what, (name, text) in doubts.items():

@@ -165,22 +165,25 @@ def clients_that_wait_are_served_in_order_on_all_nodes():
         time.sleep(0.05)
 
 
-def a_full_queue_refuses_and_can_be_worked_off():
-    job = "j" * 250
-    while (answer := nodes[0]("RPUSH", "full", *[job] * 1000))[:1] == b":":
-        length = int(answer[1:])
+def a_full_set_refuses_and_can_be_worked_off():
+    def add(first):
+        return nodes[0]("SADD", "full", *(f"{number:0250}" for number in range(first, first + 1000)))
+
+    length = 0
+    while (answer := add(length))[:1] == b":":
+        length += int(answer[1:])
     assert answer.startswith(b"-TOOLARGE") and length > 100_000, (answer, length)
     for node in nodes:
-        assert len(node("LPOP", "full", 500)) == 501
-    assert nodes[0].number("RPUSH", "full", *[job] * 1000) == length - 1000
+        assert len(node("SPOP", "full", 500)) == 501
+    assert int(add(length)[1:]) == 1000 and nodes[0].number("SCARD", "full") == length - 1000
 
 
 def a_backup_brings_them_back():
-    length = nodes[0].number("LLEN", "full")
+    length = nodes[0].number("SCARD", "full")
     gyre("backup", str(HOME / "backup"))
     assert nodes[1].number("DEL", "full", *"shzl") == 5
     gyre("restore", str(HOME / "backup"))
-    assert nodes[2].number("RPUSH", "full", "one more") == length + 1
+    assert nodes[2].number("SADD", "full", "one more") == 1 and nodes[2].number("SCARD", "full") == length + 1
     talk(300)
 
 
@@ -190,7 +193,7 @@ CHECKS = [
     other_clients_see_and_change_the_same,
     clients_that_wait_are_served_in_order_on_all_nodes,
     a_node_that_was_away_catches_up,
-    a_full_queue_refuses_and_can_be_worked_off,
+    a_full_set_refuses_and_can_be_worked_off,
     a_backup_brings_them_back,
 ]
 for check in CHECKS:

@@ -123,7 +123,7 @@ def cluster(gyre, home, count, *flags):
         yield nodes
 
 
-def settle(gyre, nodes):
+def settle(gyre, nodes, seconds=60):
     """Waits until every node says that the cluster is healthy, with all of them in it."""
 
     def is_healthy(node):
@@ -132,7 +132,7 @@ def settle(gyre, nodes):
         )
         return said.stdout.startswith(f"healthy: {len(nodes)} node")
 
-    until(lambda: all(map(is_healthy, nodes)), "the cluster is healthy")
+    until(lambda: all(map(is_healthy, nodes)), "the cluster is healthy", seconds)
 
 
 def run_tests(gyre, count, tests, names, *flags):

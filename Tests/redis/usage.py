@@ -137,8 +137,8 @@ def status_names_a_collection_near_its_limit(home):
         client = node.client()
 
         def push(count):
-            for _ in range(count):
-                assert isinstance(client("RPUSH", "jobs", *["j" * 65_536] * 16), int)
+            for number in range(count * 16):
+                assert client("HSET", "jobs", number, "j" * 65_536) == 1
 
         def is_named():
             return "1 collection is near the limit of 32.0 MiB" in run(node, "status").stdout
@@ -148,7 +148,7 @@ def status_names_a_collection_near_its_limit(home):
         assert run(node, "status", "--check").returncode == 1
         until(lambda: metrics(node, "gyre_collections_near_limit") == {"": 1}, "the metric has it")
         # Its journal stays as long as it was.
-        assert client("LTRIM", "jobs", 100, -1) == "OK"
+        assert client("HDEL", "jobs", *range(100)) == 100
         until(lambda: not is_named(), "status is content")
         summary = await_usage(node, {"redis": 1})
         assert summary["bytes"] > 27 << 20, summary

@@ -3,8 +3,9 @@
 import socket
 import subprocess
 import sys
+import tempfile
 
-from store import disk_format, gyre, serving
+from store import HERE, NEWEST_FORMAT, disk_format, gyre, serving
 
 PROGRAM = sys.argv[2]
 
@@ -28,3 +29,20 @@ def pack(home, archive):
         ["tar", "--create", "--xz", "--file", archive, "--owner=0", "--group=0", "--exclude=*.sock", "--directory", home, "n1"],
         check=True,
     )
+
+
+def lua(expression, result):
+    """A step whose reply has one line."""
+    return f'EVAL "local r = redis.call return {{ok = tostring({expression})}}" 2 short long -> +{result}\n'
+
+
+def record_or_check(step, name, version, recorded, talks):
+    """Keeps the directory that one conversation leaves, or has the others with a copy of it, each in a life of its own."""
+    archive = f"{HERE}/{name}.tar.xz"
+    with tempfile.TemporaryDirectory(prefix="gyre-store-") as home:
+        if step == "record":
+            live(home, recorded)
+            return pack(home, archive)
+        subprocess.run(["tar", "--extract", "--file", archive, "--directory", home], check=True)
+        assert [live(home, talk) for talk in talks] == [NEWEST_FORMAT] * len(talks)
+        print(f"a store of {version}: {len(talks)} passed, 0 failed")

@@ -53,6 +53,8 @@ package struct Collection: Equatable, Sendable {
     var hidden = HiddenNumbers()
     /// Whether a member is a number, or was one since it was read.
     private var hadNumber = false
+    /// Of a long list.
+    package private(set) var sums = SegmentSums()
 
     /// One without members.
     package init(_ kind: Kind) { self.kind = kind }
@@ -138,7 +140,7 @@ package struct Collection: Equatable, Sendable {
         return (member.key, member.value)
     }
 
-    private func member(at place: Int) -> Member {
+    func member(at place: Int) -> Member {
         let member = (self.isShifted ? self.members : self.tree)[place]
         if !self.unsettled.isEmpty, case let changed?? = self.changes?[member.key] { return changed }
         return member
@@ -285,12 +287,12 @@ package struct Collection: Equatable, Sendable {
         self.hideMembers(of: old)
     }
 
-    private mutating func change(_ key: ByteBuffer, from known: Member? = nil, to member: Member?) -> Member? {
+    mutating func change(_ key: ByteBuffer, from known: Member? = nil, to member: Member?) -> Member? {
         let old = self.changes == nil ? self.store(member, under: key) : known ?? self.member(key)
         guard old != nil || member != nil else { return nil }
         self.count(member, inPlaceOf: old)
         self.changeCount += 1
-        if member != nil { self.putCount += 1 }
+        if member != nil, member?.origin == nil { self.putCount += 1 }
         if self.changes != nil {
             self.changes?.updateValue(member, forKey: key)
             self.unsettled.append(key)
@@ -320,6 +322,10 @@ package struct Collection: Equatable, Sendable {
     private mutating func count(_ member: Member?, inPlaceOf old: Member?) {
         if self.hadNumber, let number = old?.hidden(by: member) { self.hidden.add(number) }
         if member?.hasNumber ?? false { self.hadNumber = true }
+        if self.kind == .list {
+            self.sums.add(member)
+            self.sums.add(old, times: -1)
+        }
         self.size += (member == nil ? 0 : 1) - (old == nil ? 0 : 1)
         self.bytes += (member?.bytes ?? 0) - (old?.bytes ?? 0)
         self.ending += (member?.end == nil ? 0 : 1) - (old?.end == nil ? 0 : 1)
@@ -328,13 +334,14 @@ package struct Collection: Equatable, Sendable {
     private mutating func replaceAll(with members: [Member]) {
         (self.tree, self.size) = (RankedTree(members), members.count)
         (self.changes, self.unsettled, self.isShifted, self.ranks, self.hashes) = (nil, [], false, nil, nil)
-        var (bytes, ending, hasNumber) = (0, 0, false)
+        var (bytes, ending, hasNumber, sums) = (0, 0, false, SegmentSums())
         self.tree.visit { member in
             bytes += member.pointee.bytes
             if member.pointee.end != nil { ending += 1 }
             if member.pointee.hasNumber { hasNumber = true }
+            if self.kind == .list, member.pointee.key.readableBytes == Segment.keyBytes { sums.add(member.pointee) }
         }
-        (self.bytes, self.ending, self.hadNumber) = (bytes, ending, hasNumber)
+        (self.bytes, self.ending, self.hadNumber, self.sums) = (bytes, ending, hasNumber, sums)
     }
 
     /// Does again what a write that had seen all of this has done; `dot` is nil for one that is being made.
@@ -385,7 +392,9 @@ package struct Collection: Equatable, Sendable {
             } else if b.precedes(a) {
                 add(theirs.removeFirst(), unlessSeenBy: self)
             } else {
-                joined.gather(mine.removeFirst())
+                let left = self.kind == .list ? b.segment?.left : nil
+                if let common = left.map(a.keeping) ?? .some(a) { joined.gather(common) }
+                mine.removeFirst()
                 theirs.removeFirst()
             }
         }
@@ -421,37 +430,5 @@ package struct Collection: Equatable, Sendable {
             })
         copy.changeCount += 1
         return copy
-    }
-}
-
-// MARK: - Lists
-
-extension Collection {
-    /// The distance of two elements that were pushed one after the other: as many fit in between.
-    package static let placeStep: Int64 = 1 << 20
-
-    /// The key of an element at a place. Keys have the order of places; the mark, which is made by chance, keeps two elements apart that two
-    /// sides have put at the same one.
-    package static func placeKey(_ place: Int64, mark: UInt64) -> ByteBuffer {
-        var key = ByteBufferAllocator().buffer(capacity: 16)
-        key.writeInteger(UInt64(bitPattern: place) ^ 1 << 63)
-        key.writeInteger(mark)
-        return key
-    }
-
-    /// The place that a key stands for.
-    package static func place(_ key: ByteBuffer) -> Int64 {
-        let bits = key.getInteger(at: key.readerIndex, as: UInt64.self) ?? 0
-        return Int64(bitPattern: bits ^ 1 << 63)
-    }
-
-    /// Adds elements one after the other at an end, each with a `mark`.
-    package mutating func push(_ values: [ByteBuffer], isFront: Bool, mark: () -> UInt64) {
-        let step = isFront ? -Self.placeStep : Self.placeStep
-        var place = self.isEmpty ? -step : Self.place(self[isFront ? 0 : self.size - 1].key)
-        for value in values {
-            place &+= step
-            self.put(Self.placeKey(place, mark: mark()), value)
-        }
     }
 }

@@ -41,8 +41,12 @@ package struct CollectionJournal: Sendable {
     ///
     /// That is when most of the journal is out of date or came after its beginning, which makes each change pay a constant share of it.
     package func entry(for changed: Collection) -> (value: ByteBuffer, metadata: VersionMetadata)? {
+        // The head of a long list begins anew with each seal.
+        let base =
+            changed.isLong
+            ? changed.bytes + 8 * Self.slackBytes : min(self.firstBytes, changed.bytes + changed.hidden.bytes)
         let most = min(
-            2 * min(self.firstBytes, changed.bytes + changed.hidden.bytes) + Self.slackBytes,
+            2 * base + Self.slackBytes,
             max(changed.bytes, Collection.bytesMax) + Collection.bytesMax / 8)
         guard let changes = changed.encodedChanges, self.mark.length + changes.readableBytes <= most else { return nil }
         return (changes, changed.kind.metadata.appending(to: self.mark))

@@ -67,7 +67,8 @@ struct ObjectRoutes: Sendable {
         let readsFirst = seen == nil || request.conditions.bindWrites
         defer { if readsFirst { self.local.release(id) } }
         if readsFirst {
-            let siblings = try await self.look(request, request.reads, lock: id)
+            let siblings = try await self.look(
+                request, request.reads, lock: id, headOnly: !request.conditions.bindWrites)
             if siblings.versions.isEmpty { return self.answer(request, siblings).notFound }
             guard request.conditions.verdict(on: siblings.versions, at: .current) == .hold else { throw .precondition }
             seen = seen ?? siblings.context
@@ -114,9 +115,10 @@ struct ObjectRoutes: Sendable {
     /// What a get shows; without versions when there is nothing. With `hold` nobody else reads and then writes the key until that is
     /// released.
     private func look(
-        _ request: ObjectRequest, _ reads: QuorumSize, lock: RequestID? = nil
+        _ request: ObjectRequest, _ reads: QuorumSize, lock: RequestID? = nil, headOnly: Bool = false
     ) async throws(Refusal) -> Siblings {
-        let get = GetRequest(name: request.name, reads: reads, primaryReads: request.primaryReads, lock: lock)
+        let get = GetRequest(
+            name: request.name, reads: reads, primaryReads: request.primaryReads, headOnly: headOnly, lock: lock)
         return try await self.look(get, request.timeout)
     }
 

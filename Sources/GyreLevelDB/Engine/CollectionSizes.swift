@@ -69,6 +69,7 @@ package final class CollectionSizes: Sendable {
         guard case .record(let record, _)? = try? engine.read(name, .record),
             let version = try? Siblings(encoded: record).showingLatest(at: .ended).versions.first
         else { return 0 }
-        return Collection(version)?.bytes ?? 0
+        // A list goes on in segments, unless it has some already and cannot be sealed.
+        return Collection(version).flatMap { $0.kind == .list && !$0.isLong ? nil : $0.bytes } ?? 0
     }
 }

@@ -180,6 +180,14 @@ extension Node {
     ) -> ClientResponse {
         guard record.readableBytes > 0 else { return .notFound(context: VersionVector()) }
         guard let summary = try? Siblings.peek(record) else { return .failed(.corrupt) }
+        if !wish.knowsJournals, !wish.headOnly, summary.hasJournal,
+            let siblings = try? Siblings(encoded: record),
+            siblings.versions.contains(where: { $0.collectionKind == .list }),
+            !(self.showsOne(in: name.bucket) ? siblings.merged(at: wall) : siblings.hidingExpired(at: wall)).versions
+                .segments.isEmpty
+        {
+            return .failed(.longList)
+        }
         let latestOnly = summary.versionCount > 1 && self.showsOne(in: name.bucket)
         let hidesJournals = summary.hasJournal && (!wish.knowsJournals || summary.versionCount > 1)
         if !wish.headOnly, summary.versionCount > 0, !latestOnly, !hidesJournals,

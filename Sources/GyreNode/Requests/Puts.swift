@@ -80,7 +80,8 @@ extension Node {
             return WallTime(milliseconds: overflow ? .max : end)
         }
         let beginsJournal =
-            put.value.readableBytes > self.options.wholeBytesMax && put.metadata.shownFields.isEmpty
+            (put.value.readableBytes > self.options.wholeBytesMax || put.metadata.isOfLongList(put.value))
+            && put.metadata.shownFields.isEmpty
             && !put.metadata.isEnding && !put.metadata.isAppending
             && Collection.Kind(put.metadata) != nil && self.mayWrite(.journals)
         let version = Version(

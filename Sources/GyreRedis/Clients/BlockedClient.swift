@@ -136,6 +136,7 @@ final class BlockedClient: Work {
             self.reply = refusal
         } else if length == 0 || self.mayTake(from: names[0], length: length) {
             let reply = self.call.command.apply(self.call.arguments, on: names, in: &transaction)
+            guard transaction.missing.isEmpty else { return .paused { $0.readSegments() } }
             if reply != .null, reply != .nullArray { self.reply = reply }
         }
         self.service.blocked.note(names[0], length: Self.length(of: &transaction.key))
@@ -144,7 +145,7 @@ final class BlockedClient: Work {
 
     /// How many members a list or a sorted set has; 0 for anything else.
     private static func length(of key: inout KeyState) -> Int {
-        key.kind.flatMap { $0.isQueue ? try? key.collection($0, byName: true).count(at: 0) : nil } ?? 0
+        key.kind.flatMap { $0.isQueue ? try? key.collection($0, byName: true).length : nil } ?? 0
     }
 
     /// Those who have waited longer get a member each: on this node in any case, on others if they come for it in time.

@@ -54,6 +54,7 @@ final class CommandWork: Work {
         }
         let before = isRead || self.memory.hasRoom(for: value) ? nil : transaction
         self.reply = self.handler?(&transaction) ?? self.command.apply(self.arguments, on: self.names, in: &transaction)
+        guard transaction.missing.isEmpty else { return .paused { $0.readSegments() } }
         if isRead || value > Reservation.freeBytes {
             let bytes = self.reply.bytesExpected
             if let refusal = self.memory.refusal(ofReply: bytes), isRead || before != nil {

@@ -187,10 +187,13 @@ package final class Command: Sendable {
         let mayPassLimit =
             !names.isEmpty && self.flags.contains(transaction.key.kind == .stream ? .write : .denyOOM)
             && transaction.key.bytes + arguments.keptBytes > Collection.bytesMax
+            && !(transaction.maySeal && transaction.key.kind == .list)
         let before = mayPassLimit ? transaction : nil
         do {
             let reply = try run(arguments, &transaction)
-            guard let before, transaction.key.isTooLarge(after: before.key.bytes) else { return reply }
+            guard let before, transaction.key.isTooLarge(after: before.key.bytes),
+                !(transaction.maySeal && transaction.key.kind == .list)
+            else { return reply }
             transaction = before
             return Reply(KeyError.collectionTooLarge)
         } catch { return Reply(thrown: error) }

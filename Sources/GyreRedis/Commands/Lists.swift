@@ -1,6 +1,7 @@
 import GyreBase
 import GyreCausality
 import GyreData
+import GyreMessages
 import NIOCore
 
 /// Lists.
@@ -31,40 +32,37 @@ enum Lists {
             run: Self.move(namesEnds: false)),
         Command("llen", arity: 2, [.readOnly, .fast], run: Members.count(.list)),
         Command("lrange", arity: 4, .readOnly) { arguments, transaction in
-            let (from, to, list) = (
-                try arguments.integer(2), try arguments.integer(3), try transaction.key.collection(.list)
-            )
-            return .array(Range(from: from, to: to, of: list.count(at: 0)).map { .bulk(list[$0].value) })
+            let (from, to, list) = (try arguments.integer(2), try arguments.integer(3), try transaction.key.list())
+            return .bulks(try transaction.elements(Range(from: from, to: to, of: list.length), of: list))
         },
         Command("lindex", arity: 3, .readOnly) { arguments, transaction in
-            let (index, list) = (try arguments.integer(2), try transaction.key.collection(.list))
-            return .value(Self.place(index, in: list).map { list[$0].value })
+            let (index, list) = (try arguments.integer(2), try transaction.key.list())
+            return .value(try Self.place(index, in: list).map { try transaction.elements($0..<$0 + 1, of: list)[0] })
         },
         Command("lpos", arity: -3, .readOnly, run: Self.find),
         Command("lset", arity: 4, [.write, .denyOOM]) { arguments, transaction in
             let index = try arguments.integer(2)
             guard transaction.key.exists else { throw ReplyError.noSuchKey }
-            guard let place = Self.place(index, in: try transaction.key.collection(.list)) else {
+            guard let place = Self.place(index, in: try transaction.key.list()) else {
                 throw ReplyError("ERR index out of range")
             }
-            try transaction.key.change(.list) { $0.replace(at: place, with: arguments[3]) }
-            transaction.notify(.list, "lset")
+            try Self.add([arguments[3]], "lset", in: &transaction) { $0.set(arguments[3], at: place, mark: $1) }
             return .ok
         },
         Command("lrem", arity: 4, .write) { arguments, transaction in
             let count = try arguments.integer(2)
-            defer { transaction.notify(.list, "lrem", isRemoval: true) }
-            return try transaction.key.change(.list) { list in
-                let found = Self.places(
-                    of: arguments[3], in: list, fromBack: count < 0, count: count == 0 ? .max : count.magnitude)
-                return .count(list.take(found).count)
-            }
+            let found = try transaction.places(
+                of: arguments[3], in: transaction.key.list(), fromBack: count < 0,
+                count: count == 0 ? .max : count.magnitude)
+            try transaction.key.change(.list) { $0.remove(found.sorted().map { $0..<$0 + 1 }) }
+            transaction.notify(.list, "lrem", isRemoval: true)
+            return .count(found.count)
         },
         Command("ltrim", arity: 4, .write) { arguments, transaction in
             let (from, to) = (try arguments.integer(2), try arguments.integer(3))
             try transaction.key.change(.list) { list in
-                let kept = Range(from: from, to: to, of: list.count(at: 0))
-                list.take([0..<kept.lowerBound, kept.upperBound..<list.count(at: 0)].joined())
+                let kept = Range(from: from, to: to, of: list.length)
+                list.remove([0..<kept.lowerBound, kept.upperBound..<list.length])
             }
             transaction.notify(.list, "ltrim", isRemoval: true)
             return .ok
@@ -77,32 +75,58 @@ enum Lists {
     private static func push(atHead: Bool, onlyIfExists: Bool = false) -> Command.DataHandler {
         { arguments, transaction in
             guard transaction.key.exists || !onlyIfExists else { return .integer(0) }
-            return .count(try Self.push(arguments.from(2), atHead: atHead, key: 0, in: &transaction))
+            let values = arguments.from(2)
+            return .count(
+                try Self.add(values, atHead ? "lpush" : "rpush", in: &transaction) {
+                    $0.push(values, isFront: atHead, mark: $1)
+                })
         }
     }
 
-    /// Adds elements one after the other at an end; returns how many there are.
+    /// Lets `body` add elements if there is room for them; returns how many there are.
     @discardableResult
-    private static func push(_ values: [ByteBuffer], atHead: Bool, key: Int, in transaction: inout Transaction) throws
-        -> Int
-    {
+    private static func add(
+        _ values: [ByteBuffer], _ event: String, key: Int = 0, in transaction: inout Transaction,
+        _ body: (inout Collection, () -> UInt64) -> Void
+    ) throws -> Int {
         var marks = SeededRandom(seed: transaction.random.next())
-        defer { transaction.notify(.list, atHead ? "lpush" : "rpush", key: key) }
+        defer { transaction.notify(.list, event, key: key) }
         return try transaction[key].change(.list) { list in
-            list.push(values, isFront: atHead) { marks.next() }
-            return list.count(at: 0)
+            Result {
+                try Self.requireRoom(for: values, in: list)
+                body(&list) { marks.next() }
+                return list.length
+            }
+        }.get()
+    }
+
+    private static func requireRoom(for values: [ByteBuffer], in list: Collection) throws {
+        guard list.isLong, !values.isEmpty else { return }
+        guard values.allSatisfy({ $0.readableBytes <= Segment.elementBytesMax }) else {
+            throw Failure.tooLarge(limit: UInt64(Segment.elementBytesMax))
         }
+        guard list.bytes + list.sums.bytes < Collection.listBytesMax, list.sums.count < Collection.segmentsMax else {
+            throw KeyError.listTooLarge
+        }
+    }
+
+    /// The indices of so many elements at an end, and these elements.
+    private static func peek(_ count: Int64, atHead: Bool, key: Int, in transaction: inout Transaction) throws
+        -> (indices: Range<Int>, values: [ByteBuffer])
+    {
+        let list = try transaction[key].list()
+        let indices = atHead ? (0..<list.length).prefix(Int(count)) : (0..<list.length).suffix(Int(count))
+        return (indices, try transaction.elements(indices, of: list))
     }
 
     private static func pop(_ count: Int64, atHead: Bool, key: Int, in transaction: inout Transaction) throws
         -> [ByteBuffer]
     {
+        let (indices, values) = try Self.peek(count, atHead: atHead, key: key, in: &transaction)
         transaction[key].noteHandOver()
-        defer { transaction.notify(.list, atHead ? "lpop" : "rpop", key: key, isRemoval: true) }
-        return try transaction[key].change(.list) { list in
-            let length = list.count(at: 0)
-            return list.take((0..<min(Int(count), length)).lazy.map { atHead ? $0 : length - 1 - $0 }).map(\.value)
-        }
+        try transaction[key].change(.list) { $0.remove([indices]) }
+        transaction.notify(.list, atHead ? "lpop" : "rpop", key: key, isRemoval: true)
+        return atHead ? values : values.reversed()
     }
 
     private static func pop(atHead: Bool) -> Command.DataHandler {
@@ -136,10 +160,15 @@ enum Lists {
             let fromHead = try namesEnds && arguments.isFirst(of: Self.ends, at: 3)
             let toHead = try !namesEnds || arguments.isFirst(of: Self.ends, at: 4)
             guard transaction.key.exists else { return .null }
-            _ = try transaction[1].collection(.list)
+            if try transaction[1].list().isLong, transaction[0].name != transaction[1].name {
+                let values = try Self.peek(1, atHead: fromHead, key: 0, in: &transaction).values
+                try Self.requireRoom(for: values, in: transaction[1].list())
+            }
             let expiry = transaction[1].expiry
             let moved = try Self.pop(1, atHead: fromHead, key: 0, in: &transaction)
-            try Self.push(moved, atHead: toHead, key: 1, in: &transaction)
+            try Self.add([], toHead ? "lpush" : "rpush", key: 1, in: &transaction) {
+                $0.push(moved, isFront: toHead, mark: $1)
+            }
             // A list of one element that is rotated was empty for a moment.
             if transaction[1].expiry != expiry { transaction[1].expire(at: expiry) }
             return .value(moved.first)
@@ -150,49 +179,21 @@ enum Lists {
 
     /// The element at a place from either end; nil outside.
     private static func place(_ index: Int64, in list: Collection) -> Int? {
-        let count = Int64(list.count(at: 0))
+        let count = Int64(list.length)
         let place = index < 0 ? index &+ count : index
         return (0..<count).contains(place) ? Int(place) : nil
-    }
-
-    /// The places of the first `count` elements that are `value`, among `looks` from an end.
-    private static func places(
-        of value: ByteBuffer, in list: Collection, fromBack: Bool = false, count: UInt64, looks: Int = .max
-    ) -> [Int] {
-        let length = list.count(at: 0)
-        var found: [Int] = []
-        for step in 0..<min(length, looks) {
-            let place = fromBack ? length - 1 - step : step
-            if list[place].value == value { found.append(place) }
-            if found.count == count { break }
-        }
-        return found
     }
 
     @Sendable private static func insert(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply {
         let isBefore = try arguments.isFirst(of: ("BEFORE", "AFTER"), at: 2)
         guard transaction.key.exists else { return .integer(0) }
-        var marks = SeededRandom(seed: transaction.random.next())
-        defer { transaction.notify(.list, "linsert") }
-        return try transaction.key.change(.list) { list in
-            guard let pivot = Self.places(of: arguments[3], in: list, count: 1).first else { return .integer(-1) }
-            let place = isBefore ? pivot : pivot + 1
-            let low = place > 0 ? Collection.place(list[place - 1].key) : nil
-            let high = place < list.count(at: 0) ? Collection.place(list[place].key) : nil
-            let (before, after) = (
-                low ?? (high ?? 0) - Collection.placeStep * 2, high ?? (low ?? 0) + Collection.placeStep * 2
-            )
-            if after - before >= 2 {
-                list.put(Collection.placeKey(before + (after - before) / 2, mark: marks.next()), arguments[4])
-            } else {
-                // No room is left in between, so all get new places.
-                var all = list.pairs(at: 0).map(\.value)
-                all.insert(arguments[4], at: place)
-                list.removeAll()
-                list.push(all, isFront: false) { marks.next() }
-            }
-            return .count(list.count(at: 0))
+        guard let pivot = try transaction.places(of: arguments[3], in: transaction.key.list(), count: 1).first else {
+            return .integer(-1)
         }
+        return .count(
+            try Self.add([arguments[4]], "linsert", in: &transaction) {
+                $0.insert(arguments[4], at: isBefore ? pivot : pivot + 1, mark: $1)
+            })
     }
 
     /// `LPOS`.
@@ -217,8 +218,8 @@ enum Lists {
                 "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807")
         }
         let wanted = count == 0 ? .max : rank.magnitude - 1 + (count ?? 1).magnitude
-        let found = Self.places(
-            of: arguments[2], in: try transaction.key.collection(.list), fromBack: rank < 0, count: wanted,
+        let found = try transaction.places(
+            of: arguments[2], in: transaction.key.list(), fromBack: rank < 0, count: wanted,
             looks: most == 0 ? .max : Int(most)
         ).dropFirst(Int(rank.magnitude - 1)).map { Reply.count($0) }
         return count == nil ? found.first ?? .null : .array(found)

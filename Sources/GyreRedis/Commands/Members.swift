@@ -12,7 +12,9 @@ enum Members {
 
     /// `SCARD`, `HLEN` and the like.
     static func count(_ kind: Collection.Kind) -> Command.DataHandler {
-        { _, transaction in .count(try transaction.key.collection(kind, byName: true).count(at: transaction.key.now)) }
+        { _, transaction in
+            .count(try transaction.key.collection(kind, byName: true).shownCount(at: transaction.key.now))
+        }
     }
 
     /// Removes members and says how many were there.

@@ -186,7 +186,14 @@ extension Reply {
             self = .error(
                 "TOOLARGE a collection has at most \(Collection.bytesMax >> 20) MiB; remove members, or use another key"
             )
-        case .corrupt: self.init(Failure.corrupt)
+        case .listTooLarge:
+            self = .error(
+                "TOOLARGE a list has at most \(Collection.listBytesMax >> 30) GiB in \(Collection.segmentsMax) segments; remove elements, or use another key"
+            )
+        case .longList: self = .error("TOOLARGE the list is too long for that; take it in parts with LRANGE or LPOP")
+        case .needsOwners:
+            self = .error("UNAVAILABLE a long list needs most owners and conflicts=lww for that; nothing was changed")
+        case .corrupt, .deferred: self.init(Failure.corrupt)
         }
     }
 
@@ -228,6 +235,7 @@ extension Reply {
             "TOOLARGE the key has \(limit) siblings; read it with GYRE.GET, and GYRE.PUT one value with the context"
         case .tooLarge(let limit): "TOOLARGE above the limit of \(limit)"
         case .timeout: "TIMEOUT the time is up; a write may yet take effect"
+        case _ where failure == .longList: "WRONGTYPE Operation against a key holding the wrong kind of value"
         case .badRequest(let reason): "ERR \(reason)"
         case .notMember: "NOTMEMBER this node is not serving, or not yet; try another"
         case .corrupt: "CORRUPT every replica that answered holds a damaged record"

@@ -12,6 +12,9 @@ struct RDBDecoder {
     private var members = Collection(.set)
     /// What is left of `expandedBytesMax`; below zero as soon as the value is known to be too large.
     var room = 0
+    /// A node takes no long list from a payload, which may expand to far more than it has room for; an import does.
+    var listBytesMax = Collection.bytesMax
+    private var bytesMax = Collection.bytesMax
 
     init(_ input: RDBInput, version: Int) { (self.input, self.version) = (input, version) }
 
@@ -75,24 +78,26 @@ struct RDBDecoder {
             try self.skipArray()
             throw Unsupported.type("arrays")
         }
-        guard self.room >= 0, self.members.bytes <= Collection.bytesMax else { throw Unsupported.tooLarge }
+        guard self.room >= 0, self.members.bytes <= (self.members.kind == .list ? self.bytesMax : Collection.bytesMax)
+        else { throw Unsupported.tooLarge }
         return .collection(self.members)
     }
 
     /// Empty once the value is too large.
     mutating func string() throws -> ByteBuffer {
-        let bytes = try self.input.string(bytesMax: self.room)
+        let bytes = try self.input.string(bytesMax: min(self.room, Self.expandedBytesMax))
         self.room = bytes.map { self.room - $0.readableBytes } ?? -1
         return bytes ?? ByteBuffer()
     }
 
     private mutating func each(_ kind: Collection.Kind, _ read: (inout Self) throws -> Void) throws {
-        self.members = Collection(kind)
+        (self.members, self.bytesMax) = (Collection(kind), kind == .list ? self.listBytesMax : Collection.bytesMax)
+        self.room += self.bytesMax - Collection.bytesMax
         for _ in 0..<(try self.input.number()) { try read(&self) }
     }
 
     private mutating func whole(_ kind: Collection.Kind, _ layout: Packed.Layout, hasExpiries: Bool = false) throws {
-        self.members = Collection(kind)
+        (self.members, self.bytesMax) = (Collection(kind), Collection.bytesMax)
         try self.unpack(layout, hasExpiries: hasExpiries)
     }
 
@@ -138,10 +143,11 @@ struct RDBDecoder {
         if self.members.kind == .list {
             // With the same mark, a list that is stored twice merges into one.
             self.members.push([name], isFront: false) { 0 }
+            if name.readableBytes > Segment.elementBytesMax { self.bytesMax = Collection.bytesMax }
         } else if !self.members.put(name, value, until: expiry == 0 ? nil : min(expiry, UInt64(Int64.max))) {
             throw RDBError("a member occurs twice")
         }
-        if self.members.bytes > Collection.bytesMax { self.room = -1 }
+        if self.members.bytes > self.bytesMax { self.room = -1 }
     }
 
     /// Returns the name of its type: nine letters of six bits, above a version of ten.

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 package import NIOCore
 
 /// A key of a Redis server, which may be beyond Gyre's limits. Pure value.
@@ -49,13 +50,14 @@ package struct RDBFileReader {
     private var isOver = false
 
     /// Reads the header. `more` returns the next piece of the file, and an empty one at its end.
-    package init(more: @escaping () throws -> ByteBuffer) throws {
+    package init(takesLongLists: Bool = false, more: @escaping () throws -> ByteBuffer) throws {
         var input = RDBInput(more: more)
         let header = try input.has(9) ? String(buffer: try input.bytes(9)) : ""
         guard let name = ["REDIS", "VALKEY"].first(where: header.hasPrefix),
             let version = UInt16(header.dropFirst(name.count))
         else { throw RDBError("it is no RDB file, which begins with REDIS or VALKEY and a version") }
         self.decoder = RDBDecoder(input, version: Int(version))
+        if takesLongLists { self.decoder.listBytesMax = Collection.listBytesMax }
     }
 
     /// Nil at the end.

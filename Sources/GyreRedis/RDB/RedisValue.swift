@@ -48,7 +48,7 @@ package enum Unsupported: Error, Equatable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .tooLarge:
-            "too large: a string has at most \(KeyState.valueBytesMax >> 20) MiB, a collection \(Collection.bytesMax >> 20) MiB"
+            "too large: a string has at most \(KeyState.valueBytesMax >> 20) MiB, a collection \(Collection.bytesMax >> 20) MiB; a list \(Collection.listBytesMax >> 30) GiB in an import without --follow and --scan"
         case .type(let name): "Gyre has no \(name)"
         case .key: "a key has 1 to \(ObjectName.keyBytesMax) bytes"
         case .database: "Gyre has the databases 0 to \(Database.count - 1)"

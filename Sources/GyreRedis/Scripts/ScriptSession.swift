@@ -124,7 +124,10 @@ package final class ScriptSession: @unchecked Sendable {
         guard let command = arguments.keyword(0).flatMap(CommandTable.find), command.accepts(arguments.count),
             let names = try? command.names(arguments, in: self.bucket)
         else { return [] }
-        return self.missing(names)
+        guard self.missing(names).isEmpty, case .data = command.handler else { return self.missing(names) }
+        var trial = self.transaction
+        _ = command.apply(arguments, on: names, in: &trial)
+        return trial.missing
     }
 
     private func missing(_ names: [ObjectName]) -> [ObjectName] {

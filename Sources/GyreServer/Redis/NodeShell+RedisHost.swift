@@ -28,6 +28,10 @@ extension NodeShell: RedisHost {
 
     func count(_ shortfall: TransactionShortfall) { self.deliver(.shortfall(shortfall)) }
 
+    func mayHaveKeys(in bucket: ByteBuffer) -> Bool { self.withNode { $0.mayHaveKeys(in: bucket) } }
+    func isFirstOwner(of name: ObjectName) -> Bool { self.withNode { $0.isFirstOwner(of: name) } }
+    func safeWrites(like name: ObjectName) -> QuorumSize { self.withNode { $0.safeWrites(like: name) } }
+
     func release(_ lock: RequestID) { self.deliver(.release(lock)) }
     func renew(_ lock: RequestID) { self.deliver(.renew(lock)) }
     func reportChanges(for span: TimeSpan) { self.deliver(.notify(span)) }

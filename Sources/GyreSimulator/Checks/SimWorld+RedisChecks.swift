@@ -8,6 +8,7 @@ extension SimWorld {
         try self.checkSerializable()
         try self.checkBank()
         try self.checkStream()
+        try self.checkBacklog()
         for key in RedisHistory.counters { try self.checkCount(of: key, self.latest(key)?.value, "INV 19") }
         var lostElements = 0
         for key in RedisHistory.collections {
@@ -36,8 +37,9 @@ extension SimWorld {
     /// The keys of Redis clients that all owners must agree on.
     var redisNames: [ObjectName] { self.plan.speaksRedis ? RedisHistory.collections.compactMap(RedisHistory.name) : [] }
 
-    func latest(_ key: String) -> Version? {
-        guard let name = RedisHistory.name(key) else { return nil }
+    func latest(_ key: String) -> Version? { RedisHistory.name(key).flatMap { self.latest($0) } }
+
+    func latest(_ name: ObjectName) -> Version? {
         var merged = Siblings()
         for machine in self.members { merged.merge(machine.disk.siblings(name)) }
         return merged.merged(at: WallTime(milliseconds: 1)).versions.first

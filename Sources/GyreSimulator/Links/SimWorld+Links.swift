@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 import GyreNode
 import GyreRedis
@@ -14,7 +15,7 @@ extension SimWorld {
         if case .exchange(_, _, _, let question) = message { self.noteExchange(question) }
         if case .forward = message { self.marks[.forwarded, default: 0] += 1 }
         if case .transaction(_, .recover) = message { self.mark(.recovered) }
-        guard let message = self.forged(message, from: index, to: intended) else { return }
+        guard let message = self.forged(self.outdated(message, from: index), from: index, to: intended) else { return }
         if self.answersUncompared(message, from: index, to: intended) { return }
         let target = self.misdirected(message, from: index, to: intended)
         let connection = self.connections.number(at: index, to: target)
@@ -37,6 +38,20 @@ extension SimWorld {
                 self.lastArrivals[index * self.nodes.count + target], time)
             self.queue.schedule(.frame(from: index, to: target, connection: connection, bytes), at: time)
         }
+    }
+
+    /// The planted bug `digestBeforeGrant`.
+    private func outdated(_ message: PeerMessage, from index: Int) -> PeerMessage {
+        guard self.options.plantedBug == .digestBeforeGrant else { return message }
+        switch message {
+        case .lock(.acquireAndRead(let tag, _, let name)), .lock(.acquire(let tag, _, let name)):
+            self.redis.earlyReads[tag] = self.nodes.map { $0.disk.siblings(name) }
+        case .fetched(let tag, _):
+            guard let held = self.redis.earlyReads[tag]?[index] else { break }
+            return .fetched(tag: tag, held.isEmpty ? .absent : .record(held.encoded))
+        default: break
+        }
+        return message
     }
 
     func onFrame(from: Int, to: Int, connection: UInt64, _ bytes: ByteBuffer) throws(Violation) {

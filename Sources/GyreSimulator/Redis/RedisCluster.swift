@@ -25,6 +25,7 @@ package final class RedisCluster {
             options: try SimulationOptions(seed: seed, nodes: nodes, faults: []), plan: plan, keys: [],
             bucketRandom: SeededRandom(seed: seed))
         self.world.told = Told()
+        self.world.redis.sealingRule = SealingRule()
         try self.world.boot()
         self.splitWork(false)
         // A node grants no locks until those of an earlier life have run out.
@@ -39,6 +40,12 @@ package final class RedisCluster {
     /// Lets the nodes that run end a turn of 1 ms wherever they can, or nowhere.
     package func splitWork(_ splits: Bool = true) {
         for node in self.world.nodes { node.life?.redis?.turnOdds = splits ? 1 : 0 }
+    }
+
+    /// Makes lists long from so many bytes on.
+    package func sealLists(from long: Int, every segment: Int) {
+        (self.world.redis.sealingRule.longBytes, self.world.redis.sealingRule.segmentBytes) = (long, segment)
+        for node in self.world.nodes { node.life?.redis?.service.executor.sealingRule = self.world.redis.sealingRule }
     }
 
     /// A new client of a node that runs.

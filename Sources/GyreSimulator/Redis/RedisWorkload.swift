@@ -46,6 +46,10 @@ struct RedisHistory {
     var committed: [Committed] = []
     var bank = Bank()
     var stream = StreamHistory()
+    /// By the tag of a lock, for a planted bug.
+    var earlyReads: [UInt64: [Siblings]] = [:]
+    var backlog = BacklogHistory()
+    var sealingRule = BacklogHistory.rule
 
     static func name(_ key: String) -> ObjectName? {
         try? ObjectName(bucket: ByteBuffer(string: "redis"), key: ByteBuffer(string: key))
@@ -71,6 +75,7 @@ extension SimWorld {
             guard let host = machine.life?.redis else { continue }
             if self.options.plantedBug?.isOfBank ?? self.redis.random.chance(1, in: 2) { self.useBank(at: host) }
             if key % 4 == 0 { self.useStream(at: host) }
+            if key % 4 == 1 { self.useBacklog(at: host) }
             switch kind {
             case 0..<3: self.increment(RedisHistory.counters[key % 3], at: host)
             case 3..<5: self.transact(on: [key % 3, (key % 3 + 1 + key / 15) % 3], at: host)
@@ -207,7 +212,8 @@ extension SimWorld {
 extension PlantedBug {
     /// Whether it shows only where there are Redis clients.
     var isOfRedis: Bool {
-        [.countByValue, .countOnOwnRecord, .gatherByValue, .watchWithoutLocks].contains(self) || self.isOfBank
+        [.countByValue, .countOnOwnRecord, .gatherByValue, .watchWithoutLocks, .headBeforeSegment].contains(self)
+            || self.isOfBank
     }
 
     /// Whether it breaks the atomic commit.

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreData
 import GyreMembership
 import GyreMessages
@@ -33,6 +34,7 @@ final class SimRedisHost: RedisHost {
         (self.world, self.machine, self.life) = (world, machine, machine.lives)
         self.random = machine.randomRoot.split("redis", index: machine.lives)
         self.turns = machine.randomRoot.split("turns", index: machine.lives)
+        self.service.executor.sealingRule = world.redis.sealingRule
     }
 
     /// Has `body` done later, unless this life is over by then.
@@ -68,6 +70,12 @@ final class SimRedisHost: RedisHost {
         // Where disks are lost, only a write that all owners have must stay: as in a bucket that asks for all.
         let asksAll = self.world.plan.faults.contains(.disk) || self.world.plan.faults.contains(.membership)
         switch request {
+        case .write(.put(let put))
+        where self.world.options.plantedBug == .headBeforeSegment && put.name.bucket == SegmentID.bucket:
+            self.later(.milliseconds(300)) {
+                self.feed(.client(ReplyAddress(connection: Self.connection, request: 0), .put(put), timeout: timeout))
+            }
+            return then(.stored(context: VersionVector(), acks: 0, needed: 0))
         case .write(.put(var put)) where asksAll:
             (put.writes, put.primaryWrites) = (.all, .matching)
             request = .put(put)
@@ -101,6 +109,16 @@ final class SimRedisHost: RedisHost {
 
     var diskFormat: FormatVersion { self.machine.diskFormat }
     func mergesByRules(_ name: ObjectName) -> Bool { self.machine.life?.node.mergesByRules(in: name.bucket) ?? false }
+
+    func mayHaveKeys(in bucket: ByteBuffer) -> Bool { self.machine.life?.node.mayHaveKeys(in: bucket) ?? false }
+    func isFirstOwner(of name: ObjectName) -> Bool { self.machine.life?.node.isFirstOwner(of: name) ?? false }
+    func safeWrites(like name: ObjectName) -> QuorumSize { self.machine.life?.node.safeWrites(like: name) ?? .all }
+
+    func doAside<Result: Sendable>(_ work: @escaping @Sendable () -> Result, then: @escaping (Result) -> Void) {
+        self.later(.milliseconds(5)) { then(work()) }
+    }
+
+    func freeAside(_ value: some Sendable) {}
 
     func count(_ shortfall: TransactionShortfall) { self.feed(.shortfall(shortfall)) }
     func release(_ lock: RequestID) { self.feed(.release(lock)) }

@@ -131,7 +131,8 @@ final class SimWorld {
         plan.opensEarly = earlyRandom.chance(1, in: 4) && plan.faults.contains(.crash) && options.plantedBug == nil
         if plan.opensEarly, earlyRandom.chance(1, in: 2) { plan.startSpread = .seconds(4) }
         var raceRandom = root.split("races")
-        plan.races = raceRandom.chance(1, in: 3) && options.plantedBug == nil
+        plan.races =
+            raceRandom.chance(1, in: 3) && options.plantedBug == nil || options.plantedBug == .digestBeforeGrant
         var redisRandom = root.split("redis")
         plan.speaksRedis =
             redisRandom.chance(2, in: 5) && options.plantedBug == nil || options.plantedBug?.isOfRedis ?? false

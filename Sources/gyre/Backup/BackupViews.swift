@@ -1,6 +1,7 @@
 import ArgumentParser
 import GyreBackup
 import GyreBase
+import GyreCausality
 import GyreClient
 import GyreReports
 import NIOCore
@@ -92,6 +93,9 @@ struct BackupViews {
         selection.bucket = try backup.bucket(of: selection)
         let began = backup.receipt.beganMilliseconds
         try backup.forEach(selection) { name, shown in
+            guard shown.versions.segments.isEmpty else {
+                throw CommandFailure(.usage, "the list is too long to be shown; 'gyre restore --key' brings it back")
+            }
             try ValuePrinter(bucket: String(buffer: name.bucket), key: key, now: began, json: self.json, raw: raw)
                 .print(GetResult(shown: shown, of: name), StoredCollection(shown: shown, at: began))
         }

@@ -66,6 +66,9 @@ extension RedisDatabases {
     func rows(of names: [ObjectName], _ body: (Int, [TableRow], VersionVector, UInt64) throws -> Void) async throws {
         try await self.read(names: names) { place, response, time in
             let (key, now) = (names[place].key, time.milliseconds)
+            guard response != .failed(.longList) else {
+                throw InputError("the list '\(KeyText(key).word)' is too long for a row; an RDB file holds it")
+            }
             if case .notFound(let context) = response { return try body(place, [], context, now) }
             guard case .found(let record) = response, let siblings = try? Siblings(encoded: record),
                 let rows = try? TableRow.rows(of: key, siblings, at: now)

@@ -22,7 +22,7 @@ final class KeyCopier {
     }
 
     /// Batches that are under way while the next is read.
-    private static let batchesMax = 4
+    private static let batchesMax = 2
 
     var rule = ImportRule()
     /// Databases that had no keys. What is put there supersedes nothing and loses to a client's write, so the next pass need not read first.
@@ -117,6 +117,7 @@ final class KeyCopier {
         async throws -> [Item]
     {
         var (items, requests) = (batch, [ClientRequest]())
+        var long: [(item: Item, list: Collection, context: VersionVector)] = []
         func judge(_ place: Int, _ found: RedisDatabases.Found) throws {
             let (item, now) = (items[place], found.time)
             let wanted = Fingerprint(item.value, expiry: item.expiry, at: now)
@@ -129,6 +130,9 @@ final class KeyCopier {
                 items[place].outcome = wanted == nil ? .deleted : .written
                 guard writes else { return }
                 items[place].copied = wanted
+                if wanted != nil, case .collection(let list) = item.value, SealingRule().isDue(list) {
+                    return long.append((item, list, found.context))
+                }
                 requests.append(
                     try cluster.write(
                         item.key, wanted == nil ? nil : item.value, expiry: item.expiry, over: found.context))
@@ -143,11 +147,17 @@ final class KeyCopier {
         } else {
             try await cluster.read(items.map(\.key), judge)
         }
+        // In the order of the store, neighbours take the same way through LevelDB's memory table.
+        let tokens = requests.map { $0.name?.token.rawValue ?? 0 }
+        requests = tokens.indices.sorted { tokens[$0] < tokens[$1] }.map { requests[$0] }
         do { _ = try await cluster.call(requests) } catch let error as GyreError
             where isBlind && error.name == "tooLarge"
         {
             // A deleted or expired key has left a record, and siblings have a lower limit than one collection. A write that has read replaces it.
             return try await Self.settle(batch, in: cluster, by: rule, isBlind: false, writes: writes)
+        }
+        for (item, list, context) in long {
+            try await cluster.store(long: list, item.key, expiry: item.expiry, over: context)
         }
         return items
     }

@@ -11,7 +11,7 @@ protocol KeySource {
 
 /// What one batch of an import has at most, but for its last value.
 enum BatchLimit {
-    static let (keys, bytes) = (512, 4 << 20)
+    static let (keys, bytes) = (2_048, 4 << 20)
 }
 
 /// An open RDB file, which stays the same when a server saves a new one under its name. One owner.
@@ -23,6 +23,8 @@ final class RDBFile: KeySource {
     private let name: String
     /// How many bytes were written.
     private(set) var length = 0
+    /// Off where changes are followed, which come by `DUMP`.
+    var takesLongLists = true
 
     private init(_ descriptor: Int32, name: String) throws(InputError) {
         guard descriptor >= 0 else { throw Self.failure("open", name) }
@@ -90,7 +92,7 @@ final class RDBFile: KeySource {
         var (offset, libraries, libraryBytes) = (0, [ByteBuffer](), 0)
         var (batch, bytes) = ([SourceEntry](), 0)
         do {
-            var reader = try RDBFileReader {
+            var reader = try RDBFileReader(takesLongLists: self.takesLongLists) {
                 let piece = try self.piece(at: offset)
                 offset += piece.readableBytes
                 return piece

@@ -50,9 +50,9 @@ final class RedisDatabases: Sendable {
     }
 
     /// Whole values replace each other only where all nodes merge them by the same rules.
-    func checkNodes() async throws {
+    func checkNodes(for format: FormatVersion = .streams) async throws {
         guard case .status(let status) = try await self.call([.admin(.status)])[0] else { return }
-        if let late = status.members.map(\.record).first(where: { $0.state != .removed && $0.format < .streams }) {
+        if let late = status.members.map(\.record).first(where: { $0.state != .removed && $0.format < format }) {
             throw CommandFailure(.usage, "\(late.name) runs an older program; upgrade all nodes before an import")
         }
     }
@@ -86,14 +86,22 @@ final class RedisDatabases: Sendable {
         } while cursor != nil
     }
 
-    /// Hands over each key in turn, with its place. Sizes are not known ahead, so it asks for more at once the smaller they turn out.
+    /// Hands over each key with its place. Sizes are not known ahead, so it asks for more at once the smaller they turn out.
     func read(_ keys: [SourceKey], _ body: (Int, Found) throws -> Void) async throws {
         let names = try keys.map(Self.name)
+        var long: [Int] = []
         try await self.read(names: names) { place, response, now in
-            guard let found = try? self.found(response, names[place], at: now) else {
+            guard response != .failed(.longList) else { return long.append(place) }
+            guard let found = try? self.found(KeyState(response, names[place], at: now)) else {
                 throw CommandFailure(.inputOutput, "the record of \(keys[place].text) is damaged")
             }
             try body(place, found)
+        }
+        for place in long {
+            let key = try await Self.patiently {
+                try await self.client.whole(names[place], at: WallTime(milliseconds: self.now))
+            }
+            try body(place, self.found(key))
         }
     }
 
@@ -113,9 +121,8 @@ final class RedisDatabases: Sendable {
         }
     }
 
-    private func found(_ response: ClientResponse, _ name: ObjectName, at now: WallTime) throws -> Found {
-        var key = try KeyState(response, name, at: now)
-        return Found(
+    private func found(_ key: consuming KeyState) throws -> Found {
+        Found(
             time: key.now, value: try RedisValue(&key), expiry: key.expiry, context: key.context,
             isOwn: key.date == self.date)
     }
@@ -129,7 +136,23 @@ final class RedisDatabases: Sendable {
         return self.put(name, value, expiry: expiry, over: context)
     }
 
-    /// The same in any bucket. One that keeps siblings knows no intents.
+    /// Stores a list that no record holds.
+    func store(long list: Collection, _ key: SourceKey, expiry: UInt64?, over context: VersionVector) async throws {
+        try await self.checkNodes(for: .segments)
+        let name = try Self.name(key)
+        var sealing = Sealing(list)
+        try await self.client.store(list: name, families: [name.token.rawValue], at: self.now) {
+            while case let id = SegmentID(family: name.token.rawValue, number: .random(in: 0 ... .max)),
+                let value = sealing.next(as: id)
+            {
+                _ = try await self.call([id.put(value, self.ids.next(), writes: .quorum)])
+            }
+        } head: {
+            _ = try await self.call([self.put(name, .collection(sealing.head), expiry: expiry, over: context)])
+        }
+    }
+
+    /// As `write`, in any bucket. One that keeps siblings knows no intents.
     func put(
         _ name: ObjectName, _ value: RedisValue, _ metadata: VersionMetadata = .none, expiry: UInt64?,
         over context: VersionVector, keepsSiblings: Bool = false
@@ -157,7 +180,9 @@ final class RedisDatabases: Sendable {
         var responses = [ClientResponse?](repeating: nil, count: requests.count)
         try await Self.patiently {
             let open = responses.indices.filter { responses[$0] == nil }
-            let results = await self.client.call(all: open.map { requests[$0] }, timeout: Self.patience)
+            let results = await self.client.call(all: open.map { requests[$0] }, timeout: Self.patience).map { result in
+                result.flatMapError { $0.isLongList ? .success(.failed(.longList)) : result }
+            }
             for (place, result) in zip(open, results) { responses[place] = try? result.get() }
             for case .failure(let error) in results where error.mayHaveHappened {
                 self.hasStrayWrite.store(true, ordering: .relaxed)

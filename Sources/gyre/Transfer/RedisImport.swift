@@ -92,6 +92,7 @@ final class RedisImport {
             return server
         }
         if self.command.redis.follow {
+            file.takesLongLists = false
             (self.replica, self.listener) = (replica, Task { await replica.listen(on: connection) })
         }
         return file

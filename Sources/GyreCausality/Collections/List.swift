@@ -1,0 +1,180 @@
+package import NIOCore
+
+/// What a member of a list is.
+package enum ListPart: Sendable {
+    case element(ByteBuffer)
+    case segment(Segment)
+
+    fileprivate var length: Int { if case .segment(let segment) = self { segment.length } else { 1 } }
+
+    /// Its elements; nil where its segment is not among these, or damaged.
+    package func elements(in segments: [SegmentID: ByteBuffer]) -> [ByteBuffer]? {
+        switch self {
+        case .element(let element): [element]
+        case .segment(let segment): segments[segment.id].flatMap(segment.elements)
+        }
+    }
+}
+
+/// Lists. A long one has more elements than members, so an *index* counts elements and a *rank* members.
+extension Collection {
+    /// The distance of two elements that were pushed one after the other: as many fit in between.
+    package static let placeStep: Int64 = 1 << 20
+
+    /// The key of an element at a place. Keys have the order of places; the mark, which is made by chance, keeps two elements apart that two
+    /// sides have put at the same one.
+    package static func placeKey(_ place: Int64, mark: UInt64) -> ByteBuffer {
+        var key = ByteBufferAllocator().buffer(capacity: 16)
+        key.writeInteger(UInt64(bitPattern: place) ^ 1 << 63)
+        key.writeInteger(mark)
+        return key
+    }
+
+    /// The place that a key stands for.
+    package static func place(_ key: ByteBuffer) -> Int64 {
+        let bits = key.getInteger(at: key.readerIndex, as: UInt64.self) ?? 0
+        return Int64(bitPattern: bits ^ 1 << 63)
+    }
+
+    /// Adds elements one after the other at an end, each with a `mark`.
+    package mutating func push(_ values: [ByteBuffer], isFront: Bool, mark: () -> UInt64) {
+        let step = isFront ? -Self.placeStep : Self.placeStep
+        var place = self.isEmpty ? -step : Self.place(self[isFront ? 0 : self.count(at: 0) - 1].key)
+        for value in values {
+            place &+= step
+            self.put(Self.placeKey(place, mark: mark()), value)
+        }
+    }
+
+    // MARK: - Looking
+
+    /// What a list may have in all, as `bytes` counts, and how often it may name a segment.
+    package static let (listBytesMax, segmentsMax) = (2 << 30, 1 << 15)
+
+    /// Whether some of its elements lie in segments.
+    package var isLong: Bool { self.sums.count > 0 }
+    /// How many members it has, where a segment counts for its elements.
+    package var length: Int { self.count(at: 0) - self.sums.count + self.sums.length }
+
+    /// In their order.
+    package var segments: [Segment] {
+        var all: [Segment] = []
+        if self.isLong { self.members.visit { if let segment = $0.pointee.segment { all.append(segment) } } }
+        return all
+    }
+
+    /// The member of that rank.
+    package func part(at rank: Int) -> ListPart {
+        let (key, value) = self[rank]
+        return Segment(key: key, value: value).map(ListPart.segment) ?? .element(value)
+    }
+
+    /// The member that has an index, and the index of its first element. It is looked for from the nearer end.
+    private func locate(_ index: Int) -> (rank: Int, start: Int) {
+        guard self.isLong else { return (index, index) }
+        var (rank, start) = index < self.length / 2 ? (0, 0) : (self.count(at: 0), self.length)
+        guard rank > 0 else {
+            while case let end = start + self.part(at: rank).length, end <= index { (rank, start) = (rank + 1, end) }
+            return (rank, start)
+        }
+        while start > index { (rank, start) = (rank - 1, start - self.part(at: rank - 1).length) }
+        return (rank, start)
+    }
+
+    /// The members with the elements of ascending indices; a segment has only these left.
+    package func parts(_ indices: [Range<Int>]) -> [(rank: Int, part: ListPart)] {
+        var (rest, found) = (indices.filter { !$0.isEmpty }[...], [(rank: Int, part: ListPart)]())
+        guard var (rank, start) = rest.first.map({ self.locate($0.lowerBound) }) else { return [] }
+        while !rest.isEmpty {
+            let part = self.part(at: rank)
+            let own = rest.take(within: start..<start + part.length)
+            if case .segment(let segment) = part, !own.isEmpty {
+                found.append((rank, .segment(segment.narrowed(to: own))))
+            } else if !own.isEmpty {
+                found.append((rank, part))
+            }
+            (rank, start) = (rank + 1, start + part.length)
+        }
+        return found
+    }
+
+    /// A new list with all elements as members; nil where a segment is missing or damaged.
+    package func expanded(from segments: [SegmentID: ByteBuffer]) -> Collection? {
+        var all = Collection(.list)
+        for rank in 0..<self.count(at: 0) {
+            guard let elements = self.part(at: rank).elements(in: segments) else { return nil }
+            all.push(elements, isFront: false) { 0 }
+        }
+        return all
+    }
+
+    // MARK: - Changing
+
+    /// Removes the elements of ascending indices.
+    package mutating func remove(_ indices: [Range<Int>]) {
+        guard self.isLong else {
+            for key in indices.joined().map({ self[$0].key }) { self.remove(key, at: 0) }
+            return
+        }
+        for (member, part) in self.parts(indices).map({ (self.member(at: $0.rank), $0.part) }) {
+            var rest: Member?
+            if case .segment(let gone) = part { rest = member.keeping(RangeSet(0..<gone.count).subtracting(gone.left)) }
+            _ = self.change(member.key, from: member, to: rest)
+        }
+    }
+
+    /// Gives an element another value.
+    package mutating func set(_ value: ByteBuffer, at index: Int, mark: () -> UInt64) {
+        let rank = self.locate(index).rank
+        if case .element = self.part(at: rank) { return self.replace(at: rank, with: value) }
+        self.remove([index..<index + 1])
+        self.settle()
+        self.insert(value, at: index, mark: mark)
+    }
+
+    /// Adds an element that gets that index.
+    package mutating func insert(_ value: ByteBuffer, at index: Int, mark: () -> UInt64) {
+        var (rank, start) = self.locate(index)
+        var new = [ListPart.element(value)]
+        if start < index {
+            let behind = [index..<start + self.part(at: rank).length]
+            new += self.parts(behind).map(\.part)
+            self.remove(behind)
+            rank += 1
+        }
+        let (count, gaps) = (self.count(at: 0), Int64(new.count + 1))
+        let low = rank > 0 ? Self.place(self[rank - 1].key) : nil
+        let high = rank < count ? Self.place(self[rank].key) : nil
+        var place = low ?? (high ?? 0) &- Self.placeStep * gaps
+        var step = high.map { ($0 &- place) / gaps } ?? Self.placeStep
+        if step < 1 {
+            // No room is left in between, so all get new places.
+            new = (0..<rank).map(self.part) + new + (rank..<count).map(self.part)
+            (place, step) = (-Self.placeStep, Self.placeStep)
+            self.removeAll()
+        }
+        for part in new {
+            place &+= step
+            let key = Self.placeKey(place, mark: mark())
+            switch part {
+            case .element(let element): self.put(key, element)
+            case .segment(let segment): self.put(segment.key(at: key), segment.value)
+            }
+        }
+    }
+}
+
+extension [Version] {
+    /// The segments that the lists among them name.
+    package var segments: [SegmentID] {
+        self.flatMap { $0.collectionKind == .list ? Collection($0)?.segments.map(\.id) ?? [] : [] }
+    }
+}
+
+extension VersionMetadata {
+    /// Whether it is that of a list whose whole `value` names a segment. That is always stored as a journal, so readers of other values need not look.
+    package func isOfLongList(_ value: ByteBuffer) -> Bool {
+        !self.isEmpty && Collection.Kind(self) == .list && !self.isAppending
+            && Collection(.list, value, by: nil)?.isLong ?? false
+    }
+}

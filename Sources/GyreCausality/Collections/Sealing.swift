@@ -1,0 +1,59 @@
+package import NIOCore
+
+/// When the elements in a list's own record move into segments. Pure value.
+package struct SealingRule: Sendable {
+    /// From so many bytes on a list is long. Below it, programs that know no segments can read it whole.
+    package var longBytes = Collection.bytesMax
+    /// Then it is sealed whenever so many have come; a segment has up to twice as many.
+    package var segmentBytes = 1 << 20
+
+    /// That of a server.
+    package init() {}
+
+    /// Whether a collection is to be sealed before it is written.
+    package func isDue(_ list: Collection) -> Bool {
+        guard list.isLong else { return list.kind == .list && list.bytes > self.longBytes }
+        return list.bytes - list.sums.headBytes >= self.segmentBytes
+            || list.count(at: 0) - list.sums.count >= Segment.countMax / 2
+    }
+}
+
+/// Moves the elements of a list into segments, one segment at a time. Pure value.
+package struct Sealing: Sendable {
+    private let list: Collection
+    private let members: RankedTree<Collection.Member>
+    private let bytesMax: Int
+    private var place = 0
+    private var sealed: [Collection.Member] = []
+
+    /// One that has not begun.
+    package init(_ list: Collection, by rule: SealingRule = SealingRule()) {
+        (self.list, self.members, self.bytesMax) = (list, list.members, 2 * rule.segmentBytes)
+    }
+
+    /// The value of the next segment, which gets that name; nil at the end.
+    package mutating func next(as id: SegmentID) -> ByteBuffer? {
+        while self.place < self.members.count, self.members[self.place].segment != nil {
+            self.sealed.append(self.members[self.place])
+            self.place += 1
+        }
+        var (elements, bytes) = ([ByteBuffer](), 0)
+        self.members.forEach(self.place..<self.place + Segment.countMax) { member in
+            guard member.segment == nil, elements.isEmpty || bytes + member.bytes <= self.bytesMax else { return false }
+            elements.append(member.value)
+            bytes += member.bytes
+            return true
+        }
+        guard !elements.isEmpty else { return nil }
+        let segment = Segment(id, count: elements.count, bytes: min(bytes, Collection.bytesMax))
+        self.sealed.append(.init(key: segment.key(at: self.members[self.place].key), content: .bytes(segment.value)))
+        self.place += elements.count
+        return Segment.encoded(elements)
+    }
+
+    /// The list once `next` has ended.
+    package var head: Collection {
+        // Keys of a client's own making may lose their order when they are cut to 16 bytes.
+        Collection(.list, members: self.sealed.sorted { $0.precedes($1) }, seen: self.list.seen, dots: self.list.dots)
+    }
+}

@@ -1,0 +1,74 @@
+package import GyreBase
+package import GyreCausality
+package import GyreData
+package import GyreMessages
+import NIOCore
+
+/// Long lists for backups, import and export (docs/internals/long-lists.md).
+extension GyreClient {
+    private static let (segmentTimeout, pinSeconds) = (Duration.seconds(30), 3_600 as UInt64)
+
+    /// The answer to a get as it is stored, which for a long list is its head.
+    package func stored(_ name: ObjectName) async throws(GyreError) -> ClientResponse {
+        var get = GetRequest(name: name, reads: .quorum, primaryReads: .matching)
+        get.journal = .start
+        return try await self.call(.get(get), timeout: Self.segmentTimeout)
+    }
+
+    /// Reads a key, and a long list whole as it was at one moment.
+    package func whole(_ name: ObjectName, at now: WallTime) async throws -> KeyState {
+        var (values, gone) = ([SegmentID: ByteBuffer](), Set<SegmentID>())
+        reading: while true {
+            var key = try KeyState(try await self.stored(name), name, at: now)
+            guard let head = try? key.list(), head.isLong else { return key }
+            for id in head.segments.map(\.id).fromBothEnds where values[id] == nil {
+                var segment = try KeyState(try await self.stored(id.name), id.name, at: now)
+                values[id] = try segment.collection(.hash).segmentBytes
+                guard values[id] == nil else { continue }
+                guard gone.insert(id).inserted, gone.count < 100 else { throw GyreError(Failure.lostSegment) }
+                continue reading
+            }
+            guard let list = head.expanded(from: values) else { throw GyreError(Failure.corrupt) }
+            key.replaceMembers(with: list)
+            return key
+        }
+    }
+
+    /// Lets `segments` store those of a list, and then `head` the list itself, while no node deletes any of these families.
+    package func store(
+        list name: ObjectName, families: Set<UInt64>, at now: UInt64, segments: () async throws -> Void,
+        head: () async throws -> Void
+    ) async throws {
+        let (pin, began) = (ByteBuffer(string: hexadecimal(.random(in: 0 ... .max))), ContinuousClock.now)
+        func change(_ body: (inout Collection) -> Void) async throws {
+            for registry in families.map(SegmentID.registry) {
+                var key = try await self.read(registry, Self.segmentTimeout)
+                try key.change(.hash, body)
+                guard let put = try key.request(self.requests.next(), writes: .quorum, primaryWrites: .matching) else {
+                    continue
+                }
+                _ = try await self.call(put, timeout: Self.segmentTimeout)
+            }
+        }
+        try await change {
+            $0.put(name.registryField)
+            $0.put(pin, ByteBuffer(string: "pin"), until: now + Self.pinSeconds * 1_000)
+        }
+        try await segments()
+        guard .now - began < .seconds(Self.pinSeconds / 2) else {
+            throw GyreError(.timeout, "the segments of a long list took more than half an hour")
+        }
+        try await head()
+        try await change { $0.remove(pin, at: 0) }
+    }
+}
+
+extension GyreError {
+    /// Whether a get was refused because its key is a long list.
+    package var isLongList: Bool { self.message == GyreError(Failure.longList).message }
+}
+
+extension [SegmentID] {
+    /// Those first that consumers reach first.
+    package var fromBothEnds: [SegmentID] { self.indices.map { self[$0 % 2 == 0 ? $0 / 2 : self.count - 1 - $0 / 2] } }
+}

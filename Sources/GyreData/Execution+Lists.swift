@@ -1,0 +1,128 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import NIOCore
+
+/// Long lists: their segments are read for commands, and stored before the commit that names them (docs/internals/long-lists.md).
+extension Execution {
+    private static let restAfterFailure = TimeSpan.seconds(10)
+
+    // MARK: - Reading
+
+    /// Reads the segments that paused work is `missing`, and lets it run again. A failure becomes the reply of the commands that need them.
+    package func readSegments() {
+        self.read(segments: self.transaction.missing.takeAll()) { result in
+            switch result {
+            case .success(let keys): for key in keys { self.transaction.add(key) }
+            case .failure(let failure):
+                guard self.interruption.take() == nil else { return self.retry() }
+                self.transaction.segments.failure = failure
+            }
+            self.resume()
+        }
+    }
+
+    func read(segments names: [ObjectName], then: @escaping (Result<[KeyState], Failure>) -> Void) {
+        self.keepLocksWhilePaused()
+        var (found, failure) = ([KeyState](), Failure?.none)
+        var room = Reservation(in: self.executor.memory)
+        Fanout.run(names.count, bringingValues: true) { place, fanout in
+            self.executor.segments.read(names[place]) { result in
+                switch result {
+                // The first one is granted, so that a full node can still work a queue off.
+                case .success(let key) where found.isEmpty || room.grow(by: key.bytes): found.append(key)
+                case .success: failure = .overloaded
+                case .failure(let error): failure = error
+                }
+                if failure != nil { fanout.stop() }
+                fanout.end(bytes: found.last?.bytes ?? 0)
+            }
+        } finish: {
+            room.bytes = 0
+            self.forwardAt = self.executor.store.instant
+            // Without a lock, the list may have gone on since its head was read.
+            if failure == .lostSegment, self.way == .unlocked, self.attempts < 2 { self.interruption = .again }
+            let result: Result<[KeyState], Failure> = failure.map { .failure($0) } ?? .success(found)
+            // What was at hand comes back at once, and must not nest without end.
+            self.segmentReads += 1
+            if self.segmentReads % 16 == 0 { self.executor.store.goOnLater { then(result) } } else { then(result) }
+        }
+    }
+
+    // MARK: - Sealing
+
+    /// Begins what has to be done for long lists before `commit`; false where nothing has.
+    func preparesLists(then commit: @escaping () -> Void) -> Bool {
+        let (store, rule) = (self.executor.store, self.executor.sealingRule)
+        var lists: [(key: KeyState, list: Collection, seals: Bool)] = []
+        for place in self.transaction.keys.indices where self.transaction.keys[place].kind == .list {
+            let key = self.transaction.keys[place]
+            guard let list = key.changedMembers else { continue }
+            let seals =
+                self.maySeal && rule.isDue(list)
+                && (list.bytes > Collection.bytesMax || store.instant >= self.executor.segments.restsUntil)
+            if seals || list.sums.new > 0 { lists.append((key, list, seals)) }
+        }
+        guard !lists.isEmpty else { return false }
+        if !self.maySeal {
+            self.end(.key(.needsOwners))
+        } else if !lists.allSatisfy({ store.mergesByRules($0.key.name) }) || !store.commitsAtomically(self.names) {
+            self.giveUpSealing()
+        } else if case .atomic = self.way {
+            self.prepare(lists[...], then: commit)
+        } else {
+            self.mode.formUnion([.exclusive, .atomic])
+            self.beginAgain()
+        }
+        return true
+    }
+
+    /// The commands run again, and each fails by itself if the head has no room for it.
+    private func giveUpSealing() {
+        self.maySeal = false
+        self.executor.segments.restsUntil = self.executor.store.instant.advanced(by: Self.restAfterFailure)
+        self.beginAgain()
+    }
+
+    private func prepare(
+        _ lists: ArraySlice<(key: KeyState, list: Collection, seals: Bool)>, then: @escaping () -> Void
+    ) {
+        guard let (key, list, seals) = lists.first else { return then() }
+        let (name, named) = (key.name, Set(list.segments.map(\.id.family)))
+        // A head stays in the registry of a family for as long as it names one of that.
+        var families = list.sums.new > 0 ? named.sorted() : []
+        if seals, !named.contains(name.token.rawValue) { families.append(name.token.rawValue) }
+        var areRegistered = true
+        Fanout.run(families.count) { place, fanout in
+            self.executor.change(SegmentID.registry(of: families[place])) { registry in
+                _ = try registry.change(.hash) { $0.put(name.registryField) }
+                return true
+            } then: {
+                if !$0 { areRegistered = false }
+                fanout.end()
+            }
+        } finish: {
+            guard areRegistered else { return self.giveUpSealing() }
+            guard seals else { return self.prepare(lists.dropFirst(), then: then) }
+            self.executor.cache.discard(list)
+            self.seal(name, Sealing(list, by: self.executor.sealingRule)) {
+                self.prepare(lists.dropFirst(), then: then)
+            }
+        }
+    }
+
+    private func seal(_ name: ObjectName, _ sealing: consuming Sealing, then: @escaping () -> Void) {
+        var sealing = sealing
+        let id = SegmentID(family: name.token.rawValue, number: self.executor.random.next())
+        guard let value = sealing.next(as: id) else {
+            self.transaction.bind([name])
+            self.transaction.key.replaceMembers(with: sealing.head)
+            return then()
+        }
+        let put = id.put(value, self.executor.nextID(), writes: self.executor.store.safeWrites(like: name))
+        self.executor.segments.ask(put) { response in
+            self.forwardAt = self.executor.store.instant
+            if case .stored = response { self.seal(name, sealing, then: then) } else { self.giveUpSealing() }
+        }
+    }
+}

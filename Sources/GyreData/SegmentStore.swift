@@ -1,0 +1,109 @@
+package import GyreBase
+package import GyreCausality
+package import GyreMessages
+package import NIOCore
+
+/// Reads and writes the segments of long lists for the executor. They never change, so those that were read last stay here.
+final class SegmentStore {
+    private static let idleMost = TimeSpan.seconds(10)
+
+    private unowned let store: any Store
+    private let timeout: TimeSpan
+    private let bytesMax: Int
+    private var known: [ObjectName: (key: KeyState, usedAt: Instant)] = [:]
+    private var reservation: Reservation
+    /// After a failure, lists that still have room are not sealed until then.
+    var restsUntil = Instant.start
+
+    init(_ store: any Store, _ memory: any Memory, timeout: TimeSpan) {
+        (self.store, self.timeout, self.bytesMax) = (store, timeout, min(64 << 20, memory.most / 8))
+        self.reservation = Reservation(in: memory)
+    }
+
+    func ask(_ request: ClientRequest, then: @escaping (ClientResponse) -> Void) {
+        self.store.ask(request, timeout: self.timeout, then: then)
+    }
+
+    /// Any copy will do, so one replica is asked first. `Failure.lostSegment` where most owners have none.
+    func read(_ name: ObjectName, reads: QuorumSize = .one, then: @escaping (Result<KeyState, Failure>) -> Void) {
+        if let key = self.known[name]?.key {
+            self.known[name]?.usedAt = self.store.instant
+            return then(.success(key))
+        }
+        self.ask(.get(GetRequest(name: name, reads: reads, primaryReads: .matching))) { response in
+            if var key = try? KeyState(response, name, at: self.store.clusterTime), key.exists {
+                key.isSegment = true
+                self.keep(key)
+                return then(.success(key))
+            }
+            if reads == .one { return self.read(name, reads: .quorum, then: then) }
+            if case .failed(let failure) = response { then(.failure(failure)) } else { then(.failure(.lostSegment)) }
+        }
+    }
+
+    func forgetIdle(at now: Instant) {
+        for (name, one) in self.known where now.since(one.usedAt) > Self.idleMost { self.forget(name) }
+    }
+
+    private func keep(_ key: KeyState) {
+        self.forget(key.name)
+        // Segments of single elements could be very many.
+        while self.reservation.bytes + key.bytes > self.bytesMax || self.known.count >= 256,
+            let oldest = self.known.min(by: { ($0.value.usedAt, $0.key) < ($1.value.usedAt, $1.key) })
+        { self.forget(oldest.key) }
+        self.known[key.name] = (key, self.store.instant)
+        self.reservation.bytes += key.bytes
+    }
+
+    private func forget(_ name: ObjectName) {
+        self.reservation.bytes -= self.known.removeValue(forKey: name)?.key.bytes ?? 0
+    }
+}
+
+extension Failure {
+    /// A list names a segment that its owners do not have.
+    package static let lostSegment = Failure.badRequest(
+        "a segment of this list is missing; run 'gyre repair' or restore a backup, or drop its elements with LTRIM")
+}
+
+extension SegmentID {
+    /// The request that stores it on so many owners.
+    package func put(_ value: ByteBuffer, _ id: RequestID, writes: QuorumSize) -> ClientRequest {
+        .put(
+            PutRequest(
+                id: id, name: self.name, seen: .overwrite, value: Collection(segmentBytes: value).encoded,
+                metadata: Collection.Kind.hash.metadata, timeToLiveMilliseconds: PutRequest.forever,
+                writes: writes, primaryWrites: .matching))
+    }
+}
+
+extension ObjectName {
+    /// What stands for a list in a registry.
+    package var registryField: ByteBuffer {
+        var writer = ByteWriter()
+        self.encode(into: &writer)
+        return writer.finish()
+    }
+}
+
+extension Executor {
+    /// Changes one key in a transaction; `then` is told whether that has committed.
+    func change(_ name: ObjectName, _ body: @escaping (inout KeyState) throws -> Bool, then: @escaping (Bool) -> Void) {
+        self.run(KeyWork(name, body, then), on: [name], [.exclusive, .atomic, .alone])
+    }
+
+    private final class KeyWork: Work {
+        let (name, body, then): (ObjectName, (inout KeyState) throws -> Bool, (Bool) -> Void)
+
+        init(_ name: ObjectName, _ body: @escaping (inout KeyState) throws -> Bool, _ then: @escaping (Bool) -> Void) {
+            (self.name, self.body, self.then) = (name, body, then)
+        }
+
+        func apply(to transaction: inout Transaction) -> Progress {
+            transaction.bind([self.name])
+            return (try? self.body(&transaction.key)) == true ? .done : .abandoned
+        }
+
+        func finish(_ error: ExecutionError?) { self.then(error == nil) }
+    }
+}

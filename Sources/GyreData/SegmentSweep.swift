@@ -1,0 +1,166 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import NIOCore
+
+/// Deletes the segments that no list names any more; docs/internals/long-lists.md has the proof. Whatever fails waits for the next sweep.
+final class SegmentSweep {
+    private static let interval = TimeSpan.seconds(10)
+
+    /// What one sweep leaves to the next.
+    private struct Notes {
+        var unnamed: Set<SegmentID> = []
+        /// The keys that had no TTL, each with its context then.
+        var lasting: [ObjectName: VersionVector] = [:]
+    }
+
+    /// The sweep of one family.
+    private final class Family {
+        let number: UInt64
+        var registry: KeyState?
+        var holders: [ObjectName] = []
+        /// The holders that name a segment of it.
+        var busy: Set<ObjectName> = []
+        var unnamed: Set<SegmentID> = []
+        var due: [(id: SegmentID, context: VersionVector)] = []
+
+        init(_ number: UInt64) { self.number = number }
+    }
+
+    private unowned let executor: Executor
+    private var dueAt = Instant.start
+    private var (last, notes) = (Notes(), Notes())
+    private var families: [UInt64: Family] = [:]
+
+    init(_ executor: Executor) { self.executor = executor }
+
+    func onTick(at now: Instant) {
+        guard now >= self.dueAt else { return }
+        (self.last, self.notes, self.dueAt) = (self.notes, Notes(), .distantFuture)
+        let store = self.executor.store
+        if store.diskFormat >= .segments, store.mayHaveKeys(in: SegmentID.bucket) {
+            self.list(from: .start)
+        } else {
+            self.next()
+        }
+    }
+
+    private func list(from: ListPosition) {
+        self.executor.segments.ask(.list(ListRequest(bucket: SegmentID.bucket, from: from))) { response in
+            guard case .listed(let page) = response else { return self.next() }
+            for key in page.names {
+                let id = SegmentID(key: key)
+                guard let number = id?.family ?? UInt64(String(buffer: key), radix: 16),
+                    self.executor.store.isFirstOwner(of: SegmentID.registry(of: number))
+                else { continue }
+                if self.families[number] == nil { self.families[number] = Family(number) }
+                if let id { self.families[number]?.unnamed.insert(id) }
+            }
+            if let next = page.next { self.list(from: next) } else { self.next() }
+        }
+    }
+
+    private func next() {
+        guard let number = self.families.keys.min(), let family = self.families.removeValue(forKey: number) else {
+            self.dueAt = self.executor.store.instant.advanced(by: Self.interval)
+            return
+        }
+        self.read(SegmentID.registry(of: number)) { key in
+            guard var key, key.exists, let fields = try? key.collection(.hash) else { return self.next() }
+            family.registry = key
+            fields.forEach(at: key.now) { field, pin in
+                var reader = ByteReader(field)
+                if pin.readableBytes == 0, let name = try? ObjectName(decoding: &reader) { family.holders.append(name) }
+                return true
+            }
+            if family.holders.count == fields.count(at: key.now) { self.look(at: family) } else { self.next() }
+        }
+    }
+
+    private func look(at family: Family) {
+        self.each(family.holders) { name, done in
+            self.read(name) { done($0.map { self.note($0, in: family) } ?? false) }
+        } then: {
+            self.notes.unnamed.formUnion(family.unnamed)
+            // A restore may store one anew, which a delete with this context leaves alone.
+            self.each(family.unnamed.intersection(self.last.unnamed).sorted { $0.name < $1.name }) { id, done in
+                self.read(id.name, headOnly: true) { key in
+                    if let key { family.due.append((id, key.context)) }
+                    done(true)
+                }
+            } then: {
+                let hasIdle = family.unnamed.isEmpty && family.busy.count < family.holders.count
+                if hasIdle || !family.due.isEmpty { self.prove(family) } else { self.next() }
+            }
+        }
+    }
+
+    private func prove(_ family: Family) {
+        self.each(family.holders) { name, done in
+            self.executor.change(
+                name,
+                { key in
+                    key.touch()
+                    return self.note(key, in: family)
+                }, then: done)
+        } then: {
+            self.executor.change(SegmentID.registry(of: family.number)) { registry in
+                guard registry.version == family.registry?.version else { return false }
+                for name in family.holders where family.unnamed.isEmpty && !family.busy.contains(name) {
+                    _ = try registry.change(.hash) { $0.remove(name.registryField, at: 0) }
+                }
+                return true
+            } then: {
+                if $0 { self.delete(family) } else { self.next() }
+            }
+        }
+    }
+
+    private func delete(_ family: Family) {
+        self.each(family.due.filter { family.unnamed.contains($0.id) }) { segment, done in
+            let delete = DeleteRequest(id: self.executor.nextID(), name: segment.id.name, seen: .given(segment.context))
+            self.executor.segments.ask(.delete(delete)) { _ in done(true) }
+        } then: {
+            self.next()
+        }
+    }
+
+    /// Takes note of what a holder names; false where that is not known, or may still come back.
+    private func note(_ key: KeyState, in family: Family) -> Bool {
+        var key = key
+        let before = self.last.lasting[key.name]
+        if key.expiry == nil { self.notes.lasting[key.name] = key.exists ? key.context : before ?? key.context }
+        guard key.context != VersionVector() else { return true }
+        guard self.executor.store.mergesByRules(key.name), key.exists || before ?? key.context != key.context else {
+            return false
+        }
+        guard key.kind == .list else { return true }
+        guard let list = try? key.list() else { return false }
+        for segment in list.segments where segment.id.family == family.number {
+            family.unnamed.remove(segment.id)
+            family.busy.insert(key.name)
+        }
+        return true
+    }
+
+    private func read(_ name: ObjectName, headOnly: Bool = false, then: @escaping (KeyState?) -> Void) {
+        self.executor.cache.read(GetRequest(name: name, reads: .quorum, primaryReads: .matching, headOnly: headOnly)) {
+            then(try? $0.get())
+        }
+    }
+
+    /// Goes on to the next family unless all succeed.
+    private func each<Item>(
+        _ items: [Item], _ body: @escaping (Item, @escaping (Bool) -> Void) -> Void, then: @escaping () -> Void
+    ) {
+        var areDone = true
+        Fanout.run(items.count) { place, fanout in
+            body(items[place]) {
+                if !$0 { areDone = false }
+                fanout.end()
+            }
+        } finish: {
+            if areDone { then() } else { self.next() }
+        }
+    }
+}
