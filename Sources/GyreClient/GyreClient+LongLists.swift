@@ -15,6 +15,26 @@ extension GyreClient {
         return try await self.call(.get(get), timeout: Self.segmentTimeout)
     }
 
+    /// All long lists with their bytes.
+    package func longLists(timeout: Duration) async throws(GyreError) -> [ObjectName: Int] {
+        var (found, cursor) = ([ObjectName: Int](), String?.none)
+        repeat {
+            let page = try await self.keys(bucket: String(buffer: SegmentID.bucket), cursor: cursor, timeout: timeout)
+            for family in page.names.compactMap({ UInt64(String(buffer: $0), radix: 16) }) {
+                for field in try await self.collection(SegmentID.registry(of: family), timeout: timeout)?.all ?? [] {
+                    guard let name = ObjectName(registryField: field.name, value: field.value),
+                        case .found(let record) = try await self.stored(name),
+                        let list = (try? Siblings(encoded: record))?.versions.first.flatMap({ Collection($0) }),
+                        list.isLong
+                    else { continue }
+                    found[name] = list.bytes + list.sums.bytes
+                }
+            }
+            cursor = page.cursor
+        } while cursor != nil
+        return found
+    }
+
     /// Reads a key, and a long list whole as it was at one moment.
     package func whole(_ name: ObjectName, at now: WallTime) async throws -> KeyState {
         var (values, gone) = ([SegmentID: ByteBuffer](), Set<SegmentID>())

@@ -78,6 +78,13 @@ extension SegmentID {
 }
 
 extension ObjectName {
+    /// The list that a field of a registry stands for; nil for a pin.
+    package init?(registryField field: ByteBuffer, value: ByteBuffer) {
+        guard value.readableBytes == 0 else { return nil }
+        var reader = ByteReader(field)
+        try? self.init(decoding: &reader)
+    }
+
     /// What stands for a list in a registry.
     package var registryField: ByteBuffer {
         var writer = ByteWriter()

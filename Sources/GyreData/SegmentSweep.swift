@@ -69,8 +69,7 @@ final class SegmentSweep {
             guard var key, key.exists, let fields = try? key.collection(.hash) else { return self.next() }
             family.registry = key
             fields.forEach(at: key.now) { field, pin in
-                var reader = ByteReader(field)
-                if pin.readableBytes == 0, let name = try? ObjectName(decoding: &reader) { family.holders.append(name) }
+                if let name = ObjectName(registryField: field, value: pin) { family.holders.append(name) }
                 return true
             }
             if family.holders.count == fields.count(at: key.now) { self.look(at: family) } else { self.next() }

@@ -28,9 +28,13 @@ package struct LargestKeysQuestion: Question {
         package let keys: [Key]
         /// False while a larger one may be missing.
         package let isComplete: Bool
+        /// Whether it may have segments of long lists, which are not among `keys`; nil before 0.9.0.
+        package let hasSegments: Bool?
 
-        /// Joins the two.
-        package init(keys: [Key], isComplete: Bool) { (self.keys, self.isComplete) = (keys, isComplete) }
+        /// Joins the parts.
+        package init(keys: [Key], isComplete: Bool, hasSegments: Bool) {
+            (self.keys, self.isComplete, self.hasSegments) = (keys, isComplete, hasSegments)
+        }
     }
 
     /// The most keys that can be asked for.

@@ -220,5 +220,5 @@ extension ClientResponse {
 extension Failure {
     /// What a get of a long list is answered, unless its reader knows journals. Programs compare its text, which is therefore frozen.
     package static let longList = Failure.badRequest(
-        "the list is too long to be read whole; use LRANGE of a Redis client")
+        "the list has passed 32 MiB and lies in segments; read it with LRANGE of a Redis client")
 }

@@ -1,6 +1,9 @@
+import GyreBase
+import GyreCausality
 package import GyreClient
 package import GyreInquiries
 import GyreMembership
+import NIOCore
 
 /// The keys that take the most room in the whole cluster. Pure value.
 package struct LargestKeys: Sendable {
@@ -22,19 +25,28 @@ package struct LargestKeys: Sendable {
         _ client: GyreClient, count: Int = 10, timeout: Duration
     ) async throws(GyreError) -> LargestKeys {
         let count = max(1, min(count, Self.countMax))
-        var (found, warnings) = ([[[UInt8]]: Key](), [String]())
+        var (found, warnings, hasSegments) = ([[[UInt8]]: Key](), [String](), false)
         for one in try await client.inquire(LargestKeysQuestion(count: count), timeout: timeout) {
             guard case .success(let answer) = one.result else {
                 warnings += [one.silence].compactMap { $0 }
                 continue
             }
             if !answer.isComplete { warnings.append("\(one.member.name) may have larger keys that it has yet to find") }
+            if answer.hasSegments == true { hasSegments = true }
             for key in answer.keys {
                 var known = found[[key.bucket, key.key]] ?? key
                 (known.bytes, known.isNearLimit) = (max(known.bytes, key.bytes), known.isNearLimit || key.isNearLimit)
                 found[[key.bucket, key.key]] = known
             }
         }
+        do throws(GyreError) {
+            for (name, bytes) in hasSegments ? try await client.longLists(timeout: timeout) : [:] {
+                let (bucket, key) = (Array(buffer: name.bucket), Array(buffer: name.key))
+                found[[bucket, key]] = Key(
+                    bucket: bucket, key: key, type: "list", bytes: UInt64(bytes),
+                    isNearLimit: bytes >= Collection.listBytesMax / 100 * LargestKeysQuestion.nearLimitPercent)
+            }
+        } catch { warnings.append("lists above 32 MiB may be missing: \(error.message)") }
         let keys = found.values.sorted {
             $0.bytes != $1.bytes
                 ? $0.bytes > $1.bytes : ($0.bucket + $0.key).lexicographicallyPrecedes($1.bucket + $1.key)

@@ -5,6 +5,7 @@ usage: long_lists.py GYRE JOBS BYTES
 
 import contextlib
 import itertools
+import json
 import signal
 import subprocess
 import sys
@@ -80,6 +81,9 @@ def fill(nodes):
     assert all([one for one in found if one % PRODUCERS == own] == list(range(own, JOBS, PRODUCERS)) for own in range(PRODUCERS))
     assert nodes[0].client().pipeline([["DBSIZE"], ["KEYS", "*"], ["LPOS", "q", job(found[-1])]]) == [1, ["q"], JOBS - 1]
     assert len(segments(nodes[0])) > 16
+    largest = json.loads(gyre(nodes[0], "top", "--json", "--timeout=10s"))["largest"]
+    assert [key["key"] for key in largest] == ["q"], largest
+    assert all(1 < size / JOBS / BYTES < 1.1 for size in (largest[0]["bytes"], nodes[0].client()("MEMORY", "USAGE", "q")))
     return found
 
 

@@ -126,7 +126,12 @@ def other_keys_stay_unless_told(nodes):
 def what_does_not_fit_is_named_before_anything_is_written(nodes):
     ours = emptied(nodes)
     with redis_server(SERVER, "--databases", 20) as theirs:
-        theirs.do("SET fits 1", f"SETRANGE long {8 << 20} x", ["SADD", "wide", *(f"{n:01048576}" for n in range(33))], ["MSET", "", 1, "k" * 4097, 1])
+        theirs.do(
+            "SET fits 1",
+            f"SETRANGE long {8 << 20} x",
+            ["SADD", "wide", *(f"{n:01048576}" for n in range(33))],
+            ["MSET", "", 1, "k" * 4097, 1],
+        )
         others = [
             words for words in ("VADD vector VALUES 2 1 2 a", "ARSET array 0 a 1 2.5 a-long-string") if theirs.knows(words.split()[0])
         ]

@@ -1,4 +1,5 @@
 package import GyreBase
+import GyreCausality
 import GyreMessages
 package import GyreStorage
 import NIOCore
@@ -94,7 +95,9 @@ struct PartitionUsage: Sendable {
                 self.hasOverflowed = true
             }
         }
-        if footprint.bytes >= Footprint.largeBytes, !isOver { self.rank(name, footprint, limits) }
+        if footprint.bytes >= Footprint.largeBytes, !isOver, name.bucket != SegmentID.bucket {
+            self.rank(name, footprint, limits)
+        }
     }
 
     /// Takes back what `add` did, but for `largest`.

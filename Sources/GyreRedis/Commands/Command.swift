@@ -194,8 +194,8 @@ package final class Command: Sendable {
             guard let before, transaction.key.isTooLarge(after: before.key.bytes),
                 !(transaction.maySeal && transaction.key.kind == .list)
             else { return reply }
-            transaction = before
-            return Reply(KeyError.collectionTooLarge)
+            defer { transaction = before }
+            return transaction.key.kind == .list ? .unsealed : Reply(KeyError.collectionTooLarge)
         } catch { return Reply(thrown: error) }
     }
 }

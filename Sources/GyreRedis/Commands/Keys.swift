@@ -36,7 +36,8 @@ enum Keys {
                 throw ReplyError.subcommand(arguments)
             }
             // Key, value, context and date as they lie on the disk of each replica, about.
-            return transaction.key.exists ? .count(transaction.key.bytes + arguments[2].readableBytes + 64) : .null
+            let bytes = transaction.key.bytes + ((try? transaction.key.list())?.sums.bytes ?? 0)
+            return transaction.key.exists ? .count(bytes + arguments[2].readableBytes + 64) : .null
         },
     ]
 

@@ -166,6 +166,11 @@ extension Reply {
     /// That in place of a longer one.
     static let tooLong = Reply.error("TOOLARGE a reply has at most \(Self.bytesMax >> 20) MiB; nothing was changed")
 
+    /// A list is full, since it cannot go on in segments.
+    static let unsealed = Reply.error(
+        "TOOLARGE a list grows by more than \(Collection.bytesMax >> 20) MiB only with conflicts=lww, when all nodes run 0.9.0 and most are up with room on their disks; see gyre status"
+    )
+
     /// What a handler has thrown.
     package init(thrown error: any Error) {
         switch error {
@@ -190,7 +195,10 @@ extension Reply {
             self = .error(
                 "TOOLARGE a list has at most \(Collection.listBytesMax >> 30) GiB in \(Collection.segmentsMax) segments; remove elements, or use another key"
             )
-        case .longList: self = .error("TOOLARGE the list is too long for that; take it in parts with LRANGE or LPOP")
+        case .longList:
+            self = .error(
+                "TOOLARGE the list has passed 32 MiB and lies in segments; take up to 128 MiB at a time with LRANGE or LPOP"
+            )
         case .needsOwners:
             self = .error("UNAVAILABLE a long list needs most owners and conflicts=lww for that; nothing was changed")
         case .corrupt, .deferred: self.init(Failure.corrupt)

@@ -65,7 +65,8 @@ extension NodeShell {
                 type: "\(key.footprint.kind?.typeName ?? "string")", bytes: UInt64(key.footprint.bytes),
                 isNearLimit: self.usage.nearLimit.contains(key.name))
         }
-        return LargestKeysQuestion.Answer(keys: keys, isComplete: found.isComplete)
+        return LargestKeysQuestion.Answer(
+            keys: keys, isComplete: found.isComplete, hasSegments: self.mayHaveKeys(in: SegmentID.bucket))
     }
 }
 

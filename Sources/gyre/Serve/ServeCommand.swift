@@ -213,7 +213,7 @@ struct ServeCommand: AsyncParsableCommand {
         }
         if let bytes = try settings.bytes(self.cache, "cache") {
             guard bytes >= 32 << 20 else {
-                throw CommandFailure(.usage, "cache must be at least 32MiB, not \(bytes) bytes")
+                throw CommandFailure(.usage, "cache must be at least 32MiB")
             }
             guard bytes <= SystemMemory.most else {
                 throw CommandFailure(
