@@ -4,12 +4,13 @@ import argparse
 import contextlib
 import os
 import shutil
+import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from statistics import median
 
-from rig import Node, Rig, until
+from rig import Node, Result, Rig, until
 
 FLAGS = "--replicas=1 --memory=1GiB"
 
@@ -39,11 +40,15 @@ def load(rig: Rig, gyre: str, data: Path, keys: int) -> None:
 
 def read(rig: Rig, gyre: str, stores: dict[int, Path]) -> None:
     nodes = {keys: rig.node(gyre, data, FLAGS) for keys, data in stores.items()}
-    for keys, node in nodes.items():
+    for node in nodes.values():
         settle(node)
-        for table in stores[keys].glob("store/*.ldb"):
-            table.read_bytes()
-    runs = [[rig.load([node.port], "GET k:KEY", 2, keys) for keys, node in nodes.items()] for _ in range(6)]
+
+    def run(keys: int) -> Result:
+        # Some hosts take back pages that nobody has read for a while.
+        subprocess.check_call(["cat", *stores[keys].glob("store/*.ldb")], stdout=subprocess.DEVNULL)
+        return rig.load([nodes[keys].port], "GET k:KEY", 1.5, keys)
+
+    runs = [list(map(run, nodes)) for _ in range(6)]
     for (keys, node), own in zip(nodes.items(), zip(*runs[1:], strict=True), strict=True):
         rate, p99 = median(one.rate for one in own), median(one.p99 for one in own)
         print(f"{keys} keys, GET: {rate:.0f}/s, p99 {p99:.1f} ms, {node.figure('status', 'VmHWM') >> 10} MiB resident", flush=True)
@@ -79,7 +84,7 @@ def jobs(rig: Rig, gyre: str, store: Path, keys: int) -> None:
         second = rig.node(gyre, home / "second", f"{FLAGS} --seed={first.address}")
         until(lambda: first.is_healthy(2) and second.is_healthy(2), 3600)
     with timed("N goes to 2", keys):
-        first.gyre("replicas", 2)
+        first.gyre("replicas", 2, "--yes", "--wait")
         until(lambda: first.is_healthy(2) and second.is_healthy(2), 3600)
     with timed("repair", keys):
         first.gyre("repair", "--wait")

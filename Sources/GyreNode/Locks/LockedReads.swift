@@ -43,8 +43,9 @@ extension Node {
             self.locks.grants.take(LockGrantTable.LockGrant(holder: self.me, tag: tag, until: until), for: name)
         else { return false }
         self.locks[index].owners.swapAt(0, own)
-        // Without fallbacks, these two have every write that W owners have acknowledged.
-        if self.locks[index].needs.all <= 2, !self.locks[index].isLockedByFew,
+        // Without fallbacks, these two have every write that W owners have acknowledged. A sibling that a crash has left on a third owner
+        // must be found for a journal, or each write would have to send it the whole.
+        if self.locks[index].wish.after ?? .start == .start, self.locks[index].needs.all <= 2, !self.locks[index].isLockedByFew,
             self.ring.members.count <= self.quorum.replicas
         {
             self.locks[index].readers = self.locks[index].owners
