@@ -45,7 +45,8 @@ extension Node {
         self.locks[index].owners.swapAt(0, own)
         // Without fallbacks, these two have every write that W owners have acknowledged. A sibling that a crash has left on a third owner
         // must be found for a journal, or each write would have to send it the whole.
-        if self.locks[index].wish.after ?? .start == .start, self.locks[index].needs.all <= 2, !self.locks[index].isLockedByFew,
+        if self.locks[index].wish.after ?? .start == .start, self.locks[index].needs.all <= 2,
+            !self.locks[index].isLockedByFew,
             self.ring.members.count <= self.quorum.replicas
         {
             self.locks[index].readers = self.locks[index].owners

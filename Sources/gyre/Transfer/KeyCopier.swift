@@ -22,7 +22,7 @@ final class KeyCopier {
     }
 
     /// Batches that are under way while the next is read.
-    private static let batchesMax = 2
+    private static let batchesMax = 4
 
     var rule = ImportRule()
     /// Databases that had no keys. What is put there supersedes nothing and loses to a client's write, so the next pass need not read first.
@@ -147,9 +147,6 @@ final class KeyCopier {
         } else {
             try await cluster.read(items.map(\.key), judge)
         }
-        // In the order of the store, neighbours take the same way through LevelDB's memory table.
-        let tokens = requests.map { $0.name?.token.rawValue ?? 0 }
-        requests = tokens.indices.sorted { tokens[$0] < tokens[$1] }.map { requests[$0] }
         do { _ = try await cluster.call(requests) } catch let error as GyreError
             where isBlind && error.name == "tooLarge"
         {

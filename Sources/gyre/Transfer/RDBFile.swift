@@ -11,7 +11,7 @@ protocol KeySource {
 
 /// What one batch of an import has at most, but for its last value.
 enum BatchLimit {
-    static let (keys, bytes) = (2_048, 4 << 20)
+    static let (keys, bytes) = (512, 4 << 20)
 }
 
 /// An open RDB file, which stays the same when a server saves a new one under its name. One owner.
