@@ -41,6 +41,7 @@ def main() -> None:
     parser.add_argument("gyre", nargs="+")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=2)
+    parser.add_argument("--clients", type=int, default=64, help="with few, Valkey waits for a timer")
     parser.add_argument("--only", default=",".join(ROWS))
     parser.add_argument("--slow", action="store_true", help="a sync takes a millisecond")
     options = parser.parse_args()
@@ -53,7 +54,7 @@ def main() -> None:
                 rig.load(ports, "|".join([ROWS[fill].replace("KEY", "NEXT")] * 16) + wait, 60)
         for row in options.only.split(","):
             runs = [
-                [rig.load(ports, ROWS[row] + wait * (row != "GET"), options.seconds).rate for ports, wait in sides]
+                [rig.load(ports, ROWS[row] + wait * (row != "GET"), options.seconds, clients=options.clients).rate for ports, wait in sides]
                 for _ in range(options.rounds)
             ]
             rates = [median(side) for side in zip(*runs, strict=True)]

@@ -127,6 +127,9 @@ cluster: gyre
 # Whether Redis clients may run Lua scripts, on or off.
 # scripts: on
 
+# Whether a write goes to the other owners during the own sync, on or off. For disks whose sync takes a millisecond or more.
+# send-early: off
+
 # How long after their time expired values are taken from the disk.
 # expiry-delay: 2m
 

@@ -13,7 +13,7 @@ import NIOCore
 /// appends; it reads no clock, file or socket itself. Not shared between threads.
 ///
 /// Invariants: an operation in flight is in exactly one table and ends by its deadline; a dot is issued once, and only
-/// below the leased ceiling; a coordinated update leaves for other replicas only once the own disk has it.
+/// below the leased ceiling; a coordinated update leaves for other replicas only once the own disk has it, or has it `staged`.
 package struct Node: ~Copyable {
     /// The settings; only `tune` changes them.
     package internal(set) var options: NodeOptions
@@ -213,6 +213,7 @@ package struct Node: ~Copyable {
         case .shortfall(.notAtomic): self.counters.transactionsNotAtomic += 1
         case .peer(let node, let message): self.onPeer(node, message, random: &random)
         case .storage(let reply): self.onStorage(reply)
+        case .staged(let reply): self.onStaged(reply)
         case .room(let room):
             self.disk.room = room
             let isFull = room.refusesPuts(already: self.disk.isFull)

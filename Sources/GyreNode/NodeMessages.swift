@@ -41,6 +41,8 @@ package enum NodeInput: Sendable {
     case peerDown(NodeID)
     /// The disk answers.
     case storage(StorageReply)
+    /// The disk will answer an update so once it has synced. Only where the next life takes another name for its dots unless this one stops cleanly.
+    case staged(StorageReply)
     /// So much room is left on the disk; wanted about every second.
     case room(DiskRoom)
     /// Time passes; wanted about every `NodeOptions.tickInterval`.
@@ -59,8 +61,8 @@ package enum NodeInput: Sendable {
 ///
 /// Durability order: the node appends an acknowledgement (`reply` with `stored`, `replicated` with `durable`) only while
 /// it handles the `storage` input that reports the write durable, or the peers' reports of the same; and it sends
-/// a coordinated update to other replicas only after its own disk reported it durable, so that no dot is ever known
-/// elsewhere and forgotten here.
+/// a coordinated update to other replicas only after its own disk reported it durable or `staged`, so that no dot is ever known
+/// elsewhere and forgotten under a name that goes on.
 package enum NodeEffect: Sendable {
     /// Answer a client.
     case reply(ReplyAddress, ClientResponse)

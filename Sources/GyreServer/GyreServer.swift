@@ -131,6 +131,7 @@ package final class GyreServer: Sendable {
                     }
                     return unseen.left > 0
                 },
+                onStaged: { replies in inbox.submit { for reply in replies { shell.value?.deliver(.staged(reply)) } } },
                 onReplies: { replies in inbox.submit { shell.value?.onStorage(replies) } },
                 onFailure: { failure in inbox.submit { shell.value?.onStorageFailure(failure) } })
             self.disk = Mutex(Disk(directory: directory, storage: storage))
@@ -248,6 +249,7 @@ extension GyreServer {
             case .interval: .interval
             case .none: .none
             }
+        settings.sendsEarly = options.sendsEarly
         settings.share(cacheBytes: options.cacheBytes)
         settings.hintBytesMax = options.hintBytesMax
         let directory: DataDirectory

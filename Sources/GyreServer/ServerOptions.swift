@@ -47,6 +47,8 @@ package struct ServerOptions: Sendable {
     package var socketThreads: Int?
     /// More than that would wait for the node's own thread.
     package static let socketThreadsMax = 32
+    /// Whether a write goes to the other owners during the own sync.
+    package var sendsEarly = false
     /// Whether Redis clients may run scripts.
     package var runsScripts = true
     /// Where else the process serves clients of the node.

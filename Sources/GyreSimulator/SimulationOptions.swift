@@ -94,7 +94,7 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case removeTombstoneEarly
     /// A merge keeps one sibling of several.
     case forgetSiblingsOnMerge
-    /// A coordinator sends its record to the other replicas before its own disk has it.
+    /// A coordinator that sends its record during its own sync takes no new name after a crash.
     case sendBeforeOwnDisk
     /// A read shows what is written but not synced.
     case readBeforeSync

@@ -65,6 +65,8 @@ struct SimulationPlan: Sendable {
     var managesUsers = false
     /// Whether several clients want one thing at the same time now and then.
     var races = false
+    /// Whether coordinators send during their own sync.
+    var sendsEarly = false
     /// Whether Redis clients use counters, collections and transactions.
     var speaksRedis = false
     /// Whether nodes are dialled at several addresses: a new connection then takes the place of one that still seems to be open, and
@@ -251,7 +253,7 @@ struct SimulationPlan: Sendable {
             + "keys=\(self.keyCount) faults=\(faults)" + (self.setsBuckets ? " buckets" : "")
             + (self.managesUsers ? " users" : "")
             + (self.lists ? " lists" : "") + (self.clears ? " clears" : "") + (self.races ? " races" : "")
-            + (self.speaksRedis ? " redis" : "")
+            + (self.speaksRedis ? " redis" : "") + (self.sendsEarly ? " early" : "")
             + (self.replicaChoices.isEmpty
                 ? "" : " replicas=\(self.replicaChoices.map(String.init).joined(separator: ","))")
             + (self.hasDefaultQuorum ? " majorities" : "")

@@ -40,6 +40,20 @@ struct UnsyncedTests {
         return path
     }
 
+    @Test func whoSendsEarlyGetsANewNameOnlyAfterACrash() throws {
+        try FileManager.default.createDirectory(atPath: self.directory.path, withIntermediateDirectories: true)
+        var options = LevelDBOptions()
+        options.sendsEarly = true
+        let crashed = try {
+            var writer = try self.put(3, LevelDBEngine(path: self.store, owner: Store.owner, options: options))
+            let copy = try self.copy("crashed")
+            try writer.end()
+            return copy
+        }()
+        #expect(try self.open(.always, at: crashed).recovered.author != nil)
+        #expect(try self.open(.always).recovered.author == nil)
+    }
+
     @Test(arguments: [Durability.interval, .none])
     func whoWasNotStoppedGetsANewNameForItsDots(_ durability: Durability) throws {
         let copies = try {

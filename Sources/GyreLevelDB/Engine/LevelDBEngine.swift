@@ -392,7 +392,7 @@ package final class LevelDBEngine: Sendable {
     private static func beginLife(_ database: LevelDB, _ options: LevelDBOptions) throws -> NodeID? {
         let mark = NodeRecord.unsynced
         let isMarked = try self.body(mark, database, "unsynced writes") != nil
-        let marks = options.durability != .always
+        let marks = options.mayForgetDots
         var batch = try WriteBatch()
         if marks, !isMarked { batch.put(mark.key, mark.value(ByteBuffer())) }
         if isMarked, !marks { batch.delete(mark.key) }

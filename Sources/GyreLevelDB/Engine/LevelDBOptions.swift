@@ -24,6 +24,10 @@ package enum FilterChoice: Hashable, Sendable {
 package struct LevelDBOptions: Sendable {
     /// What a reply to a write promises.
     package var durability = Durability.always
+    /// Whether updates are told of before their sync.
+    package var sendsEarly = false
+    /// Whether a crash may take dots that other nodes have seen.
+    var mayForgetDots: Bool { self.durability != .always || self.sendsEarly }
     /// With `interval`, the longest time between a write and its sync.
     package var syncIntervalMilliseconds = 100
     /// Writes are sorted in memory up to this many bytes before they become a table.

@@ -39,6 +39,8 @@ package final class StorageThreads: Sendable {
     private let hasFailed = Atomic<Bool>(false)
     private let threads = Mutex<[pthread_t]>([])
     private let onReplies: @Sendable ([StorageReply]) -> Void
+    /// Gets the replies to updates ahead of their sync, with `LevelDBOptions.sendsEarly`.
+    private let onStaged: @Sendable ([StorageReply]) -> Void
     private let onFailure: @Sendable (StorageFailure) -> Void
 
     /// A group of lookups is answered after this many, or so many bytes, so that the first need not wait for the last.
@@ -54,12 +56,13 @@ package final class StorageThreads: Sendable {
     /// how many bytes of records were just handed over, and asked again with none as long as it says no: lookups wait for whoever asked for them.
     package init(
         _ engine: LevelDBEngine, mayRead: @escaping @Sendable (Int) -> Bool = { _ in true },
+        onStaged: @escaping @Sendable ([StorageReply]) -> Void = { _ in },
         onReplies: @escaping @Sendable ([StorageReply]) -> Void,
         onFailure: @escaping @Sendable (StorageFailure) -> Void
     ) throws(StorageFailure) {
         self.engine = engine
         self.mayRead = mayRead
-        self.onReplies = onReplies
+        (self.onStaged, self.onReplies) = (onStaged, onReplies)
         self.onFailure = onFailure
         let bodies: [(String, @Sendable () -> Void)] = [
             ("gyre-writer", self.serveWrites), ("gyre-large", self.prepareWrites), ("gyre-reader", self.serveReads),
@@ -153,7 +156,10 @@ package final class StorageThreads: Sendable {
             var replies: [StorageReply] = []
             replies.reserveCapacity(min(requests.count - start, self.engine.options.commitMax))
             let began = Mailbox.clock
-            start = try writer.commit(requests, from: start, into: &replies)
+            start = try writer.commit(requests, from: start, into: &replies) { all in
+                let updates = all.filter { if case .updated = $0.outcome { true } else { false } }
+                if !updates.isEmpty { self.onStaged(updates) }
+            }
             let ended = Mailbox.clock
             pace.note(began: began, ended: ended, writes: replies.count)
             self.engine.counters.noteCommit(nanoseconds: ended - began, writes: replies.count)

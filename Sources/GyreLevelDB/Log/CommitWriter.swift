@@ -74,7 +74,8 @@ package struct CommitWriter: ~Copyable {
     ///
     /// After an error nothing may be acknowledged any more.
     package mutating func commit(
-        _ requests: [StorageRequest], from start: Int, into replies: inout [StorageReply]
+        _ requests: [StorageRequest], from start: Int, into replies: inout [StorageReply],
+        beforeSync: ([StorageReply]) -> Void = { _ in }
     ) throws(StorageFailure) -> Int {
         let countsBefore = self.counts
         let ceilingBefore = self.ceiling
@@ -114,6 +115,7 @@ package struct CommitWriter: ~Copyable {
         self.noteLiveBytes(after: Self.liveBytesStep)
         // The node's own documents and its lease are few, and others act on what they say.
         let isSynced = self.engine.options.durability == .always || self.mustSync || self.ceiling != ceilingBefore
+        if isSynced, self.engine.options.sendsEarly { beforeSync(replies) }
         try self.values.flush(isSynced: isSynced)
         try self.engine.database.write(self.batch, isSynced: isSynced)
         self.hasUnsynced = !isSynced
@@ -154,7 +156,7 @@ package struct CommitWriter: ~Copyable {
 
     /// Syncs, and notes that nothing is missing; the last thing that a writer does.
     package mutating func end() throws(StorageFailure) {
-        if self.engine.options.durability != .always { self.batch.delete(NodeRecord.unsynced.key) }
+        if self.engine.options.mayForgetDots { self.batch.delete(NodeRecord.unsynced.key) }
         self.noteLiveBytes(after: 1)
         guard self.hasUnsynced || self.batch.count > 0 else { return }
         try self.values.sync()

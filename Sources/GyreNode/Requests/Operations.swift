@@ -62,6 +62,8 @@ struct PutOperation {
     /// When it is looked whether they have said anything meanwhile, and whether others were asked in the place of some that have not.
     var lookAt = Instant.distantFuture
     var hasPassedBy = false
+    /// The owners that were sent the record during the own sync, and those of them that have it on disk before it has ended.
+    var early = (sent: SlotSet(), acked: SlotSet())
     var machine: PutMachine
     /// The state of the ring that it was begun under.
     let generation: UInt64

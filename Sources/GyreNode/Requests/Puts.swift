@@ -7,7 +7,7 @@ import NIOCore
 
 /// Coordinating a put or delete: own disk first, then the other replicas, then the client.
 ///
-/// The record leaves this node only after its own disk has it. A context entry `(n, c)` claims all dots of n up to c, which
+/// The record leaves this node only after its own disk has it, but for `onStaged`. A context entry `(n, c)` claims all dots of n up to c, which
 /// is true exactly as long as n never forgets a dot that another node has seen; docs/internals/causality.md.
 extension Node {
     /// Starts a write on the own disk. A fallback's own copy is a hint.
@@ -96,6 +96,19 @@ extension Node {
             byRules: self.mergesByRules(in: put.name.bucket) ? !put.metadata.carriesRead : put.metadata.intent != nil)
     }
 
+    /// Sends the record to the other owners while the own disk syncs it. Not a tail: for an owner that is behind, the own disk must have the rest.
+    mutating func onStaged(_ reply: StorageReply) {
+        guard let index = self.puts.index(of: reply.tag.rawValue), case .updated(let record, _, _, _) = reply.outcome,
+            !Siblings.isTail(record)
+        else { return }
+        for place in self.puts[index].replicas.primaries where place != self.puts[index].ownPlace {
+            let node = self.puts[index].replicas.node(at: place)
+            guard self.isReachable(node) else { continue }
+            self.puts[index].early.sent.insert(place)
+            self.send(node, .replicate(tag: reply.tag.rawValue, name: self.puts[index].name, record: record))
+        }
+    }
+
     /// The own disk has answered a coordinated write.
     mutating func onOwnWrite(_ tag: UInt64, _ outcome: StorageOutcome) {
         guard let index = self.puts.index(of: tag) else { return }
@@ -119,8 +132,10 @@ extension Node {
             let verdict = self.puts[index].machine.onAck(self.puts[index].ownPlace)
             self.conclude(index, verdict)
             for place in self.puts[index].replicas.all where place != self.puts[index].ownPlace {
-                if self.isReachable(self.puts[index].replicas.node(at: place)) {
-                    self.sendRecord(index, place)
+                if self.puts[index].early.acked.contains(place) {
+                    self.conclude(index, self.puts[index].machine.onAck(place))
+                } else if self.isReachable(self.puts[index].replicas.node(at: place)) {
+                    if !self.puts[index].early.sent.contains(place) { self.sendRecord(index, place) }
                 } else {
                     self.onPlaceFailed(index, place)
                 }
@@ -247,6 +262,12 @@ extension Node {
     mutating func onReplicated(from node: NodeID, _ tag: UInt64, _ outcome: ReplicateOutcome) {
         guard let index = self.puts.index(of: tag), let place = self.puts[index].replicas.place(of: node) else {
             return self.onHintDelivered(to: node, tag, outcome)
+        }
+        guard self.puts[index].stored != nil else {
+            // Nothing counts before the own disk. An owner that has refused is asked again then.
+            self.puts[index].early.sent.remove(place)
+            if outcome == .durable { self.puts[index].early.acked.insert(place) }
+            return
         }
         if outcome == .durable {
             self.conclude(index, self.puts[index].machine.onAck(place))

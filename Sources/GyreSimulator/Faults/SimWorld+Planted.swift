@@ -73,14 +73,8 @@ extension SimWorld {
         return isForOriginal ? redirection.original : self.nodes[from].id
     }
 
-    /// Hides one of several siblings and leaves their common context. A coordinator that lets others acknowledge before its
-    /// own disk has the record has no context to tell yet, so the one that the client gave is told.
+    /// Hides one of several siblings and leaves their common context.
     func tampered(_ response: ClientResponse, to operation: ClientOperation) -> ClientResponse {
-        if self.options.plantedBug == .sendBeforeOwnDisk, case .stored(let context, let acks, let needed) = response,
-            context.isEmpty, case .write(.put(let put)) = operation.request, case .given(let given) = put.seen
-        {
-            return .stored(context: given, acks: acks, needed: needed)
-        }
         if self.options.plantedBug == .clearTooLate, case .moment(let moment) = response {
             let late = moment.unissued.entries.map { Dot(node: $0.node, counter: .max) }
             return .moment(Moment(unissued: VersionVector(late), date: moment.date))
@@ -99,16 +93,6 @@ extension SimWorld {
             let connection = self.connections.number(at: from, to: to)
             self.queue.schedule(
                 .frame(from: from, to: to, connection: connection, bytes), after: .milliseconds(500))
-        }
-    }
-
-    /// Sends what was only just written to the other owners.
-    func sendEarly(_ request: StorageRequest, _ outcome: StorageOutcome, of index: Int, _ effects: inout [NodeEffect]) {
-        guard case .update(let tag, let name, _) = request, case .updated(let record, _, _, _) = outcome,
-            let ring = self.nodes[index].life?.node.ring
-        else { return }
-        for owner in ring.owners(of: ring.partition(of: name.token)) where owner != self.nodes[index].id {
-            effects.append(.send(owner, .replicate(tag: tag.rawValue, name: name, record: record)))
         }
     }
 }

@@ -133,6 +133,7 @@ final class SimWorld {
         var raceRandom = root.split("races")
         plan.races =
             raceRandom.chance(1, in: 3) && options.plantedBug == nil || options.plantedBug == .digestBeforeGrant
+        plan.sendsEarly = options.plantedBug.map { $0 == .sendBeforeOwnDisk } ?? (options.seed % 4 == 3)
         var redisRandom = root.split("redis")
         plan.speaksRedis =
             redisRandom.chance(2, in: 5) && options.plantedBug == nil || options.plantedBug?.isOfRedis ?? false
@@ -261,7 +262,10 @@ final class SimWorld {
         machine.lives += 1
         machine.startedAt = self.queue.now
         self.hash.record(UInt64(index) << 32 | machine.lives)
-        let recovered = machine.disk.recovered
+        var recovered = machine.disk.recovered
+        if self.plan.sendsEarly, machine.lives > 1, self.options.plantedBug == nil {
+            recovered.author = NodeID(rawValue: StableHash.xxh3(machine.lives, seed: machine.id.rawValue) | 1)
+        }
         var known: [MemberRecord] = []
         if let bytes = recovered.members {
             var reader = ByteReader(bytes)
@@ -347,16 +351,18 @@ final class SimWorld {
         let machine = self.nodes[index]
         guard machine.lives == life, machine.life != nil else { return }
         machine.steps += 1
-        var eager: [NodeEffect] = []
+        var staged: [StorageReply] = []
         try machine.disk.writeQueue { (request, outcome, batch) throws(Violation) in
             self.told?.onStaged?(request, outcome)
             try self.checkHintWork(request, outcome, at: index)
             try self.checkRemoval(request, outcome, at: index)
             try self.oracle.onStaged(request, outcome, node: index, life: life, batch: batch)
-            if self.options.plantedBug == .sendBeforeOwnDisk { self.sendEarly(request, outcome, of: index, &eager) }
+            if self.plan.sendsEarly, case .updated = outcome {
+                staged.append(StorageReply(tag: request.tag, outcome: outcome))
+            }
         }
-        try self.carryOut(eager, of: index)
         self.queue.schedule(.diskSync(node: index, life: life), after: machine.disk.drawSync())
+        for reply in staged { try self.feed(index, .staged(reply)) }
         for reply in machine.disk.takeEarlyReplies() { try self.feed(index, .storage(reply)) }
     }
 

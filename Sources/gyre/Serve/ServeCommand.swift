@@ -83,6 +83,10 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(
         help: "Whether Redis clients may run Lua scripts: on or off. Default on.", completion: .list(["on", "off"]))
     var scripts: String?
+    @Option(
+        help: "Whether a write goes to other owners during the own sync, for slow disks: on or off. Default off.",
+        completion: .list(["on", "off"]))
+    var sendEarly: String?
     @Option(help: "HOST:PORT of the HTTP interface with the status page; port 0 takes a free one. Off unless given.")
     var http: String?
     @Option(help: "A name besides localhost that HTTP clients on this machine use for the node, or *; repeatable.")
@@ -338,6 +342,7 @@ struct ServeCommand: AsyncParsableCommand {
         }
         options.isSloppy = try settings.isOn(self.sloppy, "sloppy") ?? true
         options.runsScripts = try settings.isOn(self.scripts, "scripts") ?? true
+        options.sendsEarly = try settings.isOn(self.sendEarly, "send-early") ?? false
     }
 
     private static func span(_ duration: Duration) -> TimeSpan {
