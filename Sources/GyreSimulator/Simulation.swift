@@ -88,7 +88,10 @@ extension SimWorld {
         if self.plan.managesUsers { try self.convergeAccess() }
         try self.awaitHandoff()
         try self.awaitEquality()
+        let collected = self.marks[.tombstoneCollected]
         try self.readEverything()
+        // Owners drop a tombstone one after the other.
+        if self.marks[.tombstoneCollected] != collected { try self.awaitEquality() }
         if let difference = self.firstDifference() { throw difference }
         try self.checkRedis()
         for name in self.workload.names {

@@ -253,7 +253,7 @@ struct SimulationPlan: Sendable {
             + "keys=\(self.keyCount) faults=\(faults)" + (self.setsBuckets ? " buckets" : "")
             + (self.managesUsers ? " users" : "")
             + (self.lists ? " lists" : "") + (self.clears ? " clears" : "") + (self.races ? " races" : "")
-            + (self.speaksRedis ? " redis" : "") + (self.sendsEarly ? " early" : "")
+            + (self.speaksRedis ? " redis" : "") + (self.sendsEarly ? " send-early" : "")
             + (self.replicaChoices.isEmpty
                 ? "" : " replicas=\(self.replicaChoices.map(String.init).joined(separator: ","))")
             + (self.hasDefaultQuorum ? " majorities" : "")
