@@ -71,7 +71,7 @@ extension RestoreJob {
         let shape = try MerkleShape(partitionCount: self.backup.indexes.count)
         let parts = Dictionary(grouping: Set(segments).map(\.name)) { shape.partition(of: $0.token) }
         var lacking = 0
-        try await client.store(list: name, families: Set(segments.map(\.family)), at: self.now.milliseconds) {
+        try await client.store(list: name, families: Set(segments.map(\.family)), at: self.now.milliseconds) { writes in
             try await sideBySide(parts.map { ($0.key, Set($0.value)) }, atOnce: 4) { partition, names in
                 let index = try directory.index(self.backup.indexes[partition])
                 let records = try SelectedRecords(directory, index, where: names.contains)
@@ -84,7 +84,7 @@ extension RestoreJob {
                     else { continue }
                     _ = try await self.requests.patiently {
                         try await client.call(
-                            id.put(value, self.requests.nextID(), writes: .quorum), timeout: .seconds(30))
+                            id.put(value, self.requests.nextID(), writes: writes), timeout: .seconds(30))
                     }
                     left -= 1
                 }

@@ -54,9 +54,9 @@ extension GyreClient {
         }
     }
 
-    /// Lets `segments` store those of a list, and then `head` the list itself, while no node deletes any of these families.
+    /// Lets `segments` store those of a list on W owners, a majority at least, and then `head` the list itself, while no node deletes any of these families.
     package func store(
-        list name: ObjectName, families: Set<UInt64>, at now: UInt64, segments: () async throws -> Void,
+        list name: ObjectName, families: Set<UInt64>, at now: UInt64, segments: (QuorumSize) async throws -> Void,
         head: () async throws -> Void
     ) async throws {
         let (pin, began) = (ByteBuffer(string: hexadecimal(.random(in: 0 ... .max))), ContinuousClock.now)
@@ -74,7 +74,8 @@ extension GyreClient {
             $0.put(name.registryField)
             $0.put(pin, ByteBuffer(string: "pin"), until: now + Self.pinSeconds * 1_000)
         }
-        try await segments()
+        let bucket = try await self.bucket(String(buffer: name.bucket), timeout: Self.segmentTimeout)
+        try await segments(bucket.writes * 2 > bucket.replicas ? .count(UInt8(clamping: bucket.writes)) : .quorum)
         guard .now - began < .seconds(Self.pinSeconds / 2) else {
             throw GyreError(.timeout, "the segments of a long list took more than half an hour")
         }

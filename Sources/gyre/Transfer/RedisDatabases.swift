@@ -141,11 +141,11 @@ final class RedisDatabases: Sendable {
         try await self.checkNodes(for: .segments)
         let name = try Self.name(key)
         var sealing = Sealing(list)
-        try await self.client.store(list: name, families: [name.token.rawValue], at: self.now) {
+        try await self.client.store(list: name, families: [name.token.rawValue], at: self.now) { writes in
             while case let id = SegmentID(family: name.token.rawValue, number: .random(in: 0 ... .max)),
                 let value = sealing.next(as: id)
             {
-                _ = try await self.call([id.put(value, self.ids.next(), writes: .quorum)])
+                _ = try await self.call([id.put(value, self.ids.next(), writes: writes)])
             }
         } head: {
             _ = try await self.call([self.put(name, .collection(sealing.head), expiry: expiry, over: context)])
