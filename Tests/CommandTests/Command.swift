@@ -45,7 +45,12 @@ enum Command {
     /// Waits for a process on a thread of its own: the few threads that tests share must not be used up.
     static func waiting<Result: Sendable>(_ body: @escaping @Sendable () throws -> Result) async throws -> Result {
         try await withCheckedThrowingContinuation { continuation in
-            Thread.detachNewThread { continuation.resume(with: Swift.Result(catching: body)) }
+            Thread.detachNewThread {
+                // Processes inherit the signals that Dispatch blocks, and without SIGCHLD the `wait` of a shell never ends.
+                var none = sigset_t()
+                pthread_sigmask(SIG_SETMASK, &none, nil)
+                continuation.resume(with: Swift.Result(catching: body))
+            }
         }
     }
 
@@ -181,4 +186,9 @@ final class ServedNode: @unchecked Sendable {
     func gyre(_ arguments: [String], input: Data = Data()) async throws -> Command.Outcome {
         try await Command.run(arguments + ["--timeout", "5s"], input: input, environment: ["GYRE_NODES": self.address])
     }
+}
+
+@Test("a script of a test can wait for what it has started")
+func scriptsGetSignals() async throws {
+    #expect(try await Command.script("exec grep SigBlk /proc/self/status").out.hasSuffix("\t0000000000000000\n"))
 }
