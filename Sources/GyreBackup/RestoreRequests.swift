@@ -84,6 +84,7 @@ extension GyreClient {
     /// The properties of all buckets that were ever given some.
     func bucketRecords() async throws -> [BucketRecord] {
         guard case .buckets(let report) = try await self.call(.admin(.bucketList)) else { throw BackupError.nonsense }
-        return report.buckets
+        // A home belongs to the regions of today, which no backup has.
+        return report.buckets.map(\.withoutHome)
     }
 }

@@ -43,8 +43,10 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
     package static let segments = Self(rawValue: 15)
     /// Locks have a shorter lease and are read with the grant, which came with the same version.
     package static let quickLocks = Self.segments
+    /// Regions are linked, and changes logged. A program that does not know that would drop tombstones which other regions need.
+    package static let regions = Self(rawValue: 16)
     /// What this program reads, and writes where all members read it.
-    package static let newest = Self.segments
+    package static let newest = Self.regions
 
     /// Whether a form of this version stays on disks: once one was written, a program that does not read it must not open them.
     package var staysOnDisks: Bool { self == .access || self == .valueFiles || self >= .transactions }
@@ -61,6 +63,7 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
         case 13: "0.7.0"
         case 14: "0.8.0"
         case 15: "0.9.0"
+        case 16: "0.10.0"
         default: nil
         }
     }

@@ -30,6 +30,10 @@ public struct Bucket: Hashable, Sendable {
     public let timeToLive: Duration?
     /// Whether fallbacks may stand in for primaries.
     public let isSloppy: Bool
+    /// The one region that writes it; nil for all.
+    public let home: String?
+    /// Whether that region still waits for the last writes of the home before.
+    public let isHomeMoving: Bool
     /// Which of them were set for this bucket, in the words of `gyre bucket set`; the others are the cluster's.
     public let ownProperties: [String]
     /// The number and the node of the latest change, for comparing nodes; empty where nothing was ever set.
@@ -59,11 +63,12 @@ public struct Bucket: Hashable, Sendable {
         self.conflicts = (properties.siblings ?? .standard(of: record.name.bytes)) == .lastWriteWins ? .lww : .siblings
         self.timeToLive = properties.timeToLiveMilliseconds.map { .milliseconds(Int64(clamping: $0)) }
         self.isSloppy = properties.allowsFallbacks
+        (self.home, self.isHomeMoving) = (properties.home?.region, properties.home?.isMoving ?? false)
         let all = [
             ("r", properties.reads != .standard), ("w", properties.writes != .standard),
             ("pr", properties.primaryReads != .standard), ("pw", properties.primaryWrites != .standard),
             ("conflicts", properties.siblings != nil), ("ttl", properties.timeToLiveMilliseconds != nil),
-            ("sloppy", properties.sloppy != nil),
+            ("sloppy", properties.sloppy != nil), ("home", properties.home != nil),
         ]
         self.ownProperties = all.filter(\.1).map(\.0)
         self.version = record.version.counter == 0 ? "" : "\(record.version.node):\(record.version.counter)"
@@ -169,7 +174,7 @@ extension GyreClient {
         return try Self.bucket(in: await self.call(request, timeout: timeout))
     }
 
-    private static func bucketName(_ name: String) throws(GyreError) -> BucketName {
+    static func bucketName(_ name: String) throws(GyreError) -> BucketName {
         do throws(ObjectNameError) {
             return try BucketName(ByteBuffer(string: name))
         } catch {
@@ -183,7 +188,7 @@ extension GyreClient {
         return report.buckets.map { Bucket($0, report) }
     }
 
-    private static func bucket(in response: ClientResponse) throws(GyreError) -> Bucket {
+    static func bucket(in response: ClientResponse) throws(GyreError) -> Bucket {
         guard let bucket = try Self.buckets(in: response).first else { throw Self.nonsense }
         return bucket
     }

@@ -89,7 +89,7 @@ extension GyreClient {
 
 extension WallTime {
     /// What this machine's clock shows.
-    fileprivate static var current: WallTime {
+    static var current: WallTime {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
         return WallTime(

@@ -277,7 +277,8 @@ package final class NodeConnection {
             self.calls[place].completion = nil
             self.freePlaces.append(place)
             completion(.success(response))
-        case .hello, .request, .peer: self.end("\(self.address.place) sent what only a client or a peer may")
+        case .hello, .helloReply(.welcomeInRegion), .request, .peer:
+            self.end("\(self.address.place) sent what only a client or a peer may")
         }
     }
 

@@ -47,7 +47,7 @@ final class SegmentSweep {
 
     private func list(from: ListPosition) {
         self.executor.segments.ask(.list(ListRequest(bucket: SegmentID.bucket, from: from))) { response in
-            guard case .listed(let page) = response else { return self.next() }
+            guard case .listed(let page) = response else { return self.giveUp() }
             for key in page.names {
                 let id = SegmentID(key: key)
                 guard let number = id?.family ?? UInt64(String(buffer: key), radix: 16),
@@ -56,8 +56,22 @@ final class SegmentSweep {
                 if self.families[number] == nil { self.families[number] = Family(number) }
                 if let id { self.families[number]?.unnamed.insert(id) }
             }
-            if let next = page.next { self.list(from: next) } else { self.next() }
+            if let next = page.next { return self.list(from: next) }
+            // A segment of another region comes before its head.
+            if self.families.isEmpty { self.next() } else { self.awaitRegions(then: self.next) }
         }
+    }
+
+    private func awaitRegions(then: @escaping () -> Void) {
+        guard self.executor.store.isLinked else { return then() }
+        self.executor.store.ask(.regionBarrier, timeout: .seconds(60)) {
+            if case .inquired = $0 { then() } else { self.giveUp() }
+        }
+    }
+
+    private func giveUp() {
+        (self.families, self.notes.lasting) = ([:], self.last.lasting.merging(self.notes.lasting) { $1 })
+        self.next()
     }
 
     private func next() {
@@ -103,15 +117,20 @@ final class SegmentSweep {
                     return self.note(key, in: family)
                 }, then: done)
         } then: {
-            self.executor.change(SegmentID.registry(of: family.number)) { registry in
-                guard registry.version == family.registry?.version else { return false }
-                for name in family.holders where family.unnamed.isEmpty && !family.busy.contains(name) {
-                    _ = try registry.change(.hash) { $0.remove(name.registryField, at: 0) }
-                }
-                return true
-            } then: {
-                if $0 { self.delete(family) } else { self.next() }
+            // Another region may have renamed the list before it knew of that.
+            self.awaitRegions { self.confirm(family) }
+        }
+    }
+
+    private func confirm(_ family: Family) {
+        self.executor.change(SegmentID.registry(of: family.number)) { registry in
+            guard registry.version == family.registry?.version else { return false }
+            for name in family.holders where family.unnamed.isEmpty && !family.busy.contains(name) {
+                _ = try registry.change(.hash) { $0.remove(name.registryField, at: 0) }
             }
+            return true
+        } then: {
+            if $0 { self.delete(family) } else { self.next() }
         }
     }
 

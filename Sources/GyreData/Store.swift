@@ -14,6 +14,8 @@ package protocol Store: AnyObject {
     var clusterTime: WallTime { get }
     /// The format of the node's disk: no node of the cluster runs a program that does not read it.
     var diskFormat: FormatVersion { get }
+    /// Whether there is another region.
+    var isLinked: Bool { get }
     /// When a flush last began, through whichever node.
     var lastFlush: Instant? { get }
     /// Whether that event has had the thread for so long that work which can wait should `goOnLater`.

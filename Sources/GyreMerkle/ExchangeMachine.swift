@@ -85,6 +85,9 @@ package struct ExchangeMachine: Sendable {
     package let partition: Int
     /// The most entries of a page, on both sides.
     package let pageMax: Int
+    /// A run goes on across so many equal leaves: over a long way, listing them costs less than another question.
+    package var gapMax = 0
+
     private let shape: MerkleShape
     private let pagesMax: Int
     private let copyLeavesMax: Int?
@@ -250,7 +253,8 @@ package struct ExchangeMachine: Sendable {
         var end = first
         while self.leavesListed < self.leaves.count {
             let leaf = self.leaves[self.leavesListed]
-            guard leaf - first < Self.runLeavesMax, self.leavesEmpty[end..<leaf].allSatisfy({ $0 }) else { break }
+            guard leaf - first < Self.runLeavesMax, self.leavesEmpty[end..<leaf].count(where: { !$0 }) <= self.gapMax
+            else { break }
             end = leaf + 1
             self.leavesListed += 1
         }

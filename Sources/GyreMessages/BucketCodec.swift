@@ -11,7 +11,7 @@ extension BucketProperties {
         static let siblings: UInt8 = 0x10
         static let timeToLive: UInt8 = 0x20
         static let sloppy: UInt8 = 0x40
-        static let all: UInt8 = 0x7F
+        static let home: UInt8 = 0x80
     }
 
     /// Appends one bit for each property that is set, then those, in the order of the bits.
@@ -24,6 +24,7 @@ extension BucketProperties {
         if self.siblings != nil { flags |= Flag.siblings }
         if self.timeToLiveMilliseconds != nil { flags |= Flag.timeToLive }
         if self.sloppy != nil { flags |= Flag.sloppy }
+        if self.home != nil { flags |= Flag.home }
         buffer.writeInteger(flags)
         for size in [self.reads, self.writes, self.primaryReads, self.primaryWrites] where size != .standard {
             size.encode(into: &buffer)
@@ -31,13 +32,13 @@ extension BucketProperties {
         if let rule = self.siblings { buffer.writeInteger(rule.rawValue) }
         if let milliseconds = self.timeToLiveMilliseconds { buffer.writeVarint(milliseconds) }
         if let isSloppy = self.sloppy { buffer.writeInteger(isSloppy ? UInt8(1) : 0) }
+        self.home?.encode(into: &buffer)
     }
 
     /// Reads what `encode` wrote; refuses every other form.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
         self.init()
         let flags = try buffer.readFixed(as: UInt8.self)
-        guard flags & ~Flag.all == 0 else { throw .invalid(field: "bucket flags") }
         if flags & Flag.reads != 0 { self.reads = try Self.size(decoding: &buffer) }
         if flags & Flag.writes != 0 { self.writes = try Self.size(decoding: &buffer) }
         if flags & Flag.primaryReads != 0 { self.primaryReads = try Self.size(decoding: &buffer) }
@@ -58,6 +59,7 @@ extension BucketProperties {
             default: throw .invalid(field: "sloppy")
             }
         }
+        if flags & Flag.home != 0 { self.home = try BucketHome(decoding: &buffer) }
     }
 
     private static func size(decoding buffer: inout ByteReader) throws(DecodeError) -> QuorumSize {

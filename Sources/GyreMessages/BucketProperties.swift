@@ -57,6 +57,8 @@ package struct BucketProperties: Hashable, Sendable {
     package var timeToLiveMilliseconds: UInt64?
     /// Whether fallbacks may stand in for primaries; nil when not set, which is yes.
     package var sloppy: Bool?
+    /// Where it is written; nil for every region.
+    package var home: BucketHome?
 
     /// Nothing set.
     package init() {}
@@ -78,6 +80,7 @@ package struct BucketProperties: Hashable, Sendable {
         case .siblings(let rule): self.siblings = rule
         case .timeToLive(let milliseconds): self.timeToLiveMilliseconds = milliseconds
         case .sloppy(let isSloppy): self.sloppy = isSloppy
+        case .home(let home): self.home = home
         }
     }
 }
@@ -100,6 +103,8 @@ package enum BucketChange: Hashable, Sendable {
     case timeToLive(UInt64?)
     /// Whether fallbacks may stand in.
     case sloppy(Bool?)
+    /// Where it is written. One that is not `isMoving` is forced.
+    case home(BucketHome?)
 
     /// The most changes in one request.
     package static let countMax = 32
@@ -143,6 +148,13 @@ package struct BucketRecord: Hashable, Sendable {
         self.name = name
         self.properties = properties
         self.version = version
+    }
+
+    /// The same for whoever knows no regions.
+    package var withoutHome: BucketRecord {
+        var properties = self.properties
+        properties.home = nil
+        return BucketRecord(name: self.name, properties: properties, version: self.version)
     }
 
     /// The later of two records of one bucket. Commutative, associative and idempotent.

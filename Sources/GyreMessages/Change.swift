@@ -34,6 +34,16 @@ package struct Change: Hashable, Sendable {
             ?? (put.metadata.increment != nil ? .incremented : .set(hasTTL: put.hasTimeToLive))
     }
 
+    /// A change that came from another region, with the latest version of its record.
+    package init(received version: Version?, of name: ObjectName) {
+        (self.id, self.name) = (RequestID(client: 0, sequence: 0), name)
+        guard let version, !version.isEnded else {
+            self.kind = .deleted
+            return
+        }
+        self.kind = version.collectionKind.map(Kind.members) ?? .set(hasTTL: version.expiry != nil)
+    }
+
     /// Whether a put with this metadata may bring what a blocked client waits for.
     package static func mayUnblock(_ metadata: VersionMetadata) -> Bool { Collection.Kind(metadata)?.isQueue ?? false }
 }

@@ -49,7 +49,7 @@ package struct ContextToken: Hashable, Sendable {
 }
 
 /// Base64 (RFC 4648) in its two alphabets.
-private enum Base64 {
+enum Base64 {
     /// That of §4.
     static let alphabet = Self.letters + Array("+/".utf8)
     /// That of §5, for URLs and file names.

@@ -37,10 +37,20 @@ package struct Inquiry: Hashable, Sendable {
         /// `KeyCounts` of one bucket, for `DBSIZE`. The node itself answers, and not in JSON.
         package static let keyCounts = Self(rawValue: 16)
 
+        /// The links to other regions.
+        package static let regions = Self(rawValue: 22)
+        /// A `RegionChange`. The node itself answers this and the next two, and not in JSON.
+        package static let changeRegions = Self(rawValue: 23)
+        /// `ClientRequest.regionBarrier`.
+        package static let regionBarrier = Self(rawValue: 24)
+        /// A `FeedRequest`.
+        package static let changes = Self(rawValue: 25)
+
         /// What whoever asks must be allowed. Keys, clients and settings of all buckets are for administrators.
         package var accessNeed: AccessNeed {
             switch self {
-            case .links: .status
+            case .links, .regions: .status
+            case .regionBarrier: .login
             case .usage, .jobs: .everywhere(.list)
             case .backupEnded: .everywhere(.read)
             default: .everywhere(.admin)
@@ -60,7 +70,10 @@ package struct Inquiry: Hashable, Sendable {
             case .settings: "settings"
             case .changeSettings: "settings set"
             case .report: "report"
-            case .links: "status"
+            case .links, .regions: "status"
+            case .changeRegions: "region change"
+            case .regionBarrier: "region wait"
+            case .changes: "watch"
             default: "inquiry \(self.rawValue)"
             }
         }

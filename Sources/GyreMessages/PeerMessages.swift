@@ -60,6 +60,8 @@ package enum PeerMessage: Hashable, Sendable {
     case clocks(wall: WallTime, hybrid: HybridTime)
     /// About collecting what is left of deleted objects.
     indirect case tombstones(TombstoneMessage)
+    /// About regions and the change feed.
+    indirect case region(RegionMessage)
     /// Gossip and probes.
     case membership(MembershipMessage)
     /// Keep this canonical record for `target`, which cannot be reached, and say when it is durable; answered by `replicated`.
@@ -130,6 +132,8 @@ package struct Hello: Hashable, Sendable {
         case client(name: String)
         /// A node of the same cluster, with the settings that must agree.
         case peer(node: NodeID, address: PeerAddress, partitionCount: UInt32, replicas: UInt8)
+        /// A node of another region, which says more in a `LinkHello`.
+        case region
     }
 
     /// The newest protocol version the speaker knows; the answer names the one used.
@@ -151,6 +155,8 @@ package struct Hello: Hashable, Sendable {
 package enum HelloReply: Hashable, Sendable {
     /// The connection is open.
     case welcome(protocolVersion: UInt16, cluster: String, node: NodeID)
+    /// The same from a node with a region, to a peer that speaks `FormatVersion.regions`. One of another region closes it.
+    case welcomeInRegion(protocolVersion: UInt16, cluster: String, node: NodeID, region: String)
     /// It is not; the reason is for people and names what differs.
     case refused(reason: String)
 }

@@ -32,6 +32,13 @@ package struct SettingsRefusal: Hashable, Sendable {
         self.reason = Self.beginning + difference
     }
 
+    /// The node at `address` belongs to another region.
+    package init(address: PeerAddress, region: String, yours: String) {
+        self.reason =
+            Self.beginning
+            + "you are in region \(yours), the node at \(address) in \(region); seeds are nodes of the own region"
+    }
+
     /// The one who refuses has forms of records that a program must read `needed` for.
     package init(needed: FormatVersion, yours: FormatVersion) {
         self.reason =

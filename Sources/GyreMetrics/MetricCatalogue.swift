@@ -131,6 +131,18 @@ package enum MetricCatalogue {
             "Messages between nodes, by kind (gossip, data, exchange, other) and direction (in, out)."),
         counter(
             "peer_messages_dropped", "messages", "Messages to peers dropped: no connection, or too much waited on it."),
+        MetricFamily(
+            "gyre_region_lag_seconds", .gauge, unit: "seconds", labels: ["region"],
+            "Age of the oldest change of this region that the other has not acknowledged."),
+        MetricFamily(
+            "gyre_region_waiting_bytes", .gauge, unit: "bytes", labels: ["region"],
+            "Bytes of the change logs of this region that wait for the other."),
+        MetricFamily(
+            "gyre_region_connected", .gauge, unit: "0 or 1", labels: ["region"],
+            "Whether each node of this region is connected to each of the other."),
+        MetricFamily(
+            "gyre_region_sent_bytes_total", .counter, unit: "bytes", labels: ["region"],
+            "Bytes of records that this node has sent to the other region."),
         counter("malformed_messages", "messages", "Messages of peers that made no sense."),
         counter("replica_writes", "writes", "Writes of other coordinators made durable here."),
         counter("replica_reads", "reads", "Reads of other coordinators answered here."),

@@ -65,6 +65,7 @@ package struct Node: ~Copyable {
     var trees: TreeState
     var usage: UsageState
     var healing: Healing
+    let regions: RegionState
     var status = StatusQueue()
     var disk = DiskSpace()
     /// What waits until the cluster has formed.
@@ -106,6 +107,7 @@ package struct Node: ~Copyable {
         let ringChange = try RingChangeState(document: recovered.ring, ring: ring)
         guard let open = try? recovered.transactions.map({ try TransactionRecord.read(key: $0.key, value: $0.value) })
         else { throw TransactionRecordError() }
+        self.regions = try RegionState(recovered, options.regions, at: now)
         var me = me
         me.note(leased: recovered.counterFloor)
         self.options = options
@@ -180,6 +182,7 @@ package struct Node: ~Copyable {
         defer { swap(&self.effects, &effects) }
         self.now = now
         self.requestLog.exempt = ownClient
+        self.turnLog()
         self.leaseDots()
         if self.membership.me.replaces != nil, !self.healing.mustRebuild { self.retireReplaced() }
         self.confirmAlone()
@@ -212,6 +215,7 @@ package struct Node: ~Copyable {
         case .shortfall(.split): self.counters.transactionsSplit += 1
         case .shortfall(.notAtomic): self.counters.transactionsNotAtomic += 1
         case .peer(let node, let message): self.onPeer(node, message, random: &random)
+        case .link(let input): self.onLink(input, random: &random)
         case .storage(let reply): self.onStorage(reply)
         case .staged(let reply): self.onStaged(reply)
         case .room(let room):
@@ -237,6 +241,7 @@ package struct Node: ~Copyable {
             self.withMembership { membership, _, out in membership.stop(into: &out) }
         }
         repeat {
+            if self.regions.hasWork { self.workForRegions() }
             if self.transactions.hasWork { self.settleTransactions() }
             if !self.locks.writes.isEmpty { self.endLockedWrites() }
             if !self.clearAnswers.isEmpty { self.continueClears() }
@@ -304,6 +309,7 @@ package struct Node: ~Copyable {
         case .access(let message): self.onAccess(from: node, message)
         // The shell has subscribers, and keeps it.
         case .published: break
+        case .region(let message): self.onRegion(from: node, message)
         case .ring(let message): self.onRing(from: node, message)
         case .list(let tag, let question): self.list(question, for: node, tag)
         case .listed(let tag, let answer): self.onListed(from: node, tag, answer)
@@ -316,13 +322,16 @@ package struct Node: ~Copyable {
 
     private mutating func onStorage(_ reply: StorageReply) {
         let tag = reply.tag.rawValue
-        if reply.outcome.hasWritten { self.dots.hasWritten = true }
+        if reply.outcome.hasWritten, tag != self.regions.keeping { self.dots.hasWritten = true }
         switch OperationKind(rawValue: tag >> 60) {
-        case .put: self.onOwnWrite(tag, reply.outcome)
+        case .put:
+            self.regions.log.updates &+= 1
+            self.onOwnWrite(tag, reply.outcome)
         case .get: self.onOwnRead(tag, reply.outcome)
         case .replica: self.onDiskWork(tag, reply.outcome)
         case .lock: self.onLockedRead(tag, reply.outcome)
-        case .forward, .heal, .delivery, .exchange, .served, .inspection, .explain, .list, .clear, .transaction, nil:
+        case .forward, .heal, .delivery, .exchange, .served, .inspection, .explain, .list, .clear, .transaction,
+            .region, nil:
             break
         }
         if !self.transactions.awaited.isEmpty { self.noteStored(tag) }
@@ -354,6 +363,8 @@ package struct Node: ~Copyable {
         self.collectExpired()
         self.noticeExpired()
         self.continueUsage()
+        // Before any marker, which has to follow the records that were read.
+        self.continueRegions()
         self.continueTombstones()
         guard self.now.instant >= self.membershipTick else { return }
         self.membershipTick = self.now.instant.advanced(by: self.options.membershipTickInterval)
@@ -365,6 +376,7 @@ package struct Node: ~Copyable {
 
     /// Whether forms of records and messages that came with `format` may be written (`Membership.mayWrite`).
     mutating func mayWrite(_ format: FormatVersion) -> Bool {
+        guard self.regionsRead(format) else { return false }
         var mayWrite = false
         self.withMembership { membership, _, out in mayWrite = membership.mayWrite(format, into: &out) }
         return mayWrite
@@ -395,6 +407,7 @@ package struct Node: ~Copyable {
         case .lock(let tag): self.locks.writes.append((tag, response))
         case .clear(let tag, let place):
             self.clearAnswers.append(ClearAnswer(tag: tag, place: place, response: response))
+        case .region(let tag, let place): self.onInboxAnswer(tag, place, response)
         case .client(let address): self.effects.append(.reply(address, response))
         case .peer(let node, let tag): self.send(node, .forwarded(tag: tag, response))
         }
@@ -404,41 +417,6 @@ package struct Node: ~Copyable {
     func isReachable(_ node: NodeID) -> Bool {
         for candidate in self.peers.reachable where candidate.rawValue == node.rawValue { return true }
         return false
-    }
-
-    /// The owners of the partition of `token`, with fallbacks for those that cannot be reached if there may be any.
-    ///
-    /// While the ring changes, what is not a read asks the owners of both rings.
-    mutating func replicaSet(of token: Token, isSloppy: Bool, isRead: Bool) -> ReplicaSet {
-        let owners = self.ring.owners(of: self.ring.partition(of: token))
-        if !isRead, let other = self.otherRing {
-            return self.replicaSet(owners, other.owners(of: other.partition(of: token)), token, isSloppy: isSloppy)
-        }
-        if !isSloppy || owners.allSatisfy({ self.isReachable($0) }) { return ReplicaSet(owners: owners) }
-        let list = self.ring.preferenceList(for: token) { self.isReachable($0) }
-        return ReplicaSet(owners: owners, list)
-    }
-
-    private func replicaSet(
-        _ owners: ArraySlice<NodeID>, _ others: ArraySlice<NodeID>, _ token: Token, isSloppy: Bool
-    ) -> ReplicaSet {
-        var replicas = ReplicaSet(owners: owners, andAlso: others)
-        guard isSloppy else { return replicas }
-        for place in replicas.all where !self.isReachable(replicas.node(at: place)) {
-            guard let fallback = self.fallback(besides: replicas, for: token) else { break }
-            replicas.replace(place, by: fallback)
-        }
-        return replicas
-    }
-
-    /// The places of a replica set that can be reached.
-    mutating func reachablePlaces(_ replicas: ReplicaSet) -> SlotSet {
-        replicas.reachablePlaces { self.isReachable($0) }
-    }
-
-    /// The places of a preference list that can be reached.
-    mutating func reachableSlots(_ owners: ArraySlice<NodeID>) -> SlotSet {
-        self.reachablePlaces(ReplicaSet(owners: owners))
     }
 
     /// Lets membership take an input in and carries its effects over into the node's own.
@@ -454,6 +432,8 @@ package struct Node: ~Copyable {
             case .memberChanged(let node, let old, let new):
                 self.event(.member(node, new))
                 if new == .dead { self.peers.quiet.forget(node) }
+                // What it has not sent to other regions lies on the other owners.
+                if new == .dead, old != nil { self.noteLoss() }
                 // One that stops says so, is never suspected, and still answers what it has done.
                 if old == .suspect, new == .dead { dead.append(node) }
             case .ringChanged: ringChanged = true

@@ -2,6 +2,7 @@ package import GyreBase
 package import GyreMembership
 package import GyreMessages
 package import GyreStorage
+package import NIOCore
 
 /// Where an answer to a client goes; opaque to the node, chosen by the shell.
 package struct ReplyAddress: Hashable, Sendable {
@@ -39,6 +40,8 @@ package enum NodeInput: Sendable {
     case peerRefused(PeerAddress)
     /// The connection to a peer was lost.
     case peerDown(NodeID)
+    /// Something happens between regions.
+    indirect case link(LinkInput)
     /// The disk answers.
     case storage(StorageReply)
     /// The disk will answer an update so once it has synced. Only where the next life takes another name for its dots unless this one stops cleanly.
@@ -68,6 +71,8 @@ package enum NodeEffect: Sendable {
     case reply(ReplyAddress, ClientResponse)
     /// Say something to a peer; lost when there is no connection, which the node's deadlines notice.
     case send(NodeID, PeerMessage)
+    /// Do something between regions.
+    indirect case link(LinkEffect)
     /// Ask the disk.
     case store(StorageRequest)
     /// Keep the members on disk for the next start; lost ones are learned again.
@@ -120,8 +125,12 @@ package enum NodeEvent: Hashable, Sendable {
     case expired([ObjectName])
     /// These tombstones may be removed from now on, and then nothing shows that their keys were ever written.
     case collecting([TombstoneMark])
-    /// A write of a client of this node was acknowledged. Reported for lists and sorted sets, and after `NodeInput.notify` for all.
+    /// A write of a client of this node, or of another region, was acknowledged. Reported for lists and sorted sets, and after `NodeInput.notify` for all.
     indirect case changed(Change)
+    /// News of another region, for people.
+    indirect case region(String, String)
+    /// A client of another region has published this, for the subscribers of all members.
+    indirect case published(channel: ByteBuffer, message: ByteBuffer)
     /// A request took longer than `NodeOptions.slowThreshold`.
     indirect case slow(SlowRequest)
 }

@@ -86,6 +86,8 @@ package struct NodeOptions: Sendable {
     package var takesCertificates = false
     /// How what is left of deleted and expired objects is collected.
     package var deletion = DeletionOptions()
+    /// The region, and the change log.
+    package var regions = RegionOptions()
     /// How the ring is changed.
     package var ringChange = RingChangeOptions()
     /// How members find each other and notice failures.

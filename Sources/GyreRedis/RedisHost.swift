@@ -27,6 +27,8 @@ package protocol RedisHost: Store {
     func schedule(after span: TimeSpan, _ body: @escaping () -> Void) -> () -> Void
     /// Hands a message to one other node or to all, if they read that format. It may be lost.
     func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?, format: FormatVersion)
+    /// The same for one node of each other region.
+    func sendToRegions(_ message: ByteBuffer, on channel: ByteBuffer)
     /// Has the node report all changes and expiries for so long.
     func reportChanges(for span: TimeSpan)
 

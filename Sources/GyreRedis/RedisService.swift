@@ -101,7 +101,9 @@ package final class RedisService {
     package func onChange(_ change: Change) {
         // The executor's writes are announced when their whole transaction is stored, and under the names of their commands.
         guard !self.executor.owns(change.id) else { return }
-        if case .members(let kind) = change.kind, kind.isQueue { self.blocked.onFilled([change.name]) }
+        if case .members(let kind) = change.kind, kind.isQueue || kind == .stream {
+            self.blocked.onFilled([change.name])
+        }
         self.notifications.send(change)
     }
 
@@ -166,8 +168,14 @@ package final class RedisService {
         }
     }
 
-    /// Hands a message to the subscribers of all nodes.
+    /// Hands a message to the subscribers of all regions. Each makes its own keyspace notifications, when it has the change.
     func publish(_ message: ByteBuffer, on channel: ByteBuffer) {
+        if self.host.isLinked, !Notifications.isOwn(channel) { self.host.sendToRegions(message, on: channel) }
+        self.publishInRegion(message, on: channel)
+    }
+
+    /// Hands a message to the subscribers of all members.
+    package func publishInRegion(_ message: ByteBuffer, on channel: ByteBuffer) {
         let format: FormatVersion = Channel.isShard(channel) ? .streams : .messages
         if NodeChannel(channel) == nil { self.host.send(message, on: channel, to: nil, format: format) }
         self.subscriptions.deliver(message, on: channel)

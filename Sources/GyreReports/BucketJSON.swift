@@ -8,6 +8,10 @@ extension Bucket {
         return attoseconds == 0 ? .integer(seconds) : .number(Double(seconds) + Double(attoseconds) / 1e18)
     }
 
+    private var homeFields: [(String, JSONText)] {
+        self.home.map { [("home", .text($0)), ("home_moving", .bool(self.isHomeMoving))] } ?? []
+    }
+
     /// For programs; whether it has keys only where that was asked.
     package func fields(hasKeys: Bool?) -> [(String, JSONText)] {
         [
@@ -17,6 +21,6 @@ extension Bucket {
             ("ttl_s", self.seconds ?? .null), ("sloppy", .bool(self.isSloppy)),
             ("own", .list(self.ownProperties.map(JSONText.text))),
             ("version", self.version.isEmpty ? .null : .text(self.version)),
-        ] + (hasKeys.map { [("has_keys", .bool($0))] } ?? [])
+        ] + self.homeFields + (hasKeys.map { [("has_keys", .bool($0))] } ?? [])
     }
 }

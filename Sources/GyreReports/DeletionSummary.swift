@@ -10,7 +10,7 @@ struct DeletionSummary {
     /// What must be so before collection goes on, a phrase each.
     private let reasons: [String]
 
-    init(_ rows: [StatusSummary.Row], isRingChanging: Bool) {
+    init(_ rows: [StatusSummary.Row], isRingChanging: Bool, regions: RegionSummary) {
         func sum(_ name: String) -> UInt64 {
             rows.reduce(0) { sum, row in
                 sum &+ (row.report?.counters.first { $0.name == name }?.value ?? 0)
@@ -26,7 +26,8 @@ struct DeletionSummary {
         reasons += members.filter { $0.isUp && $0.record.format < .collection }.map { "\($0.record.name) is upgraded" }
         if isRingChanging { reasons.append("the ring has changed") }
         if members.contains(where: { $0.backlog.count > 0 }) { reasons.append("all hints are delivered") }
-        self.reasons = reasons
+        self.reasons =
+            reasons + regions.links.filter { !$0.fault.isEmpty }.map { "all nodes of region \($0.region) are back" }
     }
 
     /// For how long others have held the node dead.

@@ -10,22 +10,30 @@ extension StatusSummary {
     package static func gather(_ client: GyreClient, timeout: Duration) async throws(GyreError) -> StatusSummary {
         let status = try await client.gatherStatus(timeout: timeout)
         // When nobody answers these, the rest is worth showing all the same.
-        async let links = Self.links(status, client, timeout: timeout)
+        async let links = client.answers(
+            to: LinksQuestion(), of: status.members(with: LinksQuestion.counter), timeout: timeout)
+        async let regions = RegionSummary(status, client, timeout: timeout)
         let change = status.isRingChanging ? try? await client.ringReport() : nil
-        return StatusSummary(status, change, links: await links)
+        return StatusSummary(status, change, links: await links, regions: await regions)
     }
+}
 
-    private static func links(
-        _ status: ClusterStatus, _ client: GyreClient, timeout: Duration
-    ) async -> [NodeID: [LinkFault]] {
-        let troubled = status.members.filter { member in
-            status.report(of: member.node)?.counters.contains { $0.name == LinksQuestion.counter && $0.value > 0 }
-                ?? false
+extension ClusterStatus {
+    /// Those whose report has that counter above 0.
+    func members(with counter: String) -> [MemberRecord] {
+        self.members.filter {
+            self.report(of: $0.node)?.counters.contains { $0.name == counter && $0.value > 0 } ?? false
         }
-        return await withTaskGroup(of: MemberAnswer<[LinkFault]>.self) { group in
-            for member in troubled {
-                group.addTask { await client.inquire(LinksQuestion(), of: member, timeout: timeout) }
-            }
+    }
+}
+
+extension GyreClient {
+    /// What those members say that answer.
+    func answers<Asked: Question>(to question: Asked, of members: [MemberRecord], timeout: Duration) async -> [NodeID:
+        Asked.Answer]
+    {
+        await withTaskGroup(of: MemberAnswer<Asked.Answer>.self) { group in
+            for member in members { group.addTask { await self.inquire(question, of: member, timeout: timeout) } }
             return await group.reduce(into: [:]) { $0[$1.member.node] = try? $1.result.get() }
         }
     }

@@ -73,11 +73,17 @@ package struct StatusSummary: Sendable {
     /// What is left of deleted keys and cannot be collected, and why; nil when nothing waits.
     package var deletions: String? { self.deletion.text }
 
+    /// The region and its links.
+    package let regions: RegionSummary
     /// Who talks to everybody on the network; nil when no node does.
     package let openness: String?
 
     /// Looks at what every node said, at the change of the ring if one goes on, and at why nodes dial in vain.
-    package init(_ status: ClusterStatus, _ change: RingReport? = nil, links: [NodeID: [LinkFault]] = [:]) {
+    package init(
+        _ status: ClusterStatus, _ change: RingReport? = nil, links: [NodeID: [LinkFault]] = [:],
+        regions: RegionSummary = RegionSummary()
+    ) {
+        self.regions = regions
         let reach = Reachability(status, links: links)
         let first = status.reports.first
         self.first = first
@@ -99,8 +105,8 @@ package struct StatusSummary: Sendable {
             )
         }
         self.openness = Self.openness(self.rows)
-        self.deletion = DeletionSummary(self.rows, isRingChanging: status.isRingChanging)
-        self.problems = Self.problems(self.rows, status) + Self.blocked(self.rows, status, change)
+        self.deletion = DeletionSummary(self.rows, isRingChanging: status.isRingChanging, regions: regions)
+        self.problems = Self.problems(self.rows, status) + Self.blocked(self.rows, status, change) + regions.problems
     }
 
     /// The one word for a member in the eyes of one node.
@@ -183,7 +189,7 @@ package struct StatusSummary: Sendable {
 
     /// For programs.
     package var json: JSONText {
-        .object([
+        let fields: [(String, JSONText)] = [
             ("healthy", .bool(self.problems.isEmpty)), ("problems", .list(self.problems.map(JSONText.text))),
             ("nodes", .list(self.rows.map(self.node))),
             ("cluster", self.first.map { .text($0.cluster) } ?? .null), ("ring", self.ring),
@@ -191,7 +197,8 @@ package struct StatusSummary: Sendable {
             ("stale_settings", self.staleSettings.map { .text($0) } ?? .null),
             ("open", self.openness.map { .text($0) } ?? .null),
             ("transactions", self.transactions.map(JSONText.text) ?? JSONText.null),
-        ])
+        ]
+        return .object(fields + self.regions.fields)
     }
 
     private var ring: JSONText {

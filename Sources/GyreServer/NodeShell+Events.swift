@@ -48,6 +48,9 @@ extension NodeShell {
         case .user(let name, let isEnabled):
             self.log.notice("user changed", metadata: ["user": "\(name)", "enabled": "\(isEnabled)"])
             self.refreshAccess()
+        case .region(let region, let news):
+            self.log.notice("region changed", metadata: ["region": "\(region)", "news": "\(news)"])
+        case .published(let channel, let message): self.redis.publishInRegion(message, on: channel)
         case .collecting(let marks): self.redis.onCollecting(marks)
         case .expired(let names): self.redis.onExpired(names)
         case .changed(let change): self.redis.onChange(change)

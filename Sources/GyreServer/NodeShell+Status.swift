@@ -1,6 +1,7 @@
 import GyreBase
 import GyreInquiries
 import GyreMessages
+import GyreNode
 
 /// What status says of the process around the node.
 extension NodeShell {
@@ -10,6 +11,9 @@ extension NodeShell {
         report.counters.append(contentsOf: self.counters.named)
         report.counters.append(StatusReport.Counter(name: "connections", value: UInt64(self.connections.count)))
         report.counters.append(StatusReport.Counter(name: LinksQuestion.counter, value: UInt64(self.linkFaults.count)))
+        if !self.node.regionName.isEmpty {
+            report.counters.append(StatusReport.Counter(name: RegionsQuestion.counter, value: 1))
+        }
         let isRecent = self.twinAt.map { self.now.instant.since($0) < .seconds(60) } ?? false
         report.counters.append(StatusReport.Counter(name: StatusReport.identityInUse, value: isRecent ? 1 : 0))
         let since = self.presence.since(at: self.now.wall)

@@ -114,6 +114,7 @@ extension NodeShell {
         self.spans?.close()
         for link in self.links.all { link.close() }
         for link in self.linksByAddress.values { link.close() }
+        for link in self.regions.links.values { link.end() }
         self.ended.completeWith(result)
     }
 }

@@ -66,6 +66,7 @@ final class NodeShell {
     /// The last backup; nil without a data directory.
     var backupNote: BackupNote?
     var usage = ShellUsage()
+    var regions = ShellRegions()
     /// Whether all members know how counters and collections end.
     private(set) var endsCounters = false
     /// Who each connection of a peer says it is, and where; never more than there are connections.
@@ -343,6 +344,7 @@ final class NodeShell {
         self.releaseMarkers()
         self.continuePresence()
         self.sampleUsage()
+        self.sampleRegions()
         var sample = ServerSample(
             node: self.node.counters, connections: self.connections.count, requestBytes: self.requests.bytes,
             loopDelay: self.longestDelay)
@@ -401,6 +403,7 @@ final class NodeShell {
         case .dial(let address): self.dial(address)
         case .notePlace(let old): self.notePlace(of: old)
         case .keepFormat(let format): self.keepFormat(format)
+        case .link(let effect): self.carryOut(link: effect)
         case .visit: break
         case .event(let event): self.onEvent(event)
         }

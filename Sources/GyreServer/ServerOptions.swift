@@ -8,7 +8,7 @@ import GyreTLS
 import NIOCore
 
 /// The version of Gyre that this process runs; peers see it in its member record.
-package let gyreVersion = "0.9.0"
+package let gyreVersion = "0.10.0"
 
 /// When a write counts as durable on this node.
 package enum DurabilityOption: String, Sendable, CaseIterable {
@@ -59,6 +59,12 @@ package struct ServerOptions: Sendable {
     package var seeds: [PeerAddress] = []
     /// The cluster's name; nodes of different names refuse each other.
     package var cluster = "gyre"
+    /// The region; empty for that of the other members, if they have one.
+    package var region = ""
+    /// Where other regions reach it, when that is not where its peers do.
+    package var regionAdvertise: PeerAddress?
+    /// The most bytes of the change log.
+    package var changeLogBytes = Int(RegionOptions().logBytesMax)
     /// The failure domain.
     package var zone = ""
     /// The share of the ring, relative to the others.
@@ -180,7 +186,22 @@ package struct ServerOptions: Sendable {
                 "expiry-delay must be 10s or longer: a clock that is off by a tenth of it is not noticed")
         }
         try Self.check(pace: self.pace)
+        try self.validateRegion()
         _ = try self.makeNodeOptions()
+    }
+
+    private func validateRegion() throws(ServerError) {
+        if !self.region.isEmpty, let reason = RegionRecord.objection(toName: self.region) {
+            throw .invalidOption(reason)
+        }
+        guard self.changeLogBytes >= 1 << 20 else { throw .invalidOption("change-log must be at least 1MiB") }
+        let most = MemberRecord.labelBytesMax - MemberRecord.regionAddressLabel.utf8.count
+        if let given = self.regionAdvertise,
+            given.port == 0 || ["0.0.0.0", "::"].contains(given.host) || given.description.utf8.count > most
+        {
+            throw .invalidOption(
+                "advertise-region must be an address that other regions can dial, of up to \(most) bytes")
+        }
     }
 
     /// The part of the settings that the node itself works with.
@@ -218,6 +239,7 @@ package struct ServerOptions: Sendable {
         options.deletion.expiryDelay = self.expiryDelay
         options.takesCertificates = self.tls.map { $0.mode != .off } ?? false
         options.leastAccess = self.leastAccess
+        (options.regions.name, options.regions.logBytesMax) = (self.region, UInt64(clamping: self.changeLogBytes))
         do { try options.validate() } catch { throw .invalidOption("invalid settings: \(error)") }
         return options
     }

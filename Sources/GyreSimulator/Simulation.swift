@@ -20,6 +20,7 @@ package enum Simulation {
 
     /// Runs one seed to its end, or to the first broken promise.
     package static func run(_ options: SimulationOptions) -> SimulationResult {
+        if options.regions > 1 { return RegionRun.run(options) }
         let world = SimWorld(options: options)
         var violation: Violation?
         do throws(Violation) {
@@ -143,7 +144,7 @@ extension SimWorld {
         if let difference = self.firstDifference() { throw difference }
     }
 
-    private var isAgreed: Bool {
+    var isAgreed: Bool {
         guard self.wishes.isEmpty, let hash = self.witness?.life?.node.ring.hash else { return false }
         let members = self.members
         return members.allSatisfy { machine in

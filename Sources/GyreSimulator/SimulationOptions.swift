@@ -43,6 +43,8 @@ package struct SimulationOptions: Hashable, Sendable {
     package var seed: UInt64
     /// How many nodes; drawn when nil.
     package var nodes: Int?
+    /// How many regions, up to 3.
+    package var regions = 1
     /// How long faults and clients go on.
     package var virtualSeconds: Int
     /// The families of faults that the seed may draw from.
@@ -160,6 +162,19 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case stayUncompared
     /// While N rises, a write needs no more disks in the next ring than in the one before.
     case keepOldWrites
+    /// The region that leads a round drops its tombstones, whatever the others have.
+    case collectInOneRegion
+    /// What is said about tombstones does not wait for the records on a link.
+    case linkWithoutMarker
+    /// The place in the change log moves when a record is sent, not when W disks have it.
+    case passBeforeMerged
+    /// It moves past a record that is not found, and nobody compares in its stead.
+    case passMissingRecord
+
+    /// Whether it takes several regions.
+    package var isOfRegions: Bool {
+        [.collectInOneRegion, .linkWithoutMarker, .passBeforeMerged, .passMissingRecord].contains(self)
+    }
 
     /// Whether it is about changes of N, which runs with the other mistakes do without.
     package var isOfReplicas: Bool { self == .stayUncompared || self == .keepOldWrites }

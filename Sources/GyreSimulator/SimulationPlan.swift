@@ -83,6 +83,11 @@ struct SimulationPlan: Sendable {
     var deletion = DeletionOptions()
     /// What the nodes read in runs with users or Redis clients.
     var format = FormatVersion.newest
+    /// The region, and the third number of its addresses.
+    var regions = RegionOptions()
+    var network = 0
+    /// Whether partitions are compared without a cause.
+    var comparesInRounds = true
     /// How many dots a node leases at once: few, so that leases are renewed within a run.
     var leaseBlock: UInt64 = 64
 

@@ -21,6 +21,9 @@ package struct MemoryEngine: Sendable {
     private var access: ByteBuffer?
     private var usage: ByteBuffer?
     private var transactions: [ByteBuffer: ByteBuffer] = [:]
+    private var regions: ByteBuffer?
+    private var log = ChangeLog(LogExtent())
+    private var logEntries: [UInt64: ByteBuffer] = [:]
     private var totals = StoreTotals()
 
     /// What was asked since the last `sync`, one entry a batch, and the newest staged record of each place in them; nil
@@ -48,6 +51,8 @@ package struct MemoryEngine: Sendable {
         var access: ByteBuffer?
         var usage: ByteBuffer?
         var transactions: [(key: ByteBuffer, value: ByteBuffer?)] = []
+        var regions: ByteBuffer?
+        var logEntries: [(position: UInt64, value: ByteBuffer?)] = []
         var writes: UInt64 = 0
     }
 
@@ -55,6 +60,7 @@ package struct MemoryEngine: Sendable {
     private struct StoreTotals: Sendable {
         var objects = ObjectCounts()
         var hints = HintTotals()
+        var log = LogExtent()
     }
 
     /// A new, empty store that takes hints up to a limit.
@@ -69,8 +75,13 @@ package struct MemoryEngine: Sendable {
         var changes = Batch()
         replies.reserveCapacity(replies.count + batch.count)
         for request in batch {
-            replies.append(StorageReply(tag: request.tag, outcome: self.outcome(of: request, &changes)))
+            let outcome = self.outcome(of: request, &changes)
+            self.log.follow(request, outcome)
+            replies.append(StorageReply(tag: request.tag, outcome: outcome))
         }
+        for (position, value) in self.log.takeEntries() { changes.logEntries.append((position, value)) }
+        if self.stagedTotals.log != self.log.extent { changes.writes += 1 }
+        self.stagedTotals.log = self.log.extent
         guard changes.writes > 0 else { return }
         changes.totalsAfter = self.stagedTotals
         self.staged.append(changes)
@@ -108,6 +119,7 @@ package struct MemoryEngine: Sendable {
         state.bucketLeaves = self.bucketLeaves
         state.access = self.access
         state.usage = self.usage
+        (state.regions, state.changes) = (self.regions, self.totals.log)
         state.transactions = self.transactions.sorted {
             $0.key.readableBytesView.lexicographicallyPrecedes($1.key.readableBytesView)
         }
@@ -195,6 +207,7 @@ package struct MemoryEngine: Sendable {
             changes.trees = trees
             changes.writes += 1
             return .kept
+        case .changes(_, let request): return .changes(self.outcome(of: request, &changes))
         case .hint(_, let hint): return self.outcome(of: hint, &changes)
         case .remove(_, let objects):
             return .removed(objects.map { self.remove($0.name, $0.digest, &changes) })
@@ -217,11 +230,28 @@ package struct MemoryEngine: Sendable {
             case .bucketLeaves: changes.bucketLeaves = body
             case .access: changes.access = body
             case .usage: changes.usage = body
+            case .regions: changes.regions = body
             }
             changes.writes += 1
             return .kept
         case .figures:
             return .figures(self.currentFigures)
+        }
+    }
+
+    private mutating func outcome(of request: LogRequest, _ changes: inout Batch) -> LogPage {
+        let entries = self.logEntries
+        if case .read(let start, let bytes) = request {
+            return LogPage(self.totals.log, from: start, bytes: bytes) { entries[$0] }
+        }
+        return self.log.write(request) { range in
+            var position = range.lowerBound
+            for _ in 0..<ChangeLog.trimMax {
+                guard range.contains(position), let entry = entries[position] else { break }
+                changes.logEntries.append((position, nil))
+                position += UInt64(entry.readableBytes)
+            }
+            return position
         }
     }
 
@@ -381,10 +411,12 @@ package struct MemoryEngine: Sendable {
             if let access = batch.access { self.access = access }
             if let usage = batch.usage { self.usage = usage }
             for (key, value) in batch.transactions { self.transactions[key] = value }
+            if let regions = batch.regions { self.regions = regions }
+            for (position, value) in batch.logEntries { self.logEntries[position] = value }
             self.totals = batch.totalsAfter
             self.figures.committedWrites += batch.writes
         }
-        self.stagedTotals = self.totals
+        (self.stagedTotals, self.log) = (self.totals, ChangeLog(self.totals.log))
         self.staged.removeAll(keepingCapacity: true)
         self.overlay.removeAll(keepingCapacity: true)
     }

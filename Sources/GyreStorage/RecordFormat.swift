@@ -111,6 +111,8 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case unsynced = 0x06
     /// About how many bytes of the store are alive: 8 bytes, big-endian.
     case liveBytes = 0x07
+    /// The `LogExtent` of the change log.
+    case changes = 0x08
     /// The members last known.
     case members = 0x11
     /// What buckets do differently.
@@ -131,6 +133,8 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case access = 0x19
     /// Keys and bytes of buckets.
     case usage = 0x1A
+    /// The document `regions`.
+    case regions = 0x1B
 
     /// Where a document is kept.
     package init(_ document: StorageRequest.Document) {
@@ -145,6 +149,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
         case .bucketLeaves: self = .bucketLeaves
         case .access: self = .access
         case .usage: self = .usage
+        case .regions: self = .regions
         }
     }
 

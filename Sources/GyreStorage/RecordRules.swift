@@ -123,7 +123,7 @@ package enum RecordRules {
                 return RecordDecision(.refused(.tooManySiblings(limit: Siblings.siblingsMax)))
             }
             shown = siblings.contextAfterPut(of: version.dot)
-        case .delete(let seen):
+        case .delete(let seen, _):
             let before = siblings
             siblings.delete(seen: seen)
             shown = siblings.contextAfterDelete()

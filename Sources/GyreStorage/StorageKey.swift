@@ -20,6 +20,8 @@ package enum StorageTable: UInt8, Sendable {
     case journals = 0x06
     /// Up to two records a transaction that is not forgotten yet: its entry and its decision.
     case transactions = 0x07
+    /// One record a commit while the change log runs: the names that it changed.
+    case changes = 0x08
 }
 
 /// Where a record lies in the store: table, token (8 bytes, big-endian), bucket length (1 byte), bucket, key.

@@ -36,7 +36,7 @@ package enum Update: Sendable {
         Version, seen: Seen, ifAbsent: Bool, now: WallTime = WallTime(milliseconds: 0), collecting: WallTime? = nil,
         isDated: Bool = false, byRules: Bool = false)
     /// Removes what `seen` covers; issues no dot.
-    case delete(seen: Seen)
+    case delete(seen: Seen, now: WallTime = WallTime(milliseconds: 0))
 }
 
 /// How much of an object a read wants.
@@ -71,6 +71,8 @@ package enum StorageRequest: Sendable {
     case keep(StorageTag, document: Document, ByteBuffer)
     /// Writes records of transactions, or with nil removes them, in order and as one step. Reply: `kept`.
     case transactions(StorageTag, [(key: ByteBuffer, value: ByteBuffer?)])
+    /// Work on the change log. Reply: `changes`.
+    indirect case changes(StorageTag, LogRequest)
     /// Asks for figures. Reply: `figures`.
     case figures(StorageTag)
     /// Keeps the checkpoints of hash trees, at most one a partition, until the next change of an object. Reply: `kept`.
@@ -112,6 +114,8 @@ package enum StorageRequest: Sendable {
         case access = 9
         /// Keys and bytes of buckets, as the node encodes them; true of the partitions whose trees it names.
         case usage = 10
+        /// The linked regions and how far each has the change log, as the node encodes them.
+        case regions = 11
     }
 
     /// The request's number.
@@ -120,7 +124,7 @@ package enum StorageRequest: Sendable {
         case .read(let tag, _, _), .update(let tag, _, _), .merge(let tag, _, _, _), .heal(let tag, _, _),
             .lease(let tag, _), .keep(let tag, _, _), .figures(let tag), .hint(let tag, _), .list(let tag, _),
             .collect(let tag, _, _, _, _), .checkpoint(let tag, _), .remove(let tag, _), .endings(let tag, _),
-            .transactions(let tag, _):
+            .transactions(let tag, _), .changes(let tag, _):
             tag
         }
     }
@@ -128,8 +132,9 @@ package enum StorageRequest: Sendable {
     /// Whether the request only looks; such requests may overtake others and run on another thread.
     package var isRead: Bool {
         switch self {
-        case .read, .figures: true
-        case .update, .merge, .heal, .lease, .keep, .collect, .checkpoint, .remove, .endings, .transactions: false
+        case .read, .figures, .changes(_, .read): true
+        case .update, .merge, .heal, .lease, .keep, .collect, .checkpoint, .remove, .endings, .transactions, .changes:
+            false
         case .hint(_, let request): request.isRead
         case .list(_, let range): !range.isOrdered
         }
@@ -142,7 +147,7 @@ package enum StorageRequest: Sendable {
         case .merge(_, _, _, let isPatient): isPatient
         case .list(_, let range): range.isOrdered || range.shape != .heads
         case .remove, .collect, .endings: true
-        case .read, .update, .heal, .lease, .keep, .figures, .checkpoint, .hint, .transactions: false
+        case .read, .update, .heal, .lease, .keep, .figures, .checkpoint, .hint, .transactions, .changes: false
         }
     }
 
@@ -150,7 +155,9 @@ package enum StorageRequest: Sendable {
     package var seesDiskOnly: Bool {
         switch self {
         case .list, .remove, .endings: true
-        case .read, .update, .merge, .heal, .lease, .keep, .figures, .checkpoint, .hint, .collect, .transactions: false
+        case .read, .update, .merge, .heal, .lease, .keep, .figures, .checkpoint, .hint, .collect, .transactions,
+            .changes:
+            false
         }
     }
 
@@ -287,6 +294,8 @@ package enum StorageOutcome: Sendable {
     case leased(ceiling: UInt64)
     /// The document is durable.
     case kept
+    /// The change log as it stands, and what was read of it.
+    indirect case changes(LogPage)
     /// The figures asked for.
     case figures(StorageFigures)
     /// Nothing was changed.
@@ -329,6 +338,12 @@ package struct RecoveredState: Sendable {
     package var usage: ByteBuffer?
     /// The document `access`, if there is one.
     package var access: ByteBuffer?
+    /// The document `regions`, if there is one.
+    package var regions: ByteBuffer?
+    /// The change log.
+    package var changes = LogExtent()
+    /// Whether the last life may have sent writes to other nodes that this disk does not have.
+    package var mayHaveForgotten = false
     /// Whether the document `refilled` is there.
     package var isRefilled = false
     /// Whether the index of what is dead or will be is complete. In a store of an older program it becomes so by ordered listings of

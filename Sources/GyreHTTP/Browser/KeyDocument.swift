@@ -24,6 +24,10 @@ struct KeyDocument {
     let from: Int
     /// Milliseconds since 1970.
     let now: UInt64
+    /// Whether nothing is left out, for programs.
+    var isWhole = false
+
+    private func limit(_ usual: Int) -> Int { self.isWhole ? 1 << 50 : usual }
 
     /// - Throws: 500 for a collection that cannot be read.
     var json: JSONText {
@@ -33,7 +37,7 @@ struct KeyDocument {
             let latest = versions.count > 1 ? versions.max { ($0.time, $0.dot) < ($1.time, $1.dot) } : nil
             let merges = latest.map { $0.isCounter || $0.collectionKind != nil } ?? false
             let merged = merges ? self.siblings.showingLatest().versions.first : nil
-            let room = Self.shownBytesMax / max(1, versions.count + (merges ? 1 : 0))
+            let room = self.limit(Self.shownBytesMax) / max(1, versions.count + (merges ? 1 : 0))
             var shown: [JSONText] = []
             for version in versions { if let one = try self.json(version, room: room) { shown.append(one) } }
             var whole: JSONText?
@@ -63,7 +67,7 @@ struct KeyDocument {
         fields.append(JSONText.field("content_type", version.metadata.contentType))
         fields.append(
             ("metadata", .list(metadata.map { .object(notes.of("name", $0.name) + notes.of("value", $0.value)) })))
-        var value = Excerpts(bytesMax: min(room, Self.stringBytesMax))
+        var value = Excerpts(bytesMax: min(room, self.limit(Self.stringBytesMax)))
         return .object(fields + value.of("value", version.value))
     }
 
@@ -71,13 +75,14 @@ struct KeyDocument {
 
     /// A run of members, in the order in which Redis clients get them.
     private func members(of all: Collection, room: Int) -> [(String, JSONText)] {
-        var texts = Excerpts(bytesMax: min(room / 2, Self.memberBytesMax))
+        var texts = Excerpts(bytesMax: min(room / 2, self.limit(Self.memberBytesMax)))
         var shown: [JSONText] = []
         let count = all.shownCount(at: self.now)
         if all.kind == .sorted {
             let ranking = all.ranking
             let first = min(self.from, ranking.count)
-            for one in ranking[first..<min(ranking.count, first + Self.membersMax)] where texts.shownBytes < room {
+            for one in ranking[first..<min(ranking.count, first + self.limit(Self.membersMax))]
+            where texts.shownBytes < room {
                 shown.append(.object(texts.of("member", one.member) + [("score", .text(one.score.text))]))
             }
         } else {
@@ -89,7 +94,7 @@ struct KeyDocument {
                 }
                 guard self.from + shown.count < count else { return false }
                 shown.append(.object(self.member(key, value, of: all, &texts)))
-                return shown.count < Self.membersMax && texts.shownBytes < room
+                return shown.count < self.limit(Self.membersMax) && texts.shownBytes < room
             }
         }
         let next = self.from + shown.count
@@ -110,7 +115,7 @@ struct KeyDocument {
             let words = entryFields(value)
             let end = texts.shownBytes + texts.bytesMax
             var fields: [JSONText] = []
-            for pair in 0..<min(words.count / 2, Self.membersMax) where texts.shownBytes < end {
+            for pair in 0..<min(words.count / 2, self.limit(Self.membersMax)) where texts.shownBytes < end {
                 fields.append(.object(texts.of("field", words[2 * pair]) + texts.of("value", words[2 * pair + 1])))
             }
             return [

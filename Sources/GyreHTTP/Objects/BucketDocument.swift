@@ -17,17 +17,20 @@ enum BucketDocument {
             }
         }
         let seconds = properties.timeToLiveMilliseconds.map { JSONText.number(Double($0) / 1_000) } ?? .null
+        let home = properties.home.map { [("home", JSONText.text($0.region))] } ?? []
         return .object([
             (
                 "props",
-                .object([
-                    ("name", .text(String(buffer: record.name.bytes))), ("n_val", .unsigned(UInt64(report.replicas))),
-                    ("r", size(properties.reads, report.reads)), ("w", size(properties.writes, report.writes)),
-                    ("dw", size(properties.writes, report.writes)), ("pr", size(properties.primaryReads, 0)),
-                    ("pw", size(properties.primaryWrites, 0)), ("allow_mult", .bool(!record.showsLatestOnly)),
-                    ("last_write_wins", .bool(record.showsLatestOnly)), ("ttl_s", seconds),
-                    ("sloppy", .bool(properties.allowsFallbacks)),
-                ])
+                .object(
+                    [
+                        ("name", .text(String(buffer: record.name.bytes))),
+                        ("n_val", .unsigned(UInt64(report.replicas))),
+                        ("r", size(properties.reads, report.reads)), ("w", size(properties.writes, report.writes)),
+                        ("dw", size(properties.writes, report.writes)), ("pr", size(properties.primaryReads, 0)),
+                        ("pw", size(properties.primaryWrites, 0)), ("allow_mult", .bool(!record.showsLatestOnly)),
+                        ("last_write_wins", .bool(record.showsLatestOnly)), ("ttl_s", seconds),
+                        ("sloppy", .bool(properties.allowsFallbacks)),
+                    ] + home)
             )
         ])
     }
@@ -83,6 +86,12 @@ enum BucketDocument {
         case "allow_mult": return .siblings(try flag() ? .showAll : .lastWriteWins)
         case "last_write_wins": return .siblings(try flag() ? .lastWriteWins : .showAll)
         case "sloppy": return .sloppy(try flag())
+        case "home":
+            if case .null = value { return .home(nil) }
+            guard case .text(let region) = value, RegionRecord.objection(toName: region) == nil else {
+                throw refusal("a region, or null for all")
+            }
+            return .home(BucketHome(region, isMoving: true))
         case "ttl_s":
             switch value {
             case .null: return .timeToLive(nil)
@@ -95,14 +104,14 @@ enum BucketDocument {
         default:
             throw .badRequest(
                 "there is no property '\(name.prefix(40))'",
-                try: "n_val, r, w, pr, pw, allow_mult, last_write_wins, ttl_s, sloppy")
+                try: "n_val, r, w, pr, pw, allow_mult, last_write_wins, ttl_s, sloppy, home")
         }
     }
 
     /// All properties given back to the cluster's defaults.
     static let reset: [BucketChange] = [
         .reads(.standard), .writes(.standard), .primaryReads(.standard), .primaryWrites(.standard), .siblings(nil),
-        .timeToLive(nil), .sloppy(nil),
+        .timeToLive(nil), .sloppy(nil), .home(nil),
     ]
 }
 

@@ -17,6 +17,7 @@ struct HTTPRoutes: Sendable {
     let buckets: BucketRoutes
     let admin: AdminRoutes
     private let browser: BrowserRoutes
+    private let feed: FeedRoute
     private let access: HTTPAccess
     private let limits: HTTPLimits
     private let budget: BodyBudget
@@ -39,6 +40,7 @@ struct HTTPRoutes: Sendable {
         self.admin = AdminRoutes(
             objects: objects, server: server, client: client, own: own, board: board, exporter: exporter, gate: gate)
         self.browser = BrowserRoutes(buckets: self.buckets, panels: PanelRoutes(own), users: server.access)
+        self.feed = FeedRoute(objects: objects, server: server)
         self.access = HTTPAccess(server: server, gate: gate)
         self.limits = limits
         self.trace = RequestTrace(tracer: server.tracer)
@@ -133,6 +135,7 @@ struct HTTPRoutes: Sendable {
         case .bucketPage: return await self.browser.names(requester)
         case .keyPage(let bucket): return try await self.browser.keys(of: bucket, query, visible)
         case .keyDocument(let name): return try await self.browser.key(name, query)
+        case .changes(let bucket): return try await self.feed.answer(bucket, query, request, for: requester)
         case .panel(let panel): return try await self.browser.panels.answer(panel)
         case .repairProgress(let id):
             switch request.method {

@@ -31,6 +31,8 @@ enum Route: Equatable {
     case keyPage(BucketName)
     /// `/v1/key?bucket=B&key=K`. In the query, since browsers take `.` and `..` out of a path, however they are escaped.
     case keyDocument(ObjectName)
+    /// `/v1/changes`, with `?bucket=B` or for all.
+    case changes(BucketName?)
     /// `/v1/usage` and the like.
     case panel(Panel)
     /// `/v1/repair/ID`.
@@ -54,7 +56,7 @@ enum Route: Equatable {
     /// Whether it takes no other methods than `GET` and `HEAD`.
     var isOnlyRead: Bool {
         switch self {
-        case .typeProperties, .buckets, .explain, .me, .bucketPage, .keyPage, .keyDocument, .panel: true
+        case .typeProperties, .buckets, .explain, .me, .bucketPage, .keyPage, .keyDocument, .panel, .changes: true
         case .fixed(let fixed): fixed != .repair
         case .object, .typed, .newTyped, .keys, .properties, .oldBucket, .repairProgress: false
         }
@@ -114,6 +116,7 @@ enum Route: Equatable {
         var route = Panel(rawValue: String(word)).map(Route.panel)
         do throws(ObjectNameError) {
             switch word {
+            case "changes": route = .changes(query.bytes("bucket") == nil ? nil : try BucketName(bucket))
             case "me": route = .me
             case "buckets": route = .bucketPage
             case "keys": route = .keyPage(try BucketName(bucket))

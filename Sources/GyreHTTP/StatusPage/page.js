@@ -117,6 +117,7 @@ async function pollStatus() {
     showNodes();
     showHints();
     drawRing(status.ring);
+    drawRegions(status.region, status.regions ?? []);
   } catch (error) {
     lose("this node does not answer");
   } finally { setTimeout(pollStatus, 1500); }
@@ -240,18 +241,41 @@ function showRepair(problem) {
 }
 
 // One arc a node, as long as its share. That of a node that does not answer is empty.
+function shape(parent, name, attributes, text) {
+  const element = document.createElementNS("http://www.w3.org/2000/svg", name);
+  for (const [attribute, value] of Object.entries(attributes)) element.setAttribute(attribute, value);
+  if (text !== undefined) element.textContent = text;
+  return parent.appendChild(element);
+}
+function drawRegions(own, links) {
+  $("regions-card").hidden = links.length === 0;
+  const svg = $("regions");
+  const middle = 32 * links.length;
+  svg.replaceChildren();
+  svg.setAttribute("viewBox", "0 0 520 " + 2 * middle);
+  const box = (x, y, name, note) => {
+    shape(svg, "rect", { x, y: y - 24, width: 120, height: 48, rx: 10 });
+    const fit = name.length > 12 ? { textLength: 110, lengthAdjust: "spacingAndGlyphs" } : {};
+    shape(svg, "text", { x: x + 60, y: y - 3, class: "name", ...fit }, name);
+    shape(svg, "text", { x: x + 60, y: y + 15 }, note);
+  };
+  links.forEach((link, index) => {
+    const y = 64 * index + 32;
+    const kind = link.state === "down" ? "bad" : link.state === "up" && link.lag_s < 60 ? "good" : "wait";
+    shape(svg, "path", { d: `M121 ${middle} C150 ${middle} 130 ${y} 160 ${y} H399`, class: kind });
+    shape(svg, "text", { x: 275, y: y - 8, class: "name" }, `${link.state}, lag ${link.lag_s.toFixed(1)} s`);
+    const trip = link.round_trip_ms === null ? "" : `, round trip ${link.round_trip_ms} ms`;
+    shape(svg, "text", { x: 275, y: y + 18 }, bytes(link.waiting_bytes) + " wait" + trip);
+    box(399, y, link.region, `${link.connected} of ${link.nodes} nodes`);
+  });
+  if (links.length > 0) box(1, middle, own, "here");
+}
 function drawRing(ring) {
   const svg = $("ring");
   const key = JSON.stringify([ring, view.nodes.map((node) => [node.name, fate(node), node.share])]);
   if (svg.dataset.key === key) return;
   svg.dataset.key = key;
   svg.replaceChildren();
-  const shape = (parent, name, attributes, text) => {
-    const element = document.createElementNS("http://www.w3.org/2000/svg", name);
-    for (const [attribute, value] of Object.entries(attributes)) element.setAttribute(attribute, value);
-    if (text !== undefined) element.textContent = text;
-    return parent.appendChild(element);
-  };
   const point = (radius, turn) => {
     const angle = 2 * Math.PI * turn - Math.PI / 2;
     return (radius * Math.cos(angle)).toFixed(3) + " " + (radius * Math.sin(angle)).toFixed(3);

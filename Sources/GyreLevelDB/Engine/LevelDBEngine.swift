@@ -372,6 +372,11 @@ package final class LevelDBEngine: Sendable {
         state.transactions = try database.transactions()
         state.buckets = try self.body(.buckets, database, "the bucket properties")
         state.access = try self.body(.access, database, "the users")
+        state.regions = try self.body(.regions, database, "the regions")
+        if let body = try self.body(.changes, database, "the change log") {
+            state.changes = try LogExtent(decoding: body)
+        }
+        state.mayHaveForgotten = try self.body(.unsynced, database, "unsynced writes") != nil
         state.ring = try self.body(.ring, database, "the ring")
         state.presence = try self.body(.presence, database, "the presence")
         // What cannot be read is found out anew.

@@ -260,7 +260,8 @@ package final class StorageThreads: Sendable {
             return .listed(try self.engine.list(range))
         case .figures:
             return .figures(self.engine.figures)
-        case .update, .merge, .heal, .lease, .keep, .collect, .checkpoint, .transactions, .remove, .endings:
+        case .changes(_, .read(let start, let bytes)): return .changes(self.engine.changes(from: start, bytes: bytes))
+        case .update, .merge, .heal, .lease, .keep, .collect, .checkpoint, .transactions, .remove, .endings, .changes:
             preconditionFailure("a write among the reads: `Mailbox.append` sorts by `isRead`")
         }
     }

@@ -22,6 +22,7 @@ package struct CommitWriter: ~Copyable {
     var endings = ExpiryIndex()
     /// What the commit under way has written and the cache does not keep; nil where something was taken away.
     private var overlay: [RecordPlace: ObjectRecord?] = [:]
+    var changes: ChangeLog
     private var counts: ObjectCounts
     private var hints: HintTotals
     /// Whether checkpoints of hash trees are marked as true.
@@ -62,6 +63,7 @@ package struct CommitWriter: ~Copyable {
         self.counts = engine.counters.objectCounts
         self.ceiling = engine.recovered.counterFloor
         self.hints = engine.counters.hintTotals
+        self.changes = ChangeLog(engine.recovered.changes)
         self.hasTrees = !engine.recovered.trees.isEmpty
     }
 
@@ -77,9 +79,8 @@ package struct CommitWriter: ~Copyable {
         _ requests: [StorageRequest], from start: Int, into replies: inout [StorageReply],
         beforeSync: ([StorageReply]) -> Void = { _ in }
     ) throws(StorageFailure) -> Int {
-        let countsBefore = self.counts
-        let ceilingBefore = self.ceiling
-        let hintsBefore = self.hints
+        let (countsBefore, ceilingBefore) = (self.counts, self.ceiling)
+        let (hintsBefore, logBefore) = (self.hints, self.changes.extent)
         let end = min(start + self.engine.options.commitMax, requests.count)
         var index = start
         self.batchBytes = 0
@@ -101,10 +102,13 @@ package struct CommitWriter: ~Copyable {
             let outcome = try self.outcome(of: request)
             self.declineOffer()
             guard let outcome else { break }
+            self.changes.follow(request, outcome)
             replies.append(StorageReply(tag: request.tag, outcome: outcome))
             index += 1
         }
         self.endWalk()
+        for (position, value) in self.changes.takeEntries() { self.batch.put(ChangeLog.key(position), value) }
+        if self.changes.extent != logBefore { self.put(.changes, self.changes.extent.body) }
         if self.counts != countsBefore { self.put(.counts, self.counts.body) }
         if self.ceiling != ceilingBefore { self.put(.lease, ByteBuffer(integer: self.ceiling)) }
         if self.hints != hintsBefore { self.put(.hintTotals, self.hints.body) }
@@ -123,6 +127,12 @@ package struct CommitWriter: ~Copyable {
         let counters = self.engine.counters
         counters.set(self.counts)
         if self.hints != hintsBefore { counters.set(self.hints) }
+        self.endCommit()
+        return index
+    }
+
+    private mutating func endCommit() {
+        let counters = self.engine.counters
         counters.liveBytes.wrappingAdd(Int64(self.batch.recordBytes - self.batch.garbageBytes), ordering: .relaxed)
         counters.garbageMade.wrappingAdd(Int64(self.batch.garbageBytes), ordering: .relaxed)
         counters.commits.wrappingAdd(1, ordering: .relaxed)
@@ -140,7 +150,6 @@ package struct CommitWriter: ~Copyable {
         if !self.overlay.isEmpty { self.overlay.removeAll(keepingCapacity: self.overlay.count <= 1_024) }
         // A scratch that one huge record has made large is not kept for ever.
         if self.entryScratch.capacity > 1 << 20 { self.entryScratch = ByteBuffer() }
-        return index
     }
 
     /// `TablePace.takeDelay`.
@@ -216,6 +225,7 @@ package struct CommitWriter: ~Copyable {
         case .checkpoint(_, let trees):
             self.keep(trees)
             return .kept
+        case .changes(_, let request): return .changes(self.write(request))
         case .hint(_, let hint): return try self.outcome(of: hint)
         case .remove(_, let objects):
             self.mayWalk = true

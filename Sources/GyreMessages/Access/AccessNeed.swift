@@ -51,6 +51,8 @@ extension AdminRequest {
             .ring(.replicas):
             .everywhere(.admin)
         case .access(let request): request.accessNeed
+        case .inquire(let inquiry) where inquiry.topic == .changes:
+            (try? FeedRequest(fieldBytes: inquiry.body))?.bucket.map { .bucket(.list, $0.bytes) } ?? .everywhere(.list)
         case .inquire(let inquiry): inquiry.topic.accessNeed
         case .relay(_, let request): request.accessNeed
         }

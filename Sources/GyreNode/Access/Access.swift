@@ -272,15 +272,15 @@ extension Node {
         let (hasNews, answer) = self.access.spread.take(message, from: node, isOwner: self.isBaseOwner(node))
         if hasNews { self.keepAccess(.learned) }
         if case .records(let records, _) = message { self.reportAccess(records, since: before) }
-        if let answer { self.send(node, .access(answer)) }
+        if let answer { self.say(node, .access(answer)) }
     }
 
     /// A peer can be reached: it may have missed something, or know something. It hears of the mode at once, before it hears who owns what,
     /// so that a node that is new never takes a request as if there was none.
     mutating func greetWithAccess(_ node: NodeID) {
         let table = self.access.spread.table
-        if let record = table.modeRecord { self.send(node, .access(.records([.mode(record)], wantsRest: false))) }
-        if let greeting = self.access.spread.greeting { self.send(node, .access(greeting)) }
+        if let record = table.modeRecord { self.say(node, .access(.records([.mode(record)], wantsRest: false))) }
+        if let greeting = self.access.spread.greeting { self.say(node, .access(greeting)) }
     }
 
     /// Now and then one random peer is told the hash.

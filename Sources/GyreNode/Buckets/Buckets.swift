@@ -1,4 +1,5 @@
 import GyreBase
+import GyreMembership
 import GyreMessages
 import GyreRing
 import GyreStorage
@@ -75,14 +76,20 @@ extension Node {
         case .primaryReads(let size): return objection("pr", size)
         case .primaryWrites(let size): return objection("pw", size)
         case .timeToLive(let milliseconds): return milliseconds == 0 ? "ttl must be longer than zero" : nil
-        case .siblings, .sloppy: return nil
+        case .siblings, .sloppy, .home: return nil
         }
     }
 
     private mutating func set(_ changes: [BucketChange], of name: BucketName, _ target: ReplyTarget) {
         let known = self.buckets.staged[name] ?? self.record(of: name)
         var properties = known.properties
-        for change in changes { properties.apply(change) }
+        for change in changes {
+            properties.apply(change)
+            guard case .home(let home?) = change else { continue }
+            do { properties.home = try self.home(home, after: known.properties.home) } catch {
+                return self.answer(target, .failed(error))
+            }
+        }
         if properties == known.properties, self.buckets.keepsInFlight == 0 {
             // Nothing to do, and what there is may be told: the disk has it.
             return self.answer(target, .buckets(self.report([known])))
@@ -98,6 +105,9 @@ extension Node {
     }
 
     private mutating func keepBuckets(_ work: BucketWork) {
+        if self.buckets.staged.records.contains(where: { $0.properties.home != nil }) {
+            self.withMembership { membership, _, out in membership.keep(.regions, into: &out) }
+        }
         let tag = self.diskTag(.buckets(work))
         self.store(.keep(tag, document: .buckets, self.buckets.staged.document))
     }
@@ -118,12 +128,12 @@ extension Node {
     mutating func onBuckets(from node: NodeID, _ message: BucketMessage) {
         let (hasNews, answer) = self.buckets.take(message, from: node, isOwner: self.isBaseOwner(node))
         if hasNews { self.keepBuckets(.learned) }
-        if let answer { self.send(node, .buckets(answer)) }
+        if let answer { self.say(node, .buckets(answer)) }
     }
 
     /// A peer can be reached: it may have missed something, or know something.
     mutating func greetWithBuckets(_ node: NodeID) {
-        if let greeting = self.buckets.greeting { self.send(node, .buckets(greeting)) }
+        if let greeting = self.buckets.greeting { self.say(node, .buckets(greeting)) }
     }
 
     /// Now and then one random peer is told the hash.

@@ -31,14 +31,14 @@ extension Node {
             guard let part = self.tombstones.part, part.number == round, part.leader == node, case .quiet = part.phase
             else { return }
             self.tombstones.part = nil
-            self.removeTombstones(part.listed, marks)
+            self.removeTombstones(part.listed, marks, isLedHere: !self.farNodes.contains(node))
         case .listed, .quiet, .refused: self.onTombstoneAnswer(from: node, message)
         }
     }
 
     private mutating func tellLeader(_ part: TombstonePart, _ message: TombstoneMessage) {
         if part.leader == self.me { return self.onTombstoneAnswer(from: self.me, message) }
-        self.send(part.leader, .tombstones(message))
+        self.say(part.leader, .tombstones(message))
     }
 
     /// Takes no further part in the round, and says so.
@@ -110,14 +110,17 @@ extension Node {
 
     /// The tags of all that may still send or store a record that was read or sent before now.
     private var workUnderWay: [UInt64] {
-        [
+        // A comparison with another region has names only.
+        var exchanges: [Int] = []
+        self.healing.exchanges.indices(into: &exchanges) { $0.purpose.region == nil }
+        return [
             self.puts.tags, self.gets.tags, self.locks.allTags, self.handoff.deliveries.tags, self.healing.heals.tags,
-            self.healing.exchanges.tags, self.healing.served.tags, self.diskWork.tags,
-            self.transactions.underWay.sorted(),
+            exchanges.map { self.healing.exchanges.tag($0) }, self.healing.served.tags, self.diskWork.tags,
+            self.transactions.underWay.sorted(), self.regions.fetches.map(\.tag),
         ].flatMap(\.self)
     }
 
-    private func isUnderWay(_ tag: UInt64) -> Bool {
+    func isUnderWay(_ tag: UInt64) -> Bool {
         switch OperationKind(rawValue: tag >> 60) {
         case .put: self.puts.index(of: tag) != nil
         case .get: self.gets.index(of: tag) != nil
@@ -128,6 +131,7 @@ extension Node {
         case .replica: self.diskWork.index(of: tag) != nil
         case .transaction: self.transactions.underWay.contains(tag)
         case .lock: self.locks.index(of: tag) != nil
+        case .region: self.regions.inbox.arrivals[tag] != nil || self.regions.fetches.contains { $0.tag == tag }
         case .forward, .inspection, .explain, .list, .clear, nil: false
         }
     }
@@ -150,7 +154,7 @@ extension Node {
         case .marked:
             guard self.collectors.allSatisfy({ part.markers.contains($0) }) else { return }
             // What came before the markers may still wait for the disk.
-            self.setPhase(.settling(self.diskWork.tags))
+            self.setPhase(.settling(self.diskWork.tags + self.regions.inbox.arrivals.keys.sorted()))
         case .settling(let tags):
             let left = tags.filter { self.isUnderWay($0) }
             guard left.isEmpty else { return self.setPhase(.settling(left)) }
@@ -165,14 +169,14 @@ extension Node {
     /// Sends the marker to everybody once nothing here can be older than the tombstones that are listed.
     private mutating func sendMarkers(_ part: TombstonePart) {
         let members = self.collectors
-        guard part.view == self.collectionView, self.mayCollect, members.allSatisfy({ self.isReachable($0) }) else {
+        guard part.view == self.collectionView, self.mayCollect, members.allSatisfy({ self.canTell($0) }) else {
             return self.leaveTombstones()
         }
         // Hints go home by themselves, and with them what was read from those of others.
         guard self.handoff.targets.isEmpty, self.tombstones.hintReaders.isEmpty else { return }
         self.tombstones.part?.hintsMet = self.tombstones.hintsMet
         self.setPhase(.marked)
-        for node in members where node != self.me { self.send(node, .tombstones(.marker(round: part.number))) }
+        for node in members where node != self.me { self.say(node, .tombstones(.marker(round: part.number))) }
         self.onTombstones(from: self.me, .marker(round: part.number))
     }
 
@@ -194,7 +198,7 @@ extension Node {
     private static let joinsMax = 64
 
     /// Removes or joins those of the `listed` records that the leader names, where nothing was written since.
-    private mutating func removeTombstones(_ listed: [RoundEntry], _ marks: [TombstoneMark]) {
+    private mutating func removeTombstones(_ listed: [RoundEntry], _ marks: [TombstoneMark], isLedHere: Bool) {
         var wanted = marks.sorted()[...]
         var (objects, joins) = ([ListedTombstone](), 0)
         for entry in listed {
@@ -203,6 +207,9 @@ extension Node {
             if entry.isDropped {
                 objects.append((entry.name, entry.digest))
             } else if joins < Self.joinsMax,
+                // One region joins, or the results would be siblings again.
+                self.buckets.table.properties(of: entry.name.bucket)?.home.map({ $0.region == self.regions.name })
+                    ?? isLedHere,
                 self.ring.owners(of: self.ring.partition(of: entry.name.token)).first == self.me
             {
                 joins += 1

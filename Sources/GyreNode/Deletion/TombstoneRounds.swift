@@ -17,7 +17,7 @@ extension Node {
         }
         self.tombstones.nextAt = self.now.instant.advanced(by: self.options.deletion.retryInterval)
         let members = self.collectors
-        guard members.first == self.me, self.mayCollect, members.allSatisfy({ self.isReachable($0) }),
+        guard members.first == self.me, self.mayCollect, members.allSatisfy({ self.canTell($0) }),
             self.mayWrite(.collection)
         else { return }
         self.tombstones.number &+= 1
@@ -35,35 +35,48 @@ extension Node {
                 countMax: UInt32(max(1, self.tombstones.count))))
     }
 
-    /// All members that are not removed, sorted: each may hold something older than a tombstone.
+    /// All members of all regions that are not removed, sorted: each may hold something older than a tombstone.
     var collectors: [NodeID] {
-        self.membership.members.filter { $0.state != .removed }.map(\.node).sorted()
+        (self.membership.members.filter { $0.state != .removed }.map(\.node) + self.farNodes).sorted()
     }
 
     /// Members without which there can be no round: they cannot be reached, or run a program that knows of none.
     var collectorsMissing: Int {
         self.membership.members.count {
             $0.state != .removed && (!self.isReachable($0.node) || $0.format < .collection)
-        }
+        } + self.regions.far.reduce(0) { $0 + max(0, max(1, $1.members.count) - $1.connections.count) }
     }
 
     /// Who belongs to the cluster and who owns what, in one number. Who is banned counts, because nobody listens to it.
-    var collectionView: UInt64 {
+    var regionView: UInt64 {
         self.membership.members.reduce(self.ringChange.state.hash) { hash, record in
             StableHash.xxh3(record.node.rawValue, seed: hash &+ (record.state == .removed ? 1 : 0))
         }
+    }
+
+    /// The same for all regions.
+    var collectionView: UInt64 {
+        guard !self.regions.table.records.isEmpty else { return self.regionView }
+        return self.regions.far.reduce(self.regionView &+ self.regions.table.hash) { $0 &+ ($1.view?.hash ?? 0) }
+    }
+
+    /// Whether the owners of all regions are known, and no other region listens to a member that was removed here.
+    private var areRegionsSettled: Bool {
+        self.regions.table == self.regions.staged && self.regions.far.allSatisfy { $0.ring != nil }
+            && self.regions.own.map { self.ringChange.banned.allSatisfy($0.banned.contains) } ?? true
     }
 
     /// Whether nothing moves between owners, as far as this node knows: what moves may be older than a tombstone.
     var mayCollect: Bool {
         self.isRingSettled && self.ringChange.staged == self.ringChange.state && self.hasHandedOver
             && !self.healing.mustRebuild && !self.draining && !self.isBanned && self.trees.options.isOn
+            && self.areRegionsSettled
             && !self.ring.members.contains { self.isPeerRebuilding($0.node) }
     }
 
     private mutating func tellCollectors(_ message: TombstoneMessage) {
         guard let members = self.tombstones.round?.members else { return }
-        for node in members where node != self.me { self.send(node, .tombstones(message)) }
+        for node in members where node != self.me { self.say(node, .tombstones(message)) }
         self.onTombstones(from: self.me, message)
     }
 
@@ -89,9 +102,10 @@ extension Node {
     private mutating func compareTombstones() {
         guard var round = self.tombstones.round else { return }
         var all: [TombstoneMark] = []
+        let rings = [self.ring] + self.regions.far.compactMap(\.ring)
         for (node, marks) in round.lists.sorted(by: { $0.key < $1.key }) {
             for mark in marks where mark.token <= round.last && all.count < TombstoneMark.countMax {
-                let owners = self.ring.owners(of: self.ring.partition(of: mark.token))
+                let owners = rings.flatMap { $0.owners(of: $0.partition(of: mark.token)) }
                 // The first owner's list names each tombstone once.
                 guard owners.first == node,
                     owners.dropFirst().allSatisfy({ round.lists[$0].map { $0.holds(mark) } ?? false })
@@ -126,7 +140,7 @@ extension Node {
             if node == self.me {
                 self.onTombstones(from: self.me, message)
             } else {
-                self.send(node, .tombstones(message))
+                self.say(node, .tombstones(message))
             }
         }
     }

@@ -13,12 +13,17 @@ enum ExchangePurpose: Hashable {
     case ringChange(plan: UInt64)
     /// This node owns the partition no longer and only sends what it has, to the owners of that generation.
     case handover(generation: UInt64)
+    /// The peer is of that other region. What differs is left to the link.
+    case region(UInt64, isDue: Bool)
+
+    /// That region, if so.
+    var region: UInt64? { if case .region(let region, _) = self { region } else { nil } }
 
     /// Whether a node that is behind needs it to become whole, so that it is tried until it succeeds.
     var isVital: Bool {
         switch self {
         case .rebuild, .ringChange: true
-        case .round, .repair, .handover: false
+        case .round, .repair, .handover, .region: false
         }
     }
 

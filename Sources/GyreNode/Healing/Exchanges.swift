@@ -12,11 +12,13 @@ extension Node {
         guard let root = self.trees.forest.root(of: partition) else { return false }
         // What only counts, only sends or looks at one bucket compares; everything else is welcome to all that the peer has.
         var copyLeavesMax: Int?
-        if !purpose.isHandover, !(purpose.repair?.isDry ?? false), purpose.repair?.bucket == nil {
+        if !purpose.isHandover, purpose.region == nil, !(purpose.repair?.isDry ?? false), purpose.repair?.bucket == nil
+        {
             copyLeavesMax = self.isFirstFetch(partition, for: purpose) ? Self.firstFetchLeavesMax : 0
         }
-        let machine = ExchangeMachine(
+        var machine = ExchangeMachine(
             shape: self.trees.forest.shape, partition: partition, copyLeavesMax: copyLeavesMax)
+        if purpose.region != nil { machine.gapMax = 8 }
         let index = self.healing.exchanges.place(
             ExchangeOperation(
                 peer: peer, partition: partition, purpose: purpose, machine: machine, began: self.now.instant,
@@ -48,7 +50,9 @@ extension Node {
             }
             let (pull, push, reconcile) = (wanted(pull), wanted(push), wanted(reconcile))
             self.healing.exchanges[index].keysDiffering += UInt64(pull.count + push.count + reconcile.count)
-            if purpose.isHandover {
+            if let region = purpose.region {
+                self.sendDiffering(push + reconcile, to: region)
+            } else if purpose.isHandover {
                 self.healing.exchanges[index].push = push + reconcile
             } else if !(purpose.repair?.isDry ?? false) {
                 self.healing.exchanges[index].pull = pull + reconcile
@@ -66,9 +70,11 @@ extension Node {
         self.healing.exchanges[index].isAsking = true
         var patience = self.options.exchange.timeout
         if case .root = question { patience = self.options.exchange.rootTimeout }
+        // A link loses nothing, but may be slow.
+        if self.healing.exchanges[index].purpose.region != nil { patience = .seconds(120) }
         self.healing.exchanges[index].deadline = self.now.instant.advanced(by: patience)
         self.count(index, question.bytes)
-        self.send(
+        self.say(
             self.healing.exchanges[index].peer,
             .exchange(
                 tag: self.healing.exchanges.tag(index), step: self.healing.exchanges[index].step,
@@ -88,6 +94,9 @@ extension Node {
     /// Whether a page must wait: for the clients, or for its turn among what a change of the ring brings here.
     private func mustWait(_ index: Int, _ step: ExchangeMachine.Step) -> Bool {
         if self.mustYield { return true }
+        if let region = self.healing.exchanges[index].purpose.region {
+            return self.regions[region]?.outbox.hasRoom == false
+        }
         guard case .copy = step, self.healing.exchanges[index].purpose.isRingChange, let sync = self.ringChange.sync
         else {
             return false
@@ -367,7 +376,7 @@ extension Node {
         self.counters.exchangesDone += 1
         if summary.inSync { self.counters.exchangesInSync += 1 }
         self.counters.keysRepaired += operation.keysRepaired
-        for leaf in summary.leavesSuspect {
+        for leaf in summary.leavesSuspect where operation.purpose.region == nil {
             self.trees.suspect(LeafID(partition: operation.partition, leaf: leaf))
             self.send(
                 operation.peer,

@@ -35,7 +35,8 @@ extension Node {
         // Between half and one and a half of the pause, which on average is the pause.
         let jittered = pause / 2 + random.within(0...max(0, pause))
         self.healing.roundAt = self.now.instant.advanced(by: TimeSpan(nanoseconds: max(1, jittered)))
-        guard self.healing.exchanges.count < self.options.exchange.backgroundMax, !self.mustYield else { return }
+        let far = self.regions.far.reduce(0) { $0 + $1.comparison.active }
+        guard self.healing.exchanges.count - far < self.options.exchange.backgroundMax, !self.mustYield else { return }
         let partition = self.healing.roundPartition
         self.healing.roundPartition = (partition + 1) % partitions
         // A lost disk is filled by its own comparisons, which its operator reads the count of.
@@ -264,6 +265,9 @@ extension Node {
     /// An exchange is over, however it ended.
     mutating func onExchangeOver(_ operation: ExchangeOperation, inSync: Bool, failure: ExchangeFailure?) {
         let purpose = operation.purpose
+        if case .region(let region, let isDue) = purpose {
+            return self.onCompared(operation.partition, with: region, mustRepeat: isDue && failure != nil)
+        }
         if purpose.isHandover { return self.noteHandedOver(operation, succeeded: failure == nil) }
         guard let index = self.healing.plans.firstIndex(where: { $0.purpose == purpose }) else { return }
         self.healing.plans[index].active -= 1

@@ -44,7 +44,7 @@ extension Node {
 
     mutating func answer(_ asker: ExchangeAsker, _ answer: ExchangeAnswer) {
         switch asker {
-        case .node(let node, let tag, let step): self.send(node, .exchanged(tag: tag, step: step, answer))
+        case .node(let node, let tag, let step): self.say(node, .exchanged(tag: tag, step: step, answer))
         case .client(let target): self.answer(target, .compared(answer))
         }
     }

@@ -47,6 +47,8 @@ extension Node {
         case .inquire(let inquiry) where inquiry.topic == .keyCounts:
             self.answerAfterTransactions(
                 .count(inquiry.body, target), about: Token(rawValue: 0)...Token(rawValue: .max))
+        case .inquire(let inquiry) where [.changeRegions, .regionBarrier, .changes].contains(inquiry.topic):
+            self.onRegionInquiry(inquiry, target, timeout: timeout)
         case .inquire: self.answer(target, .failed(.badRequest("an inquiry is answered by the process")))
         case .relay(let node, let request): self.relay(request, to: node, target, timeout: timeout)
         case .login:
@@ -310,6 +312,10 @@ extension Node {
     /// Why a write cannot be done as it is, if so.
     mutating func refusal(of write: WriteRequest) -> Failure? {
         let request = ClientRequest.write(write)
+        // A blind delete changes nothing: owners catch up by it.
+        if let failure = self.refusal(ofWritesTo: write.name.bucket) {
+            guard case .delete = write, write.seen == .blind else { return failure }
+        }
         if case .put = write {
             if request.valueBytes > self.options.valueBytesMax, case .put(let put) = write {
                 guard Collection.Kind(put.metadata) != nil, self.mayWrite(.journals) else {

@@ -73,7 +73,7 @@ extension Node {
 
     /// Deletes a page of keys here, or lets an owner do it.
     mutating func startClear(_ request: ClearRequest, _ target: ReplyTarget, timeout: TimeSpan) {
-        if let failure = self.refusalToClear ?? Self.refusal(of: request) {
+        if let failure = self.refusalToClear ?? Self.refusal(of: request) ?? self.refusal(ofWritesTo: request.bucket) {
             return self.answer(target, .failed(failure))
         }
         let deadline = self.deadline(after: timeout)

@@ -20,7 +20,7 @@ struct DotSource {
     private(set) var author: NodeID
     private let block: UInt64
     private var nextCounter: UInt64
-    private var ceiling: UInt64 = 0
+    private(set) var ceiling: UInt64 = 0
     private var asked: UInt64
 
     init(author: NodeID, floor: UInt64, block: UInt64) {
@@ -90,7 +90,7 @@ extension StorageOutcome {
         switch self {
         case .updated(_, _, _, let change), .merged(_, _, let change): change != nil
         case .kept: true
-        case .record, .digest, .absent, .listed, .dropped, .removed, .leased, .figures, .refused: false
+        case .record, .digest, .absent, .listed, .dropped, .removed, .leased, .figures, .refused, .changes: false
         }
     }
 }

@@ -56,6 +56,7 @@ extension Node {
             if self.locks.index(of: tag) != nil {
                 return self.onHeld(from: node, tag, outcome)
             }
+            if tag >> 60 == OperationKind.region.rawValue { return self.onShipmentFetched(tag, outcome) }
             return self.onHealFetched(from: node, tag, outcome)
         }
         guard let slot = self.gets[index].replicas.place(of: node), slot != self.gets[index].ownPlace else { return }

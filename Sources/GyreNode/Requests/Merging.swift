@@ -20,8 +20,10 @@ extension Node {
     /// As for transactions, the own disk's format is enough. Later ones are taken at once too: at the first consumer group or backlog a node may be down.
     mutating func enableMerging() {
         guard self.transactions.areKnown else { return }
-        if self.membership.me.diskFormat < min(.segments, self.membership.me.format), self.knowsAllOwners {
-            _ = self.mayWrite(.segments) || self.mayWrite(.streams) || self.mayWrite(.merging)
+        if self.membership.me.diskFormat < min(.regions, self.membership.me.format), self.knowsAllOwners {
+            _ =
+                self.mayWrite(.regions) || self.mayWrite(.segments) || self.mayWrite(.streams)
+                || self.mayWrite(.merging)
         }
         self.tombstones.mergesByRules = self.membership.me.diskFormat >= .merging
     }

@@ -15,6 +15,8 @@ enum ReplyTarget: Sendable {
     case lock(UInt64)
     /// A `ClearOperation` of this node, and the place of what it asks for.
     case clear(UInt64, place: Int)
+    /// What another region has sent, and the place in it.
+    case region(UInt64, place: Int)
     /// The node itself, which does not wait for it.
     case nobody
 
@@ -22,7 +24,7 @@ enum ReplyTarget: Sendable {
     var mayForward: Bool {
         switch self {
         case .client, .lock, .clear, .nobody: true
-        case .peer: false
+        case .peer, .region: false
         }
     }
 }

@@ -23,15 +23,7 @@ extension Node {
             self.counters.overloaded += 1
             return self.answer(admission.target, .failed(.overloaded))
         }
-        let tag = self.puts.insert(
-            PutOperation(
-                target: admission.target, request: request, id: id, name: name, replicas: admission.replicas,
-                ownPlace: place, isSloppy: admission.isSloppy, started: self.now.instant, deadline: admission.deadline,
-                resendAt: self.now.halfWay(to: admission.deadline),
-                machine: PutMachine(
-                    replicas: admission.replicas.all, needed: admission.needed,
-                    primaries: admission.replicas.primaries, primariesNeeded: admission.primariesNeeded,
-                    lists: admission.replicas.lists), generation: self.ringChange.generation))
+        let tag = self.insertPut(request, write, admission)
         self.traces.keep(tag)
         self.requestLog.begin(id, tag: tag)
         if admission.replicas.lists != nil { self.visit(.writeToBothBegun) }
@@ -41,6 +33,20 @@ extension Node {
         } else {
             self.store(.update(StorageTag(rawValue: tag), name, consume update))
         }
+    }
+
+    mutating func insertPut(_ request: ClientRequest, _ write: WriteRequest, _ admission: Admission) -> UInt64 {
+        self.puts.insert(
+            PutOperation(
+                target: admission.target, request: request, id: write.id, name: write.name,
+                replicas: admission.replicas,
+                ownPlace: admission.ownPlace, isSloppy: admission.isSloppy, started: self.now.instant,
+                deadline: admission.deadline,
+                resendAt: self.now.halfWay(to: admission.deadline),
+                machine: PutMachine(
+                    replicas: admission.replicas.all, needed: admission.needed,
+                    primaries: admission.replicas.primaries, primariesNeeded: admission.primariesNeeded,
+                    lists: admission.replicas.lists), generation: self.ringChange.generation))
     }
 
     /// Answers a write that this coordinator knows already, whatever else it would say today: it may have lost the key since, or
@@ -65,7 +71,7 @@ extension Node {
 
     private mutating func update(for write: WriteRequest, asFallbackFor target: NodeID?) -> Update? {
         if case .delete(let delete) = write, delete.seen == .blind || !self.mergesByRules(in: delete.name.bucket) {
-            return .delete(seen: delete.seen)
+            return .delete(seen: delete.seen, now: self.now.wall)
         }
         guard let dot = self.dots.issue(as: target.map { self.fallbackAuthor(for: $0) }) else { return nil }
         return self.update(for: write.asPut, dot)
@@ -280,6 +286,22 @@ extension Node {
     /// Answers the client once a verdict is there. The operation goes on until every replica has answered or is given up, so
     /// that whatever an owner misses leaves a hint.
     private mutating func conclude(_ index: Int, _ verdict: PutMachine.Verdict) {
+        if case .pending = verdict { return }
+        if case .region = self.puts[index].target {
+            let response: ClientResponse = if case .stored = verdict { .transacted } else { .failed(.timeout) }
+            self.answer(self.puts[index].target, response)
+        } else {
+            self.answerClient(index, verdict)
+        }
+        self.writes.answered += 1
+        if let stored = self.puts[index].stored {
+            self.writes.answeredBytes += stored.record.readableBytes
+        } else {
+            self.noteSilent(self.puts[index], 1)
+        }
+    }
+
+    private mutating func answerClient(_ index: Int, _ verdict: PutMachine.Verdict) {
         let response: ClientResponse
         let needed = UInt8(self.puts[index].machine.needed)
         switch verdict {
@@ -303,12 +325,6 @@ extension Node {
         // Asked first, since the operation is copied to be told of.
         if self.isSlow(since: self.puts[index].started) {
             self.noteSlow(self.puts[index], isDone: isDone)
-        }
-        self.writes.answered += 1
-        if let stored = self.puts[index].stored {
-            self.writes.answeredBytes += stored.record.readableBytes
-        } else {
-            self.noteSilent(self.puts[index], 1)
         }
     }
 

@@ -85,6 +85,8 @@ package struct ClusterClock: Sendable {
     /// The date of a version that is written now; `now` is what `read` gave.
     package mutating func date(at now: Now) -> HybridTime { self.hybrid.tick(at: self.forDates(now)) }
 
+    var latestDate: HybridTime { self.hybrid.last }
+
     /// Somebody has dated something: what is written here from now on is later.
     package mutating func observe(_ date: HybridTime, at now: Now) {
         self.hybrid.observe(date, at: self.forDates(now))

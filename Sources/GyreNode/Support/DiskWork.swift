@@ -37,6 +37,7 @@ enum DiskWork {
     case ring(RingWork)
     case deletion(DeletionWork)
     indirect case transaction(TransactionWork)
+    indirect case region(RegionWork)
 }
 
 /// Hints.
@@ -154,6 +155,7 @@ extension Node {
         case .buckets(let work): self.onBucketsKept(work)
         case .access(let work): self.onAccessKept(work)
         case .transaction(let work): self.onTransactionWork(work, outcome)
+        case .region(let work): self.onRegionWork(work, outcome)
         case .ring(let work): self.onRingWork(work, outcome)
         case .deletion(let work): self.onDeletionWork(work, outcome)
         }

@@ -18,6 +18,7 @@ extension Node {
         }
         self.greetWithBuckets(node)
         self.greetWithAccess(node)
+        self.greetWithRegions(node)
         self.tellRing(to: node, wantsRest: true)
         self.interruptTombstones(by: node)
     }

@@ -2,6 +2,7 @@
 enum OperationKind: UInt64 {
     case put = 1
     case get, forward, replica, heal, delivery, exchange, served, inspection, explain, list, lock, clear, transaction
+    case region
 }
 
 /// Operations in flight, found by tag without hashing; a tag is never used twice while it could still be answered.

@@ -111,7 +111,9 @@ extension Node {
             part.answer = answer
             self.tell(part.id.coordinator, part.id, answer)
         case .checking: self.writeEntry(part)
-        case .merging: self.unlock(part)
+        case .merging:
+            self.logChanges(of: part)
+            self.unlock(part)
         case .prepared, .unlocked: break
         }
     }
@@ -246,6 +248,7 @@ extension DiskWork {
         case .merge(_, _, let name, _), .readRepair(let name), .heal(let name), .exchange(.merge(_, let name, _)),
             .served(.merge(_, let name)), .deletion(.collect(let name)):
             name
+        case .region(.merge(let arrival, let place)): arrival.records[place].name
         default: nil
         }
     }

@@ -244,6 +244,7 @@ extension Reply {
         case .tooLarge(let limit): "TOOLARGE above the limit of \(limit)"
         case .timeout: "TIMEOUT the time is up; a write may yet take effect"
         case _ where failure == .longList: "WRONGTYPE Operation against a key holding the wrong kind of value"
+        case .badRequest(let reason) where failure.isReadOnly: "READONLY \(reason)"
         case .badRequest(let reason): "ERR \(reason)"
         case .notMember: "NOTMEMBER this node is not serving, or not yet; try another"
         case .corrupt: "CORRUPT every replica that answered holds a damaged record"

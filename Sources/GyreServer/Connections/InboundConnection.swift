@@ -24,6 +24,8 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         /// With the protocol version that it speaks.
         case client(UInt16)
         case peer(NodeID)
+        /// A `RegionLink` behind this handler gets all bytes.
+        case region
         case closed
     }
 
@@ -35,6 +37,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         let operation: OperationKind
         /// The bucket whose keys it lists.
         var listed: ByteBuffer?
+        var isFeed = false
 
         /// Whether the answer is likely to carry values.
         var isRead: Bool { self.operation == .get || self.operation == .other }
@@ -122,12 +125,14 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
 
     func receive(_ bytes: ByteBuffer) {
         guard !self.isClosing else { return }
+        if case .region = self.phase { return self.context?.fireChannelRead(NIOAny(bytes)) ?? () }
         self.shell.readClock()
         self.shell.counters.receivedBytes &+= UInt64(bytes.readableBytes)
         self.readFrames(after: bytes)
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
+        if case .region = self.phase { return }
         self.isWritable = context.channel.isWritable
         self.countMemory()
         if self.isWritable { self.resumeReading() }
@@ -191,7 +196,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     /// Lets other frames in once the first one was accepted.
     private func noteHandshake(_ decoder: inout FrameDecoder) {
         switch self.phase {
-        case .handshake, .closed: break
+        case .handshake, .region, .closed: break
         case .client, .peer: decoder.completeHandshake()
         }
     }
@@ -226,6 +231,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             tag: tag, bytes: bytes, started: self.shell.now.instant, operation: OperationKind.of(request))
         self.last = (entry.operation, entry.started)
         if case .list(let list) = request { entry.listed = list.bucket }
+        if case .admin(.inquire(let inquiry)) = request.unrelayed { entry.isFeed = inquiry.topic == .changes }
         let hasRoom = self.shell.requests.admits(bytes)
         self.inFlightCount += 1
         if entry.isRead { self.readsInFlight += 1 }
@@ -327,6 +333,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
 
     /// An answer without what the client may not see, or could not read.
     private func shown(_ response: ClientResponse, for entry: InFlight) -> ClientResponse {
+        if entry.isFeed { return self.shell.accessSnapshot.readable(inFeed: response, by: self.access.requester) }
         if let bucket = entry.listed, case .listed(var page) = response {
             page.names = self.shell.accessSnapshot.visible(page.names, in: bucket, to: self.access.requester)
             return .listed(page)
@@ -407,7 +414,9 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             self.phase = .client(hello.protocolVersion)
             self.hello = (name, self.shell.now.instant)
         case .peer(let node, let address, let partitionCount, let replicas):
-            if let reason = self.difference(hello.cluster, partitionCount, replicas)
+            let mine = (identity.cluster, identity.partitionCount, self.shell.node.handshakeReplicas)
+            if let reason = SettingsRefusal(
+                address: identity.address, mine: mine, yours: (hello.cluster, partitionCount, replicas))?.reason
                 ?? self.shell.objection(to: node, self.security)
             {
                 return self.refuseHandshake(reason)
@@ -426,19 +435,13 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             self.shell.peerClaims[self.id] = (node, address)
             self.phase = .peer(node)
             self.shell.dialBack(node, address)
+        case .region:
+            if let reason = self.shell.objection(toRegion: hello, self.security) { return self.refuseHandshake(reason) }
+            let link = RegionLink(self.shell, dialled: nil, version: hello.protocolVersion)
+            do { try self.context?.pipeline.syncOperations.addHandler(link) } catch { link.end() }
+            self.phase = .region
         }
-        let version = min(hello.protocolVersion, WireLimits.protocolVersion)
-        self.append(
-            .helloReply(.welcome(protocolVersion: version, cluster: identity.cluster, node: identity.node)))
-    }
-
-    /// What a peer has set differently, in words that name both.
-    private func difference(_ cluster: String, _ partitionCount: UInt32, _ replicas: UInt8) -> String? {
-        let identity = self.shell.identity
-        return SettingsRefusal(
-            address: identity.address,
-            mine: (identity.cluster, identity.partitionCount, self.shell.node.handshakeReplicas),
-            yours: (cluster, partitionCount, replicas))?.reason
+        self.append(.helloReply(self.shell.welcome(hello)))
     }
 
     private func refuseConnection() {
@@ -466,7 +469,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         case .handshake: self.append(.helloReply(.refused(reason: reason)))
         // No request can be named, so the tag is one that no client uses.
         case .client: self.append(.response(tag: .max, .failed(.badRequest(reason))))
-        case .peer, .closed: break
+        case .peer, .region, .closed: break
         }
         self.isClosing = true
         self.decoder = FrameDecoder()

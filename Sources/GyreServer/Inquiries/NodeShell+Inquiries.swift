@@ -42,7 +42,10 @@ extension NodeShell {
         case .userTable: self.answer(inquiry, then, by: self.tellUserTable)
         case .knownUsers: self.answer(inquiry, then, by: self.tellKnownUsers)
 
-        case .keyCounts: self.calls.ask(.admin(.inquire(inquiry)), timeout: timeout, then: then)
+        case .regions:
+            then(RegionsQuestion.response(.success(.init(region: self.node.regionName, links: self.node.linkFigures))))
+        case .keyCounts, .changeRegions, .regionBarrier, .changes:
+            self.calls.ask(.admin(.inquire(inquiry)), timeout: timeout, then: then)
         case .usage: self.answer(inquiry, then) { self.countUsage($0, timeout: timeout, then: $1) }
         case .largestKeys:
             self.answer(inquiry, then) { (question: LargestKeysQuestion, done) in

@@ -22,13 +22,17 @@ extension NodeShell {
 
     /// The same for a connection that did not come about.
     func noteFault(at address: PeerAddress, _ error: any Error) {
-        let cause = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
-        switch (cause as? IOError)?.errnoCode {
-        case ECONNREFUSED?: self.noteFault(at: address, .absent, "connection refused")
-        case let code?: self.noteFault(at: address, .silent, String(cString: strerror(code)).lowercased())
-        case nil:
-            let reason = self.unresolved.contains(address) ? "the name cannot be resolved" : "no answer"
-            self.noteFault(at: address, .silent, reason)
+        let (kind, reason) = self.fault(of: error, at: address)
+        self.noteFault(at: address, kind, reason)
+    }
+
+    func fault(of error: any Error, at address: PeerAddress) -> (kind: LinkFault.Kind, reason: String) {
+        let dial = error as? NIOConnectionError
+        let isUnresolved = self.unresolved.contains(address) || dial?.dnsAError != nil
+        return switch ((dial?.connectionErrors.first?.error ?? error) as? IOError)?.errnoCode {
+        case ECONNREFUSED?: (.absent, "connection refused")
+        case let code?: (.silent, String(cString: strerror(code)).lowercased())
+        case nil: (.silent, isUnresolved ? "the name cannot be resolved" : "no answer")
         }
     }
 

@@ -4,12 +4,10 @@ import GyreMembership
 import GyreMessages
 import GyreNode
 import GyreRedis
-import GyreSockets
 import GyreTLS
 import GyreWire
 import Logging
 import NIOCore
-import NIOPosix
 
 /// The connection that this node opened to a peer; all it says to that peer goes here, answers included.
 ///
@@ -178,6 +176,11 @@ final class PeerLink: ChannelInboundHandler {
             }
             self.explain(.refused, reason)
             self.close()
+        case .welcomeInRegion(let version, let cluster, let node, let region):
+            let refusal = self.shell.refusal(of: node, in: region, at: self.address)
+            self.onReply(
+                refusal.map { .refused(reason: $0.reason) }
+                    ?? .welcome(protocolVersion: version, cluster: cluster, node: node))
         case .welcome(let version, let cluster, let node):
             guard cluster == self.shell.identity.cluster else {
                 self.explain(.refused, "it belongs to cluster '\(cluster)'")
@@ -366,34 +369,7 @@ extension NodeShell {
         }
         let link = PeerLink(address: address, shell: self)
         self.linksByAddress[address] = link
-        let bound = NIOLoopBound(link, eventLoop: self.loop)
-        let contexts = self.encryption(to: address)
-        let limits = self.limits
-        let outputMost = self.peerOutputMost
-        let bootstrap = ClientBootstrap(group: self.loop)
-            .connectTimeout(limits.connectTimeout)
-            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .channelOption(.tcpUserTimeout, value: limits.peerSilenceMilliseconds)
-            .channelOption(.socketOption(.so_keepalive), value: 1)
-            .channelOption(KeepAlive.idle, value: KeepAlive.idleSeconds)
-            .channelOption(
-                .writeBufferWaterMark,
-                value: .init(low: outputMost / 2, high: outputMost)
-            )
-            .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    let handlers = try contexts?.peerHandlers() ?? []
-                    try channel.pipeline.syncOperations.addHandlers([DirectWrites()] + handlers + [bound.value])
-                }
-            }
-        // A literal address needs no resolver, which would cost a thread each time.
-        let connecting: EventLoopFuture<any Channel>
-        if let literal = try? SocketAddress(ipAddress: address.host, port: Int(address.port)) {
-            connecting = bootstrap.connect(to: literal)
-        } else {
-            connecting = bootstrap.connect(host: address.host, port: Int(address.port))
-        }
-        connecting.assumeIsolated().whenFailure { error in
+        self.connect(link, to: address, timeout: self.limits.connectTimeout) { error in
             self.noteDialFailed(address, error)
             link.end()
         }
@@ -468,7 +444,9 @@ extension NodeShell {
 
     /// A peer has introduced itself at its own dial: without a link back it could be heard and not be answered.
     func dialBack(_ node: NodeID, _ address: PeerAddress) {
-        if self.links[node] == nil, node != self.identity.node { self.dial(address) }
+        if self.links[node] == nil, node != self.identity.node, !self.regions.strangers.contains(node) {
+            self.dial(address)
+        }
     }
 
     /// Whether a connection from `remote` is the other end of one of this node's own dials.
@@ -476,9 +454,4 @@ extension NodeShell {
         guard let remote else { return false }
         return self.linksByAddress.values.contains { $0.localAddress == remote }
     }
-}
-
-extension ChannelOption where Self == ChannelOptions.Types.SocketOption {
-    /// How long sent data may stay unacknowledged before the system ends the connection, in milliseconds (RFC 5482).
-    fileprivate static var tcpUserTimeout: Self { Self(level: .tcp, name: .init(rawValue: 18)) }
 }

@@ -52,7 +52,8 @@ struct Info {
                 "aof_rewrite_in_progress:0", "aof_last_write_status:ok",
             ]
         case .stats: return self.stats
-        case .replication: return [ClientState.role, "connected_slaves:0", "master_repl_offset:0"]
+        case .replication:
+            return [ClientState.role, "connected_slaves:0", "master_repl_offset:0"] + self.shell.regionLines
         case .cpu:
             let usage = ProcessFigures.usage
             return [

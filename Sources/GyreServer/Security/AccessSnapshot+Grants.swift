@@ -1,9 +1,23 @@
+import GyreBase
 package import GyreMessages
 import GyreRedis
 
 extension AccessSnapshot {
     /// The grants of a user; none for anybody else.
     package func grants(of requester: Requester) -> [Grant] { self.allowance(of: requester).rights.grants }
+
+    /// A page of the change feed without the keys that somebody may not list and read; any other answer as it is.
+    package func readable(inFeed response: ClientResponse, by requester: Requester) -> ClientResponse {
+        guard self.mode == .on, case .inquired(let body) = response else { return response }
+        guard var page = try? FeedPage(fieldBytes: body) else { return .failed(.corrupt) }
+        let allowance = self.allowance(of: requester)
+        page.names.removeAll { one in
+            [Permissions.list, .read].contains {
+                allowance.objection(to: .bucket($0, one.name.bucket), key: one.name.key, isDelete: false) != nil
+            }
+        }
+        return .inquired(page.fieldBytes)
+    }
 
     /// Whether a request that is about no certain key would be served. Nothing is logged.
     package func allows(_ need: AccessNeed, to requester: Requester) -> Bool {

@@ -128,6 +128,12 @@ extension NodeShell {
         case .ring(.join(let node)), .ring(.leave(let node, _)), .ring(.remove(let node, _)),
             .ring(.takePlace(_, let node)):
             event.subject = AuditText(self.member(node)?.name ?? "\(node)")
+        case .inquire(let inquiry) where inquiry.topic == .changeRegions:
+            guard let change = try? RegionChange(fieldBytes: inquiry.body) else { break }
+            event.subject = AuditText(change.region)
+            event.change = AuditText(
+                change.seeds.isEmpty ? "remove" : "add " + change.seeds.joined(separator: " "),
+                bytesMax: AuditText.keyBytesMax)
         default: break
         }
         return event

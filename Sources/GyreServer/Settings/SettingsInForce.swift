@@ -107,6 +107,7 @@ package struct SettingsInForce: Sendable {
             ("zone", options.zone), ("listen", options.listen.description), ("resp", options.resp?.description),
             ("advertise", (options.advertise ?? options.listen).description),
             ("resp-advertise", options.advertisedResp?.description),
+            ("region", options.region), ("advertise-region", options.regionAdvertise?.description),
             ("seed", Set(options.seeds).sorted().map(\.description).joined(separator: ",")),
         ]
         all += [
@@ -118,7 +119,7 @@ package struct SettingsInForce: Sendable {
         ]
         all += [
             ("hints", Self.size(Int(clamping: options.hintBytesMax))), ("memory", options.memoryMax.map(Self.size)),
-            ("cache", Self.size(options.cacheBytes)),
+            ("cache", Self.size(options.cacheBytes)), ("change-log", Self.size(options.changeLogBytes)),
             ("io-threads", options.socketThreads.map { "\($0)" }), ("away-max", "\(Self.time(options.awayMax))"),
             ("expiry-delay", "\(Self.time(options.expiryDelay))"),
             ("replace-after", "\(Self.time(options.replaceAfter))"),

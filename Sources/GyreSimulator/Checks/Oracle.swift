@@ -159,7 +159,7 @@ struct Oracle: Sendable {
             live.insert(index)
             self.twins[node][place] = NaiveRecord(live: live, seen: entry.closure)
             return version.dot
-        case .delete(let seen):
+        case .delete(let seen, _):
             if case .given(let context) = seen {
                 try self.checkClear(of: self.keys[key].covered(by: context), key, at: node)
             }

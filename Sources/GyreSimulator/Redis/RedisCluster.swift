@@ -9,27 +9,38 @@ package import NIOCore
 
 /// Simulated nodes that Redis clients talk to, in virtual time and without faults but those that are asked for: for tests of commands.
 package final class RedisCluster {
-    private let world: SimWorld
+    let world: SimWorld
 
     /// Starts the nodes. With three or more, N is 3, and R and W are 2. With `isUpgraded` off, they are of the version before atomic commits.
-    package init(nodes: Int = 1, seed: UInt64 = 1, isUpgraded: Bool = true, collects: Bool = false) throws {
-        var plan = SimulationPlan(nodeCount: nodes)
-        (plan.replicas, plan.reads, plan.writes) = nodes < 3 ? (1, 1, 1) : (3, 2, 2)
-        plan.speaksRedis = true
+    package convenience init(nodes: Int = 1, seed: UInt64 = 1, isUpgraded: Bool = true, collects: Bool = false) throws {
+        var plan = Self.plan(nodes: nodes, collects: collects)
         if !isUpgraded { plan.format = .subscriptionCounts }
-        if collects {
-            plan.collect(every: .milliseconds(100))
-            (plan.deletion.expiryDelay, plan.deletion.patience) = (.seconds(2), .seconds(10))
-        }
-        self.world = SimWorld(
-            options: try SimulationOptions(seed: seed, nodes: nodes, faults: []), plan: plan, keys: [],
-            bucketRandom: SeededRandom(seed: seed))
-        self.world.told = Told()
-        self.world.redis.sealingRule = SealingRule()
+        self.init(try Self.world(plan, seed: seed))
         try self.world.boot()
         self.splitWork(false)
         // A node grants no locks until those of an earlier life have run out.
         try self.wait(.seconds(4))
+    }
+
+    init(_ world: SimWorld) { self.world = world }
+
+    static func plan(nodes: Int, collects: Bool) -> SimulationPlan {
+        var plan = SimulationPlan(nodeCount: nodes)
+        (plan.replicas, plan.reads, plan.writes) = nodes < 3 ? (1, 1, 1) : (3, 2, 2)
+        plan.speaksRedis = true
+        if collects {
+            plan.collect(every: .milliseconds(100))
+            (plan.deletion.expiryDelay, plan.deletion.patience) = (.seconds(2), .seconds(10))
+        }
+        return plan
+    }
+
+    static func world(_ plan: SimulationPlan, seed: UInt64) throws -> SimWorld {
+        let world = SimWorld(
+            options: try SimulationOptions(seed: seed, nodes: plan.nodeCount, faults: []), plan: plan, keys: [],
+            bucketRandom: SeededRandom(seed: seed))
+        (world.told, world.redis.sealingRule) = (Told(), SealingRule())
+        return world
     }
 
     private func host(_ node: Int) -> SimRedisHost {
@@ -146,6 +157,38 @@ package final class RedisCluster {
     /// Lets a checker hear what any disk writes.
     package func onStaged(_ body: @escaping (StorageRequest, StorageOutcome) -> Void) {
         self.world.told?.onStaged = body
+    }
+
+    /// Makes a copy of all disks.
+    package func copyDisks() { for node in self.world.nodes.indices { self.world.copyDisk(of: node) } }
+
+    /// Ends all nodes and starts them again, with that format if there is one, and on the copies if they are `putBack`.
+    package func restart(format: FormatVersion? = nil, putBack: Bool = false) throws {
+        self.world.plan.format = format ?? self.world.plan.format
+        for machine in self.world.nodes {
+            try self.kill(machine.index)
+            if putBack, let copy = machine.copy { machine.disk = copy }
+        }
+        for node in self.world.nodes.indices { try self.start(node) }
+    }
+
+    /// Whether the first node may write a format, as far as other regions are concerned.
+    package func regionsRead(_ format: FormatVersion) -> Bool {
+        self.world.witness?.life?.node.regionsRead(format) ?? false
+    }
+
+    /// All objects and tombstones on the disks.
+    package var storedNames: [ObjectName] { self.world.storedNames }
+
+    /// The change log of each node.
+    package var logs: [LogExtent] { self.world.nodes.map(\.disk.recovered.changes) }
+
+    /// Lets nodes that start from now on keep their log for so long after a reader has asked.
+    package func keepLogs(for span: TimeSpan) { self.world.plan.regions.watchSpan = span }
+
+    /// Lets the wall clocks of all nodes jump.
+    package func moveClocks(by span: TimeSpan) {
+        for node in self.world.nodes { node.wallOffset += span.wholeMilliseconds }
     }
 
     /// Starts it again.

@@ -166,6 +166,12 @@ final class SimRedisHost: RedisHost {
         }
     }
 
+    var isLinked: Bool { self.machine.life?.node.isLinked ?? false }
+
+    func sendToRegions(_ message: ByteBuffer, on channel: ByteBuffer) {
+        self.feed(.link(.publish(channel: channel, message: message)))
+    }
+
     func reportChanges(for span: TimeSpan) { self.feed(.notify(span)) }
     func bounded(_ response: ClientResponse) -> ClientResponse { response }
     func expect(values: Int, inPlaceOf old: Int) {}

@@ -49,6 +49,9 @@ package struct EventQueue<Event> {
         self.schedule(event, at: self.now.advanced(by: span))
     }
 
+    /// Moves the clock to a time before which nothing is due.
+    mutating func pass(to time: Instant) { self.now = max(self.now, time) }
+
     /// Takes the next event and moves the clock to its time; nil when nothing is due by `limit`.
     package mutating func next(until limit: Instant) -> Event? {
         guard let first = self.heap.min, first.time <= limit else { return nil }

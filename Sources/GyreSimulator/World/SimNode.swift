@@ -70,12 +70,12 @@ final class SimNode {
         }
     }
 
-    init(index: Int, id: NodeID, disk: SimDisk, wallOffset: Int64, isSpare: Bool, random: SeededRandom) {
+    init(index: Int, network: Int, id: NodeID, disk: SimDisk, wallOffset: Int64, isSpare: Bool, random: SeededRandom) {
         self.index = index
         self.role = isSpare ? .spare : .member
         self.isLate = isSpare
         self.id = id
-        self.address = PeerAddress(host: "10.0.0.\(index + 1)", port: 7_400)
+        self.address = PeerAddress(host: "10.0.\(network).\(index + 1)", port: 7_400)
         self.disk = disk
         self.wallOffset = wallOffset
         self.randomRoot = random

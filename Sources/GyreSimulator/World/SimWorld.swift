@@ -17,7 +17,7 @@ final class SimWorld {
     /// What was asked for.
     let options: SimulationOptions
     /// What the seed drew.
-    let plan: SimulationPlan
+    var plan: SimulationPlan
     /// What is due.
     var queue = EventQueue<WorldEvent>()
     /// Who hears whom.
@@ -97,6 +97,9 @@ final class SimWorld {
     var listed: (round: UInt64, marks: [TombstoneMark])?
     /// What a scenario is told: the answers by operation, and what nodes reported. Nil where nobody reads along.
     var told: Told?
+    /// Where there are other regions: what a node wants of its links, and what its disk writes.
+    var onLink: ((Int, LinkEffect) throws(Violation) -> Void)?
+    var onWritten: ((Int, StorageRequest, StorageOutcome) -> Void)?
     private var effects: [NodeEffect] = []
     var arrivals: [Instant] = []
     /// By the nodes it goes from and to: when the last message on its way arrives.
@@ -181,7 +184,8 @@ final class SimWorld {
             let offset = plan.faults.contains(.clock) ? clock.within(-60_000...60_000) : clock.within(-20...20)
             self.nodes.append(
                 SimNode(
-                    index: index, id: NodeID(rawValue: identities.next() | 1), disk: disk, wallOffset: offset,
+                    index: index, network: plan.network, id: NodeID(rawValue: identities.next() | 1), disk: disk,
+                    wallOffset: offset,
                     isSpare: index >= plan.nodeCount, random: root.split("node", index: number)))
         }
     }
@@ -193,6 +197,12 @@ final class SimWorld {
             self.hash.record(UInt64(bitPattern: self.queue.now.nanoseconds))
             try self.take(event)
         }
+    }
+
+    /// The same, and the clock shows `time` afterwards.
+    func run(to time: Instant) throws(Violation) {
+        try self.run(until: time)
+        self.queue.pass(to: time)
     }
 
     private func take(_ event: WorldEvent) throws(Violation) {
@@ -265,6 +275,7 @@ final class SimWorld {
         var recovered = machine.disk.recovered
         if self.plan.sendsEarly, machine.lives > 1, self.options.plantedBug == nil {
             recovered.author = NodeID(rawValue: StableHash.xxh3(machine.lives, seed: machine.id.rawValue) | 1)
+            recovered.mayHaveForgotten = true
         }
         var known: [MemberRecord] = []
         if let bytes = recovered.members {
@@ -291,6 +302,7 @@ final class SimWorld {
             options.leaseBlock = self.plan.leaseBlock
             options.isSloppy = self.plan.isSloppy
             options.exchange.interval = self.plan.exchangeInterval
+            (options.regions, options.exchange.hasRounds) = (self.plan.regions, self.plan.comparesInRounds)
             options.wholeBytesMax = 128
             options.exchange.batchMax = 4
             options.trees.scanCountMax = 4
@@ -354,6 +366,7 @@ final class SimWorld {
         var staged: [StorageReply] = []
         try machine.disk.writeQueue { (request, outcome, batch) throws(Violation) in
             self.told?.onStaged?(request, outcome)
+            self.onWritten?(index, request, outcome)
             try self.checkHintWork(request, outcome, at: index)
             try self.checkRemoval(request, outcome, at: index)
             try self.oracle.onStaged(request, outcome, node: index, life: life, batch: batch)
@@ -385,6 +398,7 @@ final class SimWorld {
         for effect in effects {
             switch effect {
             case .send(let node, let message): try self.send(message, from: index, to: node)
+            case .link(let effect): try self.onLink?(index, effect)
             case .store(let request): self.store(request, at: index)
             case .reply(let address, let response): try self.reply(address, response, from: index)
             case .persist(let members):
@@ -441,7 +455,9 @@ final class SimWorld {
         case .changed(let change): self.nodes[index].life?.redis?.service.onChange(change)
         case .collecting(let marks): self.nodes[index].life?.redis?.service.onCollecting(marks)
         case .expired(let names): self.nodes[index].life?.redis?.service.onExpired(names)
-        case .member, .normal, .left, .drained, .slow, .diskFull, .accessMode, .user: break
+        case .published(let channel, let text):
+            self.nodes[index].life?.redis?.service.publishInRegion(text, on: channel)
+        case .region, .member, .normal, .left, .drained, .slow, .diskFull, .accessMode, .user: break
         }
     }
 }

@@ -13,6 +13,7 @@ extension BucketChange {
         static let siblings: UInt8 = 6
         static let timeToLive: UInt8 = 7
         static let sloppy: UInt8 = 8
+        static let home: UInt8 = 9
     }
 
     private enum Sloppy {
@@ -42,6 +43,9 @@ extension BucketChange {
         case .timeToLive(let milliseconds):
             buffer.writeInteger(Kind.timeToLive)
             buffer.writeVarint(milliseconds ?? 0)
+        case .home(let home):
+            buffer.writeInteger(Kind.home)
+            buffer.write(home)
         case .sloppy(let isSloppy):
             buffer.writeInteger(Kind.sloppy)
             buffer.writeInteger(isSloppy.map { $0 ? Sloppy.on : Sloppy.off } ?? Sloppy.unset)
@@ -64,6 +68,7 @@ extension BucketChange {
         case Kind.timeToLive:
             let milliseconds = try buffer.readVarint()
             self = .timeToLive(milliseconds == 0 ? nil : milliseconds)
+        case Kind.home: self = .home(try buffer.read())
         case Kind.sloppy:
             switch try buffer.readFixed(as: UInt8.self) {
             case Sloppy.unset: self = .sloppy(nil)

@@ -4,13 +4,14 @@ import GyreMessages
 import NIOCore
 
 // These two payloads never change, not even with a newer protocol version: they are what two versions agree on a third
-// with. What a later version has to add, it says in frames of a new kind after the handshake.
+// with. What a later version has to add, it says in new kinds of role and reply, or after the handshake.
 
 extension Hello {
     private enum RoleKind {
         // On the wire; never renumber.
         static let client: UInt8 = 1
         static let peer: UInt8 = 2
+        static let region: UInt8 = 3
     }
 
     /// Appends protocol version, cluster, kind of role, role.
@@ -27,6 +28,7 @@ extension Hello {
             try address.encode(into: &buffer)
             buffer.writeInteger(partitionCount)
             buffer.writeInteger(replicas)
+        case .region: buffer.writeInteger(RoleKind.region)
         }
     }
 
@@ -43,6 +45,7 @@ extension Hello {
                 node: try buffer.readNode(), address: try PeerAddress(decoding: &buffer),
                 partitionCount: try buffer.readFixed(as: UInt32.self), replicas: try buffer.readFixed(as: UInt8.self)
             )
+        case RoleKind.region: role = .region
         default: throw .invalid(field: "role")
         }
         self.init(protocolVersion: version, cluster: cluster, role: role)
@@ -54,6 +57,7 @@ extension HelloReply {
         // On the wire; never renumber.
         static let welcome: UInt8 = 1
         static let refused: UInt8 = 2
+        static let welcomeInRegion: UInt8 = 3
     }
 
     /// Appends the kind of reply, then what belongs to it.
@@ -64,6 +68,10 @@ extension HelloReply {
             buffer.writeInteger(version)
             try buffer.writeText(cluster, bytesMax: WireLimits.clusterBytesMax)
             try buffer.writeNode(node)
+        case .welcomeInRegion(let version, let cluster, let node, let region):
+            buffer.writeInteger(Kind.welcomeInRegion)
+            buffer.writeInteger(version)
+            buffer.write(cluster, node, region)
         case .refused(let reason):
             buffer.writeInteger(Kind.refused)
             buffer.writeReason(reason)
@@ -77,6 +85,10 @@ extension HelloReply {
             let version = try buffer.readFixed(as: UInt16.self)
             let cluster = try buffer.readCountedString(bytesMax: WireLimits.clusterBytesMax)
             self = .welcome(protocolVersion: version, cluster: cluster, node: try buffer.readNode())
+        case Kind.welcomeInRegion:
+            self = try .welcomeInRegion(
+                protocolVersion: buffer.readFixed(), cluster: buffer.read(), node: buffer.readNode(),
+                region: buffer.read())
         case Kind.refused: self = .refused(reason: try buffer.readReason())
         default: throw .invalid(field: "hello reply")
         }

@@ -32,6 +32,7 @@ extension PeerMessage {
         case .lock: .lock
         case .transaction: .transaction
         case .clocks: .clocks
+        case .region: .region
         case .tombstones: .tombstones
         case .access: .access
         case .published: .published
@@ -53,10 +54,8 @@ extension PeerMessage {
         case .fetchTail(_, let name, let mark):
             name.encode(into: &buffer)
             mark.encode(into: &buffer)
-        case .behind(_, let mark):
-            mark.encode(into: &buffer)
-        case .fetched(_, let outcome):
-            outcome.encode(into: &buffer)
+        case .behind(_, let mark): mark.encode(into: &buffer)
+        case .fetched(_, let outcome): outcome.encode(into: &buffer)
         case .forward(_, let timeoutMilliseconds, let request):
             buffer.writeInteger(timeoutMilliseconds)
             try request.encode(into: &buffer)
@@ -94,6 +93,7 @@ extension PeerMessage {
             buffer.writeCounted(channel)
             buffer.writeCounted(message)
         case .lock(let message): message.encode(into: &buffer)
+        case .region(let message): message.encode(into: &buffer)
         case .transaction(let id, let message):
             id.encode(into: &buffer)
             message.encode(into: &buffer)
@@ -114,7 +114,7 @@ extension PeerMessage {
             .listed(let tag, _):
             tag
         case .membership, .repair, .buckets, .access, .ring, .published, .lock, .tombstones, .clocks, .traced,
-            .transaction:
+            .transaction, .region:
             nil
         }
     }
@@ -141,6 +141,7 @@ extension PeerMessage {
             self = .published(channel: channel, message: try buffer.readCounted(bytesMax: WireLimits.frameBytesMax))
         case .transaction:
             self = try .transaction(TransactionID(decoding: &buffer), TransactionMessage(decoding: &buffer))
+        case .region: self = .region(try buffer.read())
         case .lock: self = .lock(try LockMessage(decoding: &buffer))
         case .tombstones: self = .tombstones(try TombstoneMessage(decoding: &buffer))
         case .clocks:
@@ -203,7 +204,7 @@ extension PeerMessage {
         case .list: return .list(tag: tag, try ListQuestion(decoding: &buffer))
         case .listed: return .listed(tag: tag, try ListAnswer(decoding: &buffer))
         case .hello, .helloReply, .clientRequest, .clientResponse, .membership, .repair, .buckets, .ring, .traced,
-            .lock, .clocks, .tombstones, .access, .published, .transaction:
+            .lock, .clocks, .tombstones, .access, .published, .transaction, .region:
             throw .invalid(field: "peer message")
         }
     }

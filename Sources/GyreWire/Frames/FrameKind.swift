@@ -64,6 +64,8 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case behind = 0x3D
     /// `PeerMessage.transaction`; only where the handshake agreed on protocol version 10.
     case transaction = 0x3E
+    /// `PeerMessage.region`; only where the handshake agreed on protocol version 16.
+    case region = 0x3F
 
     /// Whether the frame belongs to the handshake, and to nothing after it.
     package var isHandshake: Bool { self == .hello || self == .helloReply }
@@ -73,7 +75,7 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
         switch self {
         case .hello, .helloReply: WireLimits.handshakeFrameBytesMax
         case .replicate, .fetched, .forwarded, .hint, .exchange, .exchanged, .inspected, .traced, .clientResponse,
-            .access, .forward, .transaction:
+            .access, .forward, .transaction, .region:
             WireLimits.recordFrameBytesMax
         case .clientRequest: WireLimits.requestFrameBytesMax
         default: WireLimits.frameBytesMax

@@ -21,6 +21,7 @@ extension PeerMessage {
             return Self.forward(tag: tag, timeoutMilliseconds: milliseconds, .admin(request)).spoken(in: version)
         case .ring(let message) where version < message.format.rawValue: return nil
         case .forward(_, _, .admin(.ring(.replicas))) where version < FormatVersion.replicas.rawValue: return nil
+        case .region where version < FormatVersion.regions.rawValue: return nil
         case .transaction where version < FormatVersion.transactions.rawValue: return nil
         case .tombstones(.finishFor(let round, _)) where version < FormatVersion.transactions.rawValue:
             return Self.tombstones(.finish(round: round)).spoken(in: version)
@@ -53,11 +54,15 @@ extension PeerMessage {
 
 extension ClientResponse {
     /// What a client that speaks protocol `version` is told in place of this answer: one that knows no refusal for want of permission is told
-    /// that its request was bad, with the same reason. One that knows no rules is shown users without them, and the ring likewise without N.
+    /// that its request was bad, with the same reason. One that knows no rules is shown users without them, the ring without N, and buckets without homes.
     package func spoken(in version: UInt16) -> ClientResponse {
         if version < FormatVersion.replicas.rawValue, case .ring(var report) = self {
             report.state = report.state.withoutReplicas
             return .ring(report)
+        }
+        if version < FormatVersion.regions.rawValue, case .buckets(var report) = self {
+            report.buckets = report.buckets.map(\.withoutHome)
+            return .buckets(report)
         }
         if version < FormatVersion.rules.rawValue, case .access(var report) = self {
             for index in report.users.indices { report.users[index].rules = UserRules() }

@@ -66,8 +66,9 @@ extension StatusSummary {
             return table.lines
         }
         let whole = table(Self.columns, isShort: false)
-        let versions = [self.versions, self.staleSettings, self.transactions, self.deletions, self.openness].compactMap
-        { $0 }
+        let versions = [
+            self.regions.text, self.versions, self.staleSettings, self.transactions, self.deletions, self.openness,
+        ].compactMap { $0 }
         guard let width = StandardStreams.columns else {
             return whole + versions + [self.problems.isEmpty ? "healthy" : self.problems.joined(separator: "; ")]
         }

@@ -34,7 +34,8 @@ struct BucketCommand: AsyncParsableCommand {
                     let documents = buckets.map { JSONText.object($0.bucket.fields(hasKeys: $0.hasKeys)) }
                     return StandardStreams.writeLine(JSONText.object([("buckets", .list(documents))]).line)
                 }
-                let keys = self.all ? [TextTable.Column("KEYS")] : []
+                let hasHomes = buckets.contains { $0.bucket.home != nil }
+                let keys = (self.all ? [TextTable.Column("KEYS")] : []) + (hasHomes ? [.init("HOME")] : [])
                 var table = TextTable(
                     [
                         .init("BUCKET"), .init("N", isNumber: true), .init("R", isNumber: true),
@@ -42,7 +43,8 @@ struct BucketCommand: AsyncParsableCommand {
                         .init("CONFLICTS"), .init("TTL", isNumber: true), .init("SLOPPY"),
                     ] + keys)
                 for (bucket, hasKeys) in buckets {
-                    table.add([bucket.name] + bucket.texts.map(\.value) + (hasKeys.map { [$0 ? "yes" : "no"] } ?? []))
+                    let more = [hasKeys.map { $0 ? "yes" : "no" }, hasHomes ? bucket.homeText ?? "none" : nil]
+                    table.add([bucket.name] + bucket.texts.map(\.value) + more.compactMap(\.self))
                 }
                 for line in table.lines { StandardStreams.writeLine(line) }
             }
@@ -74,7 +76,8 @@ struct BucketCommand: AsyncParsableCommand {
             discussion: """
                 r, w, pr, pw: a number, one, quorum, all, or default for the cluster's. conflicts: siblings, or lww to show \
                 one merged value. ttl: how long values live whose put does not say, such as 30s or 7d, or none. \
-                sloppy: on or off. n: only the cluster's. Of two changes of one bucket at the same time one is lost.
+                sloppy: on or off. n: only the cluster's. home: the one region that writes it, or none; a move waits for the \
+                writes of the old home. Of two changes of one bucket at the same time one is lost.
                 """
         )
 
@@ -82,15 +85,28 @@ struct BucketCommand: AsyncParsableCommand {
         @Argument(help: "The bucket.") var bucket: String
         @Argument(help: ArgumentHelp("What to set, such as r=1 ttl=7d.", valueName: "property=value"))
         var assignments: [String]
+        @Flag(help: "Move the home at once, without the last writes of the old one.") var force = false
+
+        private var others: [String] { self.assignments.filter { !$0.hasPrefix("home=") } }
 
         func validate() throws {
-            for assignment in self.assignments { _ = try BucketProperty(assignment: assignment) }
+            guard self.others.isEmpty || self.others.count == self.assignments.count else {
+                throw ValidationError("home is set by itself, since a move takes its time")
+            }
+            for assignment in self.others { _ = try BucketProperty(assignment: assignment) }
         }
 
         func run() async throws {
-            let properties = try self.assignments.map { try BucketProperty(assignment: $0) }
+            let properties = try self.others.map { try BucketProperty(assignment: $0) }
+            let home = self.assignments.last { $0.hasPrefix("home=") }.map { String($0.dropFirst(5)) }
             try await self.cluster.withClient { client in
-                try await client.setBucket(self.bucket, properties).write(json: self.cluster.json)
+                guard let home else {
+                    return try await client.setBucket(self.bucket, properties).write(json: self.cluster.json)
+                }
+                try await client.setHome(
+                    of: self.bucket, to: ["none", "default"].contains(home) ? nil : home, force: self.force,
+                    timeout: max(.seconds(60), self.cluster.timeout.duration)
+                ).write(json: self.cluster.json)
             }
         }
     }
@@ -166,7 +182,7 @@ extension BucketProperty {
             }
         default:
             throw ValidationError(
-                "no bucket property is called \(name); there are n, r, w, pr, pw, conflicts, ttl, sloppy")
+                "no bucket property is called \(name); there are n, r, w, pr, pw, conflicts, ttl, sloppy, home")
         }
     }
 }
@@ -181,7 +197,10 @@ extension Bucket {
             let origin = property == "n" || self.ownProperties.contains(property) ? "" : "  (default)"
             StandardStreams.writeLine("\(property)\(spaces)\(value)\(origin)")
         }
+        if let home = self.homeText { StandardStreams.writeLine("home       \(home)") }
     }
+
+    fileprivate var homeText: String? { self.home.map { self.isHomeMoving ? "\($0) (moving)" : $0 } }
 
     /// Properties and values for people, in a fixed order.
     fileprivate var texts: [(property: String, value: String)] {

@@ -95,6 +95,11 @@ struct ServeCommand: AsyncParsableCommand {
         String?
     @Option(help: "HOST:PORT where Sentinel clients reach the node, when it is not that of --resp, as behind NAT.")
     var respAdvertise: String?
+    @Option(help: "The region of this cluster, such as eu; 'gyre region add' links regions.") var region: String?
+    @Option(help: "HOST:PORT where other regions reach the node, when it is not where its peers do.")
+    var advertiseRegion: String?
+    @Option(help: "The most bytes of changed names that are kept for other regions and 'gyre watch'. Default 256MiB.")
+    var changeLog: String?
     @OptionGroup var tls: TLSServeFlags
     @Option(
         help: "off, audit or on: what this node asks at least, whatever gyre auth says for the cluster.",
@@ -276,6 +281,9 @@ struct ServeCommand: AsyncParsableCommand {
         options.seeds = try settings.addresses(self.seed, "seed")
         options.cluster = settings.text(self.cluster, "cluster") ?? options.cluster
         options.zone = settings.text(self.zone, "zone") ?? options.zone
+        options.region = settings.text(self.region, "region") ?? ""
+        options.regionAdvertise = try settings.address(
+            self.advertiseRegion, "advertise-region", port: options.listen.port)
         options.weight = try settings.integer(self.weight, "weight") ?? options.weight
         options.partitionCount = try settings.integer(self.partitions, "partitions") ?? options.partitionCount
         try options.set(
@@ -343,6 +351,7 @@ struct ServeCommand: AsyncParsableCommand {
         options.isSloppy = try settings.isOn(self.sloppy, "sloppy") ?? true
         options.runsScripts = try settings.isOn(self.scripts, "scripts") ?? true
         options.sendsEarly = try settings.isOn(self.sendEarly, "send-early") ?? false
+        options.changeLogBytes = try settings.bytes(self.changeLog, "change-log") ?? options.changeLogBytes
     }
 
     private static func span(_ duration: Duration) -> TimeSpan {

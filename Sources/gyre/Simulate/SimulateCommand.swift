@@ -21,6 +21,9 @@ struct SimulateCommand: AsyncParsableCommand {
     @Option(help: "How many nodes, 1 to 7; drawn from the seed when left out.")
     var nodes: Int?
 
+    @Option(help: "How many linked regions, 1 to 3, with 100 ms between them.")
+    var regions = 1
+
     @Option(help: "How much virtual time clients and faults get, such as 60s, 5m or 1h.")
     var time = "60s"
 
@@ -55,6 +58,7 @@ struct SimulateCommand: AsyncParsableCommand {
         guard self.seeds > 0, self.seed <= .max - self.seeds else {
             throw ValidationError("--seeds must be at least 1 and the last seed below 2^64")
         }
+        guard (1...3).contains(self.regions) else { throw ValidationError("--regions must be 1 to 3") }
         _ = try self.options(for: self.seed)
     }
 
@@ -120,9 +124,11 @@ struct SimulateCommand: AsyncParsableCommand {
             return bug
         }
         do {
-            return try SimulationOptions(
+            var options = try SimulationOptions(
                 seed: seed, nodes: self.nodes, virtualSeconds: try self.virtualSeconds(), faults: try self.families(),
                 plantedBug: plantedBug)
+            options.regions = max(self.regions, plantedBug?.isOfRegions ?? false ? 2 : 1)
+            return options
         } catch let error as SimulationError {
             switch error {
             case .nodes(let value, let least, let most):
@@ -162,6 +168,7 @@ struct SimulateCommand: AsyncParsableCommand {
     private func replay(_ result: SimulationResult) -> String {
         var words = ["gyre simulate --seed \(result.seed) --time \(self.time) --faults \(self.faults)"]
         if let nodes = self.nodes { words.append("--nodes \(nodes)") }
+        if self.regions > 1 { words.append("--regions \(self.regions)") }
         if let plant = self.plant { words.append("--plant \(plant)") }
         return words.joined(separator: " ")
     }
@@ -181,10 +188,10 @@ struct SimulateCommand: AsyncParsableCommand {
         StandardStreams.writeLine(
             "\(self.seeds) seeds: \(batch.passed) passed, \(batch.failed.count) failed; \(batch.virtualSeconds) virtual "
                 + "seconds, \(batch.events) events in \(tenths / 10).\(tenths % 10) s")
-        if self.seeds >= 100, !batch.unmetMarks.isEmpty {
+        if self.seeds >= 100, self.regions == 1, !batch.unmetMarks.isEmpty {
             StandardStreams.writeLine("never met: \(batch.unmetMarks.map(\.rawValue).joined(separator: ", "))")
         }
-        if self.seeds >= 100, self.faults == "all" || self.faults.contains("membership") {
+        if self.seeds >= 100, self.regions == 1, self.faults == "all" || self.faults.contains("membership") {
             let (unmet, uncrashed) = (batch.unmetSteps, batch.uncrashedSteps)
             StandardStreams.writeLine(
                 "steps of a change not passed: \(unmet.isEmpty ? "none" : unmet.joined(separator: ", "))")

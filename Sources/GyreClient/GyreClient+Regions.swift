@@ -1,0 +1,43 @@
+import GyreMessages
+
+extension GyreClient {
+    /// Returns when every region has all that any region had acknowledged before the call. That needs all nodes of all regions.
+    /// - Throws: `GyreError`; `timeout` when the regions are not so far by then.
+    public func waitForRegions(timeout: Duration = .seconds(60)) async throws(GyreError) {
+        let deadline = ContinuousClock.now + timeout
+        repeat {
+            do {
+                _ = try await self.call(.regionBarrier, timeout: min(.seconds(60), deadline - .now))
+                return
+            } catch { guard error.code == .timeout else { throw error } }
+        } while deadline - .now > .milliseconds(500)
+        throw GyreError(
+            .timeout, "the regions do not have each other's writes yet, or a node of some region is down",
+            try: "see gyre region list and gyre status in each region")
+    }
+
+    /// Lets only one region write a bucket, or with nil all. When the home moves, nobody writes it until the new one has the old one's writes.
+    /// - Parameter force: moves it at once, as when the old home is lost. That goes on writing until it hears of the move.
+    /// - Throws: `GyreError`.
+    @discardableResult
+    public func setHome(of bucket: String, to region: String?, force: Bool = false, timeout: Duration = .seconds(60))
+        async throws(GyreError) -> Bucket
+    {
+        if let reason = region.flatMap(RegionRecord.objection) { throw GyreError(.badRequest, reason) }
+        let (deadline, before) = (ContinuousClock.now + timeout, try await self.bucket(bucket))
+        // Most of the way is done while the old home still takes writes.
+        if !force, let region, before.home ?? region != region { try await self.waitForRegions(timeout: timeout) }
+        let change = BucketChange.home(region.map { BucketHome($0, isMoving: !force) })
+        var now = try Self.bucket(in: await self.call(.admin(.bucketSet(Self.bucketName(bucket), [change]))))
+        while now.isHomeMoving || now.home != region {
+            guard ContinuousClock.now < deadline else {
+                throw GyreError(
+                    .timeout, "the home has not moved yet; it does when all nodes of all regions are up",
+                    mayHaveHappened: true)
+            }
+            try? await Task.sleep(for: .milliseconds(100))
+            now = try await self.bucket(bucket)
+        }
+        return now
+    }
+}

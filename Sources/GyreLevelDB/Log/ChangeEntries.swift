@@ -1,0 +1,36 @@
+import GyreStorage
+import NIOCore
+
+extension CommitWriter {
+    mutating func write(_ request: LogRequest) -> LogPage {
+        if case .read(let start, let bytes) = request { return self.engine.changes(from: start, bytes: bytes) }
+        var log = self.changes
+        defer { self.changes = log }
+        return log.write(request) { self.removeChanges(in: $0) }
+    }
+
+    /// By a scan, which also finds what lies behind a damaged entry.
+    private mutating func removeChanges(in range: Range<UInt64>) -> UInt64 {
+        var (count, end) = (0, range.lowerBound)
+        try? self.engine.scan(from: ChangeLog.key(range.lowerBound)) { key, value in
+            let key = ByteBuffer(bytes: key)
+            guard key.readableBytesView.first == StorageTable.changes.rawValue,
+                let position: UInt64 = key.getInteger(at: 1), range.contains(position)
+            else { return .end }
+            self.batch.delete(key)
+            self.batch.garbageBytes += key.readableBytes + value.count
+            (count, end) = (count + 1, position + UInt64(value.count))
+            return count < ChangeLog.trimMax ? .next : .end
+        }
+        return count < ChangeLog.trimMax ? max(end, range.upperBound) : end
+    }
+}
+
+extension LevelDBEngine {
+    /// What cannot be read is a gap, which its reader makes up for.
+    func changes(from start: UInt64, bytes: Int) -> LogPage {
+        let value = try? self.database.value(NodeRecord.changes.key)
+        let extent = value.flatMap { try? LogExtent(decoding: NodeRecord.changes.body($0)) }
+        return LogPage(extent ?? LogExtent(), from: start, bytes: bytes) { try? self.database.value(ChangeLog.key($0)) }
+    }
+}

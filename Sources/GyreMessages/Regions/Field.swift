@@ -1,0 +1,114 @@
+package import GyreBase
+package import GyreCausality
+package import GyreRing
+package import NIOCore
+
+/// A part of a message or document about regions and feeds; docs/internals/regions.md has the bytes.
+package protocol Field {
+    /// Appends one byte at least.
+    func encode(into writer: inout ByteWriter)
+    /// Reads what `encode` wrote.
+    init(decoding reader: inout ByteReader) throws(DecodeError)
+}
+
+extension Field {
+    /// What `encode` appends, alone.
+    package var fieldBytes: ByteBuffer {
+        var writer = ByteWriter()
+        self.encode(into: &writer)
+        return writer.finish()
+    }
+
+    /// Reads `fieldBytes`.
+    package init(fieldBytes: ByteBuffer) throws(DecodeError) {
+        var reader = ByteReader(fieldBytes)
+        try self.init(decoding: &reader)
+        try reader.requireEnd()
+    }
+}
+
+extension ByteWriter {
+    /// Appends them in order.
+    package mutating func write(_ fields: any Field...) { for field in fields { field.encode(into: &self) } }
+}
+
+extension ByteReader {
+    /// Reads the next one.
+    package mutating func read<One: Field>() throws(DecodeError) -> One { try One(decoding: &self) }
+}
+
+extension UInt64: Field {
+    package func encode(into writer: inout ByteWriter) { writer.writeVarint(self) }
+    package init(decoding reader: inout ByteReader) throws(DecodeError) { self = try reader.readVarint() }
+}
+
+extension Bool: Field {
+    package func encode(into writer: inout ByteWriter) { writer.writeVarint(self ? 1 : 0) }
+
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        let number = try reader.readVarint()
+        guard number <= 1 else { throw .invalid(field: "flag") }
+        self = number == 1
+    }
+}
+
+extension String: Field {
+    package func encode(into writer: inout ByteWriter) { writer.writeCounted(self) }
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        self = try reader.readCountedString(bytesMax: 1_024)
+    }
+}
+
+extension ByteBuffer: Field {
+    package func encode(into writer: inout ByteWriter) { writer.writeCounted(self) }
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        self = try reader.readCounted(bytesMax: 256 << 20)
+    }
+}
+
+extension NodeID: Field {
+    package func encode(into writer: inout ByteWriter) { writer.writeInteger(self.rawValue) }
+    package init(decoding reader: inout ByteReader) throws(DecodeError) { self.init(rawValue: try reader.readFixed()) }
+}
+
+extension NamedRecord: Field {
+    package func encode(into writer: inout ByteWriter) {
+        self.name.encode(into: &writer)
+        writer.writeCounted(self.record)
+    }
+
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        try self.init(name: reader.read(), record: reader.read())
+    }
+}
+
+extension Optional: Field where Wrapped: Field {
+    package func encode(into writer: inout ByteWriter) {
+        (self != nil).encode(into: &writer)
+        self?.encode(into: &writer)
+    }
+
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        self = try Bool(decoding: &reader) ? .some(Wrapped(decoding: &reader)) : .none
+    }
+}
+
+extension Array: Field where Element: Field {
+    package func encode(into writer: inout ByteWriter) {
+        writer.writeVarint(UInt64(self.count))
+        for element in self { element.encode(into: &writer) }
+    }
+
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        let count = try reader.readVarint()
+        guard count <= 1 << 18 else { throw .tooMany(count: count, countMax: 1 << 18) }
+        self = []
+        for _ in 0..<count { self.append(try Element(decoding: &reader)) }
+    }
+}
+
+extension ObjectName: Field {}
+extension JournalMark: Field {}
+extension RingState: Field {}
+extension BucketRecord: Field {}
+extension BucketName: Field {}

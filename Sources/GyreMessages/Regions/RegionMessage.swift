@@ -1,0 +1,69 @@
+package import GyreBase
+
+/// What nodes say about regions and the change feed (docs/internals/regions.md); since `FormatVersion.regions`.
+package enum RegionMessage: Field, Hashable, Sendable {
+    /// The first message of each end.
+    case hello(LinkHello)
+    /// The last one; with `by`, that region has removed the receiver's.
+    case refused(reason: String, by: UInt64?)
+    /// All regions, and the name of the sender's.
+    case table(region: String, [RegionRecord])
+    /// Sent at first, and when it has changed.
+    case view(RegionView)
+    /// Every second: the monotonic time, the latest date, the ceiling of dots, and the hash of the table.
+    case ping(sent: UInt64, date: UInt64, ceiling: UInt64, table: UInt64)
+    /// Its answer, with the time of that cluster.
+    case pong(sent: UInt64, wall: UInt64)
+    /// Merge these on W disks each.
+    case records(tag: UInt64, [NamedRecord])
+    /// Its answer.
+    case merged(tag: UInt64, but: [Unmerged])
+    /// To any node whose table has that hash: learn of these homes, end the writes under way, and say when all other regions have them.
+    case flush(tag: UInt64, table: UInt64, homes: [BucketRecord])
+    /// Its answer.
+    case flushed(tag: UInt64)
+    /// Inside a region.
+    case beat(RegionBeat)
+    /// Inside a region; the cursor has the receiver's place at most.
+    case readLog(tag: UInt64, FeedRequest)
+    /// Its answer; no names where some are lost.
+    case logRead(tag: UInt64, FeedPlace, names: [ObjectName]?)
+
+    package func encode(into writer: inout ByteWriter) {
+        // On the wire; never renumber.
+        switch self {
+        case .hello(let hello): writer.write(UInt64(1), hello)
+        case .refused(let reason, let region): writer.write(UInt64(2), reason, region)
+        case .table(let region, let records): writer.write(UInt64(3), region, records)
+        case .view(let view): writer.write(UInt64(4), view)
+        case .ping(let sent, let date, let ceiling, let table): writer.write(UInt64(5), sent, date, ceiling, table)
+        case .pong(let sent, let wall): writer.write(UInt64(6), sent, wall)
+        case .records(let tag, let records): writer.write(UInt64(7), tag, records)
+        case .merged(let tag, let but): writer.write(UInt64(8), tag, but)
+        case .flush(let tag, let table, let homes): writer.write(UInt64(9), tag, table, homes)
+        case .flushed(let tag): writer.write(UInt64(10), tag)
+        case .beat(let beat): writer.write(UInt64(11), beat)
+        case .readLog(let tag, let request): writer.write(UInt64(12), tag, request)
+        case .logRead(let tag, let place, let names): writer.write(UInt64(13), tag, place, names)
+        }
+    }
+
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        switch try reader.readVarint() {
+        case 1: self = try .hello(reader.read())
+        case 2: self = try .refused(reason: reader.read(), by: reader.read())
+        case 3: self = try .table(region: reader.read(), reader.read())
+        case 4: self = try .view(reader.read())
+        case 5: self = try .ping(sent: reader.read(), date: reader.read(), ceiling: reader.read(), table: reader.read())
+        case 6: self = try .pong(sent: reader.read(), wall: reader.read())
+        case 7: self = try .records(tag: reader.read(), reader.read())
+        case 8: self = try .merged(tag: reader.read(), but: reader.read())
+        case 9: self = try .flush(tag: reader.read(), table: reader.read(), homes: reader.read())
+        case 10: self = try .flushed(tag: reader.read())
+        case 11: self = try .beat(reader.read())
+        case 12: self = try .readLog(tag: reader.read(), reader.read())
+        case 13: self = try .logRead(tag: reader.read(), reader.read(), names: reader.read())
+        default: throw .invalid(field: "region message")
+        }
+    }
+}

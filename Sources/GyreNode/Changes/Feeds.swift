@@ -1,0 +1,125 @@
+import GyreBase
+import GyreCausality
+import GyreMembership
+import GyreMessages
+import GyreRing
+import GyreStorage
+import NIOCore
+
+/// A reader's request, while the members are asked.
+final class FeedOperation {
+    let (tag, target, deadline): (UInt64, ReplyTarget, Instant)
+    var waiting: [NodeID] = []
+    var names: [ObjectName] = []
+    var page: FeedPage
+
+    init(_ tag: UInt64, _ target: ReplyTarget, _ page: FeedPage, until deadline: Instant) {
+        (self.tag, self.target, self.page, self.deadline) = (tag, target, page, deadline)
+    }
+}
+
+/// What one member is asked for it.
+struct FeedQuestion {
+    let (asker, tag, request): (NodeID, UInt64, FeedRequest)
+    /// Whether the log had its last entry before it was read.
+    var isFinal = false
+}
+
+/// The change feed: a page of names from the log of each member. Nodes keep nothing of a reader; its cursor has a place in each log.
+extension Node {
+    private static let feedsMax = 256
+
+    mutating func beginFeed(_ request: FeedRequest, _ target: ReplyTarget, until deadline: Instant) {
+        guard self.regions.feeds.count < Self.feedsMax else { return self.answer(target, .failed(.overloaded)) }
+        let (places, gone) = (request.cursor?.places ?? [], UInt64(self.ringChange.banned.count))
+        let members = self.membership.members.filter { $0.state != .removed }.map(\.node)
+        let (banned, known) = (Set(self.ringChange.banned), Set(members))
+        let finished = (request.cursor?.gone ?? gone) &+ UInt64(places.count { $0.isFinal && banned.contains($0.node) })
+        // A member that went with a log that was not read to its end, or a cursor of another cluster.
+        let hasGap = finished < gone || request.cursor != nil && !places.contains { known.contains($0.node) }
+        let cursor = FeedCursor(
+            places: hasGap ? [] : places.filter { !banned.contains($0.node) }, gone: hasGap ? gone : finished)
+        let feed = FeedOperation(
+            self.regions.nextTag(), target, FeedPage(names: [], cursor: cursor, hasGap: hasGap, silent: []),
+            until: min(deadline, self.now.instant.advanced(by: .seconds(1))))
+        feed.waiting = members
+        self.regions.feeds.append(feed)
+        for node in members where self.isReachable(node) {
+            var own = request
+            own.cursor =
+                hasGap || request.cursor == nil ? nil : FeedCursor(places: places.filter { $0.node == node }, gone: 0)
+            self.tell(node, .readLog(tag: feed.tag, own))
+        }
+    }
+
+    mutating func readLog(_ question: FeedQuestion) {
+        self.watch(for: self.options.regions.watchSpan)
+        let log = self.regions.log
+        guard log.isOn else {
+            if log.questions.count < Self.feedsMax { self.regions.log.questions.append(question) }
+            return
+        }
+        // A member that the reader has not met may be new, and then its log has all that it wrote.
+        let place = question.request.cursor.map {
+            $0.places.first.map { ($0.epoch, $0.position) } ?? (LogState.firstEpoch, 0)
+        }
+        guard let (epoch, position) = place, epoch == log.extent.epoch else {
+            return self.askLog(.read(from: .max, bytes: 0), .feed(question, from: nil))
+        }
+        var question = question
+        question.isFinal = log.finalAt != nil
+        self.askLog(.read(from: position, bytes: 16 << 10), .feed(question, from: position))
+    }
+
+    mutating func answer(_ question: FeedQuestion, _ page: LogPage, from start: UInt64?) {
+        var place = FeedPlace(node: self.me, epoch: page.extent.epoch, position: page.extent.end, isFinal: false)
+        guard start != nil, let next = page.next else {
+            return self.tell(
+                question.asker, .logRead(tag: question.tag, place, names: question.request.cursor == nil ? [] : nil))
+        }
+        // No owner has a fallback's write before its hint is delivered.
+        let entries = page.entries.prefix { entry in
+            !entry.names.contains {
+                if case .fallback(let owner) = $0.origin { self.handoff.index(of: owner) != nil } else { false }
+            }
+        }
+        place.position = page.entries.dropFirst(entries.count).first?.position ?? next
+        place.isFinal = question.isFinal && place.position == page.extent.end
+        let names = entries.flatMap(\.names).map(\.name).filter { name in
+            (question.request.bucket.map { $0.bytes == name.bucket } ?? (name.bucket != SegmentID.bucket))
+                && name.key.readableBytesView.starts(with: question.request.prefix.readableBytesView)
+        }
+        self.tell(question.asker, .logRead(tag: question.tag, place, names: names))
+    }
+
+    mutating func onLogRead(_ tag: UInt64, _ place: FeedPlace, _ names: [ObjectName]?) {
+        guard let feed = self.regions.feeds.first(where: { $0.tag == tag }), feed.waiting.contains(place.node) else {
+            return
+        }
+        feed.waiting.removeAll { $0 == place.node }
+        // In a large cluster the others have their turn with the next page.
+        if feed.names.count < 16_384 {
+            feed.page.cursor.places.removeAll { $0.node == place.node }
+            feed.page.cursor.places.append(place)
+            if let names { feed.names += names } else { feed.page.hasGap = true }
+        }
+        self.continueFeeds()
+    }
+
+    mutating func continueFeeds() {
+        for feed in self.regions.feeds
+        where self.now.instant >= feed.deadline || !feed.waiting.contains(where: { self.isReachable($0) }) {
+            self.regions.feeds.removeAll { $0 === feed }
+            var seen: Set<ObjectName> = []
+            for name in feed.names where seen.insert(name).inserted {
+                let reachable = self.ring.owners(of: self.ring.partition(of: name.token)).count { self.isReachable($0) }
+                feed.page.names.append(
+                    FeedName(name: name, reads: UInt64(max(reachable, self.neededToList(name.bucket)))))
+            }
+            feed.page.cursor.places.sort { $0.node < $1.node }
+            feed.page.silent = feed.waiting.compactMap { self.membership.record(of: $0)?.name }
+            self.answer(
+                feed.target, feed.page.cursor.places.isEmpty ? .failed(.timeout) : .inquired(feed.page.fieldBytes))
+        }
+    }
+}

@@ -1,0 +1,145 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// Somebody waits until all regions have each other's writes.
+final class Barrier {
+    let (target, deadline): (ReplyTarget, Instant)
+    /// The buckets that get their new home by it.
+    let homes: [BucketRecord]
+    var (tag, view, askAt) = (UInt64(0), UInt64(0), Instant.start)
+    var waiting: [NodeID] = []
+    /// The second flush brings what was written by those who had not seen the result of the first.
+    var flushesLeft = 2
+
+    init(_ target: ReplyTarget, homes: [BucketRecord], until deadline: Instant) {
+        (self.target, self.homes, self.deadline) = (target, homes, deadline)
+    }
+}
+
+/// One node's part in a barrier.
+final class Flush {
+    let (asker, tag): (NodeID, UInt64)
+    var askedAt: Instant
+    /// The writes under way; nil when the log was asked for its end behind them.
+    var tags: [UInt64]?
+    var end: UInt64?
+
+    init(_ tag: UInt64, for asker: NodeID, tags: [UInt64], at now: Instant) {
+        (self.asker, self.tag, self.tags, self.askedAt) = (asker, tag, tags, now)
+    }
+}
+
+/// Barriers, and the homes of buckets, which move by them. Under load the lag is never zero, but a barrier is passed.
+extension Node {
+    mutating func beginBarrier(_ target: ReplyTarget, homes: [BucketRecord] = [], until deadline: Instant) {
+        if self.regions.staged.records.isEmpty { return self.answer(target, .inquired(ByteBuffer())) }
+        guard self.regions.barriers.count < 16 || !homes.isEmpty else {
+            return self.answer(target, .failed(.overloaded))
+        }
+        self.regions.barriers.append(Barrier(target, homes: homes, until: deadline))
+    }
+
+    mutating func continueBarriers() {
+        let (state, now) = (self.regions, self.now.instant)
+        if now >= state.secondAt || state.toldTables != self.buckets.table.hash ^ self.access.spread.table.hash {
+            self.moveHomes()
+        }
+        for flush in state.flushes { self.continueFlush(flush) }
+        for barrier in state.barriers {
+            // Whoever has come or gone meanwhile makes others compare.
+            let view = self.collectionView ^ state.losses
+            if barrier.view != view { (barrier.view, barrier.flushesLeft, barrier.waiting) = (view, 2, []) }
+            let isOver = barrier.waiting.isEmpty && barrier.flushesLeft == 0 || !self.isLinked
+            if isOver || now >= barrier.deadline || self.draining {
+                self.end(barrier, isPassed: isOver)
+                continue
+            }
+            guard state.far.allSatisfy({ $0.view != nil }) else { continue }
+            if barrier.waiting.isEmpty {
+                (barrier.tag, barrier.waiting, barrier.askAt) = (state.nextTag(), self.collectors, now)
+                barrier.flushesLeft -= 1
+            }
+            guard now >= barrier.askAt else { continue }
+            barrier.askAt = now.advanced(by: .seconds(1))
+            for node in barrier.waiting {
+                self.tell(node, .flush(tag: barrier.tag, table: state.table.hash, homes: barrier.homes))
+            }
+        }
+    }
+
+    private mutating func end(_ barrier: Barrier, isPassed: Bool) {
+        self.regions.barriers.removeAll { $0 === barrier }
+        self.answer(barrier.target, isPassed ? .inquired(ByteBuffer()) : .failed(.timeout))
+        for record in barrier.homes where isPassed && self.buckets.staged[record.name] == record {
+            self.changeBucket(record.name, [.home(BucketHome(self.regions.name))], .nobody)
+        }
+    }
+
+    func onFlushed(_ tag: UInt64, by node: NodeID) {
+        self.regions.barriers.first { $0.tag == tag }?.waiting.removeAll { $0 == node }
+    }
+
+    mutating func beginFlush(_ tag: UInt64, _ homes: [BucketRecord], for node: NodeID) {
+        if let known = self.regions.flushes.first(where: { ($0.tag, $0.asker) == (tag, node) }) {
+            known.askedAt = self.now.instant
+        } else if self.regions.flushes.count < 1_024 {
+            for home in homes { self.onBuckets(from: node, .records([home], wantsRest: false)) }
+            let tags = self.puts.tags + self.transactions.underWay.sorted()
+            self.regions.flushes.append(Flush(tag, for: node, tags: tags, at: self.now.instant))
+        }
+    }
+
+    private mutating func continueFlush(_ flush: Flush) {
+        let state = self.regions
+        flush.tags = flush.tags?.filter { self.isUnderWay($0) }
+        if flush.tags?.isEmpty ?? false {
+            flush.tags = nil
+            self.askLog(.note([], at: self.now.wall), .flush(flush))
+        }
+        let isOver =
+            state.log.isOn && !state.comparesAfterHints
+            && state.far.allSatisfy {
+                $0.outbox.acknowledged >= flush.end ?? .max && $0.note.compared == self.ground(of: $0)
+            }
+        if isOver { self.tell(flush.asker, .flushed(tag: flush.tag)) }
+        if isOver || self.now.instant.since(flush.askedAt) > .seconds(5) { state.flushes.removeAll { $0 === flush } }
+    }
+
+    // MARK: - Homes
+
+    private mutating func moveHomes() {
+        let moving = BucketHome(self.regions.name, isMoving: true)
+        guard self.peers.reachable.first == self.me, self.regions.barriers.allSatisfy(\.homes.isEmpty) else { return }
+        let homes = self.buckets.table.records.filter { $0.properties.home == moving }
+        if !homes.isEmpty { self.beginBarrier(.nobody, homes: homes, until: .distantFuture) }
+    }
+
+    /// Why that bucket cannot be written here, if so.
+    mutating func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? {
+        guard let home = self.buckets.table.properties(of: bucket)?.home,
+            home.isMoving || home.region != self.regions.name
+        else { return nil }
+        return .readOnly(home)
+    }
+
+    /// The home that a bucket gets for the one that an operator wants.
+    func home(_ wanted: BucketHome, after known: BucketHome?) throws(Failure) -> BucketHome {
+        let regions = self.regions.table.records.filter { !$0.isRemoved }.map(\.region)
+        guard regions.contains(wanted.region) else {
+            throw .badRequest("there is no linked region \(wanted.region); see gyre region list")
+        }
+        guard wanted.isMoving, let known, regions.contains(known.region) || known.isMoving else {
+            return BucketHome(wanted.region)
+        }
+        if known.region == wanted.region { return known }
+        guard self.collectorsMissing == 0 else {
+            throw .badRequest(
+                "a home moves only while all nodes of all regions are up; with --force it does not wait for their writes"
+            )
+        }
+        return wanted
+    }
+}

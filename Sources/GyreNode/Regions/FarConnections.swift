@@ -1,0 +1,225 @@
+import GyreBase
+import GyreCausality
+import GyreMembership
+import GyreMerkle
+import GyreMessages
+import GyreRing
+
+/// One connection to each node of each other region. Either end may open it.
+extension Node {
+    private static let farSilenceMost = TimeSpan.seconds(5)
+
+    mutating func onLink(_ input: LinkInput, random: inout SeededRandom) {
+        let state = self.regions
+        switch input {
+        case .opened(let number, let dialled):
+            let connection = FarConnection(number, dialled: dialled, lot: random.next(), at: self.now.instant)
+            state.connections[number] = connection
+            guard let dialled else { return }
+            state.dialling.remove(dialled)
+            self.greet(connection)
+        case .received(let number, let message):
+            guard let connection = state.connections[number] else { return }
+            connection.heardAt = self.now.instant
+            if let message { self.onFar(message, over: connection) }
+        case .closed(let number):
+            if let connection = state.connections[number] { self.close(connection, fault: "the connection was closed") }
+        case .failed(let address, let reason):
+            state.dialling.remove(address)
+            self.noteFault(reason, at: address)
+        case .publish(let channel, let message):
+            for connection in self.partners {
+                self.say(.published(channel: channel, message: message), over: connection)
+            }
+        }
+    }
+
+    private mutating func noteFault(_ reason: String, at address: PeerAddress) {
+        if self.regions.faults.count >= 4_096 { self.regions.faults = [:] }
+        self.regions.faults[address.description] = String(decoding: reason.utf8.prefix(400), as: UTF8.self)
+    }
+
+    /// One node of each region, and the same while connections last.
+    private var partners: [FarConnection] {
+        self.regions.far.map(\.connections).filter { !$0.isEmpty }.map {
+            $0[Int((self.me.rawValue >> 1) % UInt64($0.count))]
+        }
+    }
+
+    mutating func dialRegion(at text: String) {
+        guard let address = PeerAddress(parsing: text), self.regions.dialling.insert(address).inserted else { return }
+        self.effects.append(.link(.dial(address)))
+    }
+
+    mutating func open(_ connection: FarConnection, _ hello: LinkHello, to far: FarRegion) {
+        connection.hello = hello
+        far.connections.insert(connection, at: far.connections.count { $0.hello?.node ?? hello.node < hello.node })
+        // Before any record: who may read it, and how.
+        self.greetWithAccess(hello.node)
+        self.greetWithBuckets(hello.node)
+        if let view = self.ownView { self.tell(hello.node, .view(view)) }
+        self.ping(connection)
+        self.interruptTombstones(by: hello.node)
+    }
+
+    /// Nothing that still comes over it is listened to.
+    mutating func close(_ connection: FarConnection, fault: String? = nil) {
+        guard self.regions.connections.removeValue(forKey: connection.number) != nil else { return }
+        self.effects.append(.link(.close(connection.number)))
+        if let fault, let address = connection.dialled { self.noteFault(fault, at: address) }
+        guard let hello = connection.hello, let far = self.regions[hello.region] else { return }
+        far.connections.removeAll { $0 === connection }
+        self.failShipments(over: connection, to: far)
+        self.failExchanges(with: hello.node)
+        self.interruptTombstones(by: hello.node)
+    }
+
+    /// Wanted every second.
+    mutating func continueConnections() {
+        let (state, view) = (self.regions, self.ownView)
+        for connection in state.connections.values.sorted(by: { $0.number < $1.number }) {
+            if self.now.instant.since(connection.heardAt) > Self.farSilenceMost {
+                self.close(connection, fault: "no answer")
+            } else if connection.hello != nil {
+                if let view, view != state.toldView { self.say(.region(.view(view)), over: connection) }
+                self.ping(connection)
+            }
+        }
+        state.toldView = view
+        self.tellTables()
+        guard state.kept != nil, !self.draining, !self.isBanned else { return }
+        let open = Set(state.connections.values.compactMap { $0.dialled?.description })
+        for far in state.far {
+            let missing = far.members.filter { far.connection(to: $0.node) == nil }.map(\.address)
+            let taken = far.members.filter { far.connection(to: $0.node) != nil }.map(\.address)
+            for address in missing + (far.connections.isEmpty ? far.record.seeds : [])
+            where !open.contains(address) && !taken.contains(address) {
+                self.dialRegion(at: address)
+            }
+        }
+    }
+
+    /// Tells the other regions the hashes of users and bucket properties.
+    mutating func tellTables() {
+        guard self.buckets.keepsInFlight + self.access.spread.keepsInFlight == 0 else { return }
+        self.regions.toldTables = self.buckets.table.hash ^ self.access.spread.table.hash
+        for connection in self.partners {
+            if let greeting = self.access.spread.greeting { self.say(.access(greeting), over: connection) }
+            if let greeting = self.buckets.greeting { self.say(.buckets(greeting), over: connection) }
+        }
+    }
+
+    private var ownView: RegionView? {
+        guard self.ringChange.state.version > 0 else { return nil }
+        let ring = RingState(
+            version: self.ringChange.state.version, base: self.ring.members, next: nil,
+            replicas: self.ring.options.replicas)
+        return RegionView(
+            hash: self.regionView, ring: ring,
+            members: self.membership.members.filter { $0.state != .removed }.map(\.asFarMember))
+    }
+
+    private mutating func ping(_ connection: FarConnection) {
+        let ping = RegionMessage.ping(
+            sent: UInt64(clamping: self.now.instant.nanoseconds), date: self.clocks.cluster.latestDate.rawValue,
+            ceiling: self.dots.ceiling,
+            table: self.regions.table.hash)
+        self.say(.region(ping), over: connection)
+    }
+
+    // MARK: - Messages
+
+    private mutating func onFar(_ message: PeerMessage, over connection: FarConnection) {
+        if case .region(.refused(let reason, let region)) = message {
+            if region.flatMap({ self.regions[$0] }) != nil { self.onRemoved() }
+            return self.close(connection, fault: reason)
+        }
+        guard let hello = connection.hello, let far = self.regions[hello.region] else {
+            guard case .region(.hello(let hello)) = message else { return self.close(connection) }
+            return self.onHello(hello, over: connection)
+        }
+        switch message {
+        case .region(let message): self.onFar(message, from: hello, of: far, over: connection)
+        case .tombstones(let message): self.onTombstones(from: hello.node, message)
+        case .exchange(let tag, let step, let partition, let question):
+            self.onFarQuestion(question, of: Int(partition), from: hello.node, tag, step)
+        case .exchanged(let tag, let step, let answer): self.onExchanged(from: hello.node, tag, step, answer)
+        case .published(let channel, let message): self.event(.published(channel: channel, message: message))
+        case .buckets(let message):
+            let before = self.buckets.table.hash
+            self.onBuckets(from: hello.node, message)
+            if self.buckets.table.hash != before {
+                self.tellMembers(.buckets(self.buckets.everything(wantsRest: false)))
+            }
+        case .access(let message):
+            let before = self.access.spread.table.hash
+            self.onAccess(from: hello.node, message)
+            if self.access.spread.table.hash != before {
+                self.tellMembers(.access(self.access.spread.everything(wantsRest: false)))
+            }
+        default: self.counters.malformedMessages += 1
+        }
+    }
+
+    private mutating func tellMembers(_ message: PeerMessage) {
+        for node in self.peers.reachable where node != self.me { self.send(node, message) }
+    }
+
+    private mutating func onFar(
+        _ message: RegionMessage, from hello: LinkHello, of far: FarRegion, over connection: FarConnection
+    ) {
+        switch message {
+        case .records(let tag, let records): self.receive(records, tag, over: connection)
+        case .merged(let tag, let rest): self.onAcknowledged(tag, but: rest, over: connection, by: far)
+        case .flush, .flushed: self.onRegion(from: hello.node, message)
+        case .table(_, let records):
+            let own = self.regions.own?.name
+            if records.contains(where: { $0.name == own && $0.isRemoved }) {
+                self.onRemoved()
+            } else {
+                self.learn(records)
+            }
+        case .view(let view):
+            connection.view = view
+            self.chooseView(of: far)
+        case .ping(let sent, let date, let ceiling, let table):
+            self.chooseView(of: far)
+            self.clocks.cluster.observe(HybridTime(rawValue: date), at: self.now)
+            if let index = far.note.nodes.firstIndex(where: { $0.member.node == hello.node }) {
+                far.note.nodes[index].ceiling = max(far.note.nodes[index].ceiling, ceiling)
+                (far.note.nodes[index].life, far.note.nodes[index].format) = (
+                    hello.lives.last?.number ?? 0, hello.format
+                )
+            }
+            self.tell(hello.node, .pong(sent: sent, wall: self.now.wall.milliseconds))
+            if table != self.regions.table.hash { self.tellTable(to: hello.node) }
+        case .pong(let sent, let wall):
+            let trip = max(0, self.now.instant.nanoseconds - Int64(clamping: sent)) / 1_000_000
+            let ahead = Int64(min(wall, HybridTime.millisecondsMax)) - Int64(clamping: self.now.wall.milliseconds)
+            // The other clock was read at some moment of the trip.
+            (far.figures.roundTripMilliseconds, far.figures.clockAheadMilliseconds) = (
+                trip, ahead > 0 ? ahead : min(0, ahead + trip)
+            )
+        case .hello, .refused, .beat, .readLog, .logRead: self.counters.malformedMessages += 1
+        }
+    }
+
+    private mutating func chooseView(of far: FarRegion) {
+        let views = far.connections.compactMap(\.view)
+        guard let view = views.max(by: { ($0.ring.version, $0.members.count) < ($1.ring.version, $1.members.count) }),
+            view != far.view
+        else { return }
+        if view.ring != far.view?.ring {
+            far.ring = try? Ring(
+                members: view.ring.base,
+                options: RingOptions(partitionCount: self.options.partitionCount, replicas: view.ring.replicas ?? 1))
+        }
+        far.view = view
+        far.note.nodes = view.members.prefix(Ring.membersMax).filter { !far.record.banned.contains($0.node) }.map {
+            member in
+            var known = far.note.nodes.first { $0.member.node == member.node } ?? FarNode(member)
+            known.member = member
+            return known
+        }
+    }
+}

@@ -1,0 +1,202 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+import GyreRing
+import NIOCore
+
+/// An operator waits for another region to accept a link.
+struct Invitation {
+    let change: RegionChange
+    let target: ReplyTarget
+    let deadline: Instant
+}
+
+/// Adding and removing regions, and whom a node takes for a node of one.
+extension Node {
+    mutating func change(_ change: RegionChange, _ target: ReplyTarget, until deadline: Instant) {
+        let state = self.regions
+        if let reason = self.objection(to: change) { return self.answer(target, .failed(.badRequest(reason))) }
+        if self.isOut || self.ringChange.state.version == 0 { return self.answer(target, .failed(.notMember)) }
+        guard state.invitation == nil, state.operators.count < 16 else {
+            return self.answer(target, .failed(.overloaded))
+        }
+        guard !change.seeds.isEmpty else {
+            self.remove(state.staged.records.filter { $0.region == change.region })
+            return self.answerWhenKept(target)
+        }
+        state.invitation = Invitation(change: change, target: target, deadline: deadline)
+        for seed in change.seeds {
+            state.faults[seed] = nil
+            self.dialRegion(at: seed)
+        }
+    }
+
+    private func objection(to change: RegionChange) -> String? {
+        if let reason = RegionRecord.objection(toName: change.region) { return reason }
+        if self.regions.name.isEmpty { return "\(self.membership.me.name) has no region; start it with --region NAME" }
+        if change.region == self.regions.name {
+            return "this is region \(change.region) itself; ask a node of another region"
+        }
+        if change.seeds.isEmpty, !self.regions.staged.records.contains(where: { $0.region == change.region }) {
+            return "there is no region \(change.region)"
+        }
+        let areAddresses = change.seeds.allSatisfy { PeerAddress(parsing: $0)?.description == $0 }
+        return areAddresses && change.seeds.count <= RegionRecord.seedsMax
+            ? nil : "give 1 to \(RegionRecord.seedsMax) addresses, as HOST:PORT"
+    }
+
+    private mutating func answerWhenKept(_ target: ReplyTarget) {
+        if self.regions.table == self.regions.staged { return self.answer(target, .inquired(ByteBuffer())) }
+        self.regions.operators.append(target)
+    }
+
+    mutating func continueInvitation() {
+        guard let invitation = self.regions.invitation else { return }
+        let (seeds, faults) = (invitation.change.seeds, self.regions.faults)
+        guard self.now.instant >= invitation.deadline || seeds.allSatisfy({ faults[$0] != nil }) else { return }
+        self.regions.invitation = nil
+        let reasons = seeds.map { "\($0): \(faults[$0] ?? "no answer")" }.joined(separator: "; ")
+        self.answer(
+            invitation.target, .failed(.badRequest("region \(invitation.change.region) was not added: \(reasons)")))
+    }
+
+    // MARK: - The handshake
+
+    /// Made of the ring, so that members which are asked at the same time come to the same.
+    private var ownRecord: RegionRecord {
+        let members = self.membership.members.filter { $0.state != .removed }
+        return self.regions.own
+            ?? RegionRecord(
+                name: self.ringChange.state.base.reduce(0) { StableHash.xxh3($1.node.rawValue, seed: $0) },
+                region: self.regions.name,
+                seeds: members.prefix(RegionRecord.seedsMax).map(\.asFarMember.address))
+    }
+
+    private func hello(over connection: FarConnection, invites: String = "") -> LinkHello {
+        let own = self.ownRecord
+        return LinkHello(
+            node: self.me, region: own.name,
+            table: self.regions.staged.records + (self.regions.own == nil ? [own] : []),
+            invites: invites, partitions: UInt64(self.options.partitionCount),
+            format: UInt64(self.membership.me.format.rawValue),
+            diskFormat: UInt64(self.diskFormat.rawValue), access: self.access.spread.table.modeRecord?.mode.text ?? "",
+            lives: self.regions.lives, lot: connection.lot)
+    }
+
+    mutating func greet(_ connection: FarConnection) {
+        let change = self.regions.invitation?.change
+        let isInvited = change?.seeds.contains { $0 == connection.dialled?.description } ?? false
+        self.say(
+            .region(.hello(self.hello(over: connection, invites: isInvited ? change?.region ?? "" : ""))),
+            over: connection)
+    }
+
+    mutating func onHello(_ hello: LinkHello, over connection: FarConnection) {
+        let state = self.regions
+        guard hello.invites.isEmpty else { return self.onInvitation(hello, over: connection) }
+        // The member that accepted the link may have ended before its disk had that.
+        let own = self.ownRecord
+        if state.own == nil,
+            hello.table.contains(where: { ($0.name, $0.region, $0.isRemoved) == (own.name, own.region, false) })
+        {
+            self.learn(hello.table)
+        }
+        guard self.admits(hello, over: connection), let far = state[hello.region] else { return }
+        if connection.dialled == nil { self.greet(connection) }
+        if let other = far.connection(to: hello.node), let known = other.hello {
+            // Both ends choose the same.
+            if known.lives.last == hello.lives.last, known.lot ^ other.lot < hello.lot ^ connection.lot {
+                return self.close(connection)
+            }
+            self.close(other)
+        }
+        self.open(connection, hello, to: far)
+    }
+
+    /// Closes the connection unless the node at its other end may be listened to.
+    mutating func admits(_ hello: LinkHello, over connection: FarConnection) -> Bool {
+        let record = self.regions.table[hello.region]
+        let known = self.regions[hello.region]?.note.nodes.first { $0.member.node == hello.node }
+        var reason = self.hello(over: connection).difference(from: hello)
+        if let record, record.isRemoved {
+            reason = "region \(record.region) was removed"
+        } else if self.regions[hello.region] == nil || self.regions.kept == nil || self.isBanned {
+            reason = "\(self.membership.me.name) does not know this link"
+        } else if record?.banned.contains(hello.node) ?? false {
+            reason = "node \(hello.node) was removed from its region"
+        } else if let record, let known, known.isAhead(of: hello.lives) {
+            reason =
+                "the disk of \(known.member.name) in region \(record.region) was put back from a copy; remove the region and add it empty"
+            self.regions.faults[known.member.address] = reason
+        }
+        if let reason { self.refuse(connection, reason, isRemoved: record?.isRemoved ?? false) }
+        return reason == nil
+    }
+
+    private mutating func onInvitation(_ hello: LinkHello, over connection: FarConnection) {
+        let (state, own) = (self.regions, self.hello(over: connection, invites: hello.invites))
+        guard connection.dialled == nil else {
+            self.close(connection)
+            guard let invitation = state.invitation, invitation.change.region == hello.invites,
+                var record = hello.table.first(where: { $0.name == hello.region })
+            else { return }
+            (record.seeds, record.seedsVersion, state.invitation) = (
+                invitation.change.seeds, record.seedsVersion &+ 1, nil
+            )
+            self.learn(hello.table + [record])
+            return self.answerWhenKept(invitation.target)
+        }
+        var reason = own.difference(from: hello) ?? own.objection(toJoining: hello) ?? self.refusalOfRegions
+        if self.isNoMember || self.isOut || self.ringChange.state.version == 0 {
+            reason = "it is no member of a cluster that has formed"
+        }
+        if hello.invites != state.name {
+            reason =
+                state.name.isEmpty
+                ? "it has no region; start it with --region \(hello.invites.prefix(32))"
+                : "it is in region \(state.name)"
+        }
+        if let reason { return self.refuse(connection, reason) }
+        self.learn(own.table + hello.table)
+        self.say(.region(.hello(self.hello(over: connection, invites: hello.invites))), over: connection)
+        self.close(connection)
+    }
+
+    private mutating func refuse(_ connection: FarConnection, _ reason: String, isRemoved: Bool = false) {
+        self.say(.region(.refused(reason: reason, by: isRemoved ? self.regions.own?.name : nil)), over: connection)
+        self.close(connection, fault: reason)
+    }
+
+    /// A linked region has removed this one, which therefore removes all others and goes on alone.
+    mutating func onRemoved() { self.remove(self.regions.staged.records.filter { $0.region != self.regions.name }) }
+}
+
+extension LinkHello {
+    fileprivate func difference(from other: LinkHello) -> String? {
+        if self.partitions != other.partitions {
+            return "one region has \(self.partitions) partitions, the other \(other.partitions)"
+        }
+        let needed = max(self.diskFormat, other.diskFormat)
+        return min(self.format, other.format) < needed ? "one region uses format \(needed); upgrade the other" : nil
+    }
+
+    fileprivate func objection(toJoining other: LinkHello) -> String? {
+        let all = self.table + other.table
+        let linked = all.filter { !$0.isRemoved }
+        // What the others have deleted since then would come back.
+        if linked.contains(where: { one in all.contains { $0.name == one.name && $0.isRemoved } }) {
+            return "a region that was removed can come back only empty; start its nodes with new data directories"
+        }
+        if let twice = linked.first(where: { one in linked.contains { $0.region == one.region && $0.name != one.name } }
+        ) {
+            return "another cluster is linked as region \(twice.region); remove that first"
+        }
+        if Set(linked.map(\.name)).count > RegionRecord.linkedMax || Set(all.map(\.name)).count > RegionRecord.countMax
+        {
+            return "at most \(RegionRecord.linkedMax) regions can be linked, and \(RegionRecord.countMax) over time"
+        }
+        let differ = !self.access.isEmpty && !other.access.isEmpty && self.access != other.access
+        return differ
+            ? "auth is \(self.access) there and \(other.access.prefix(8)) here; make them the same first" : nil
+    }
+}

@@ -1,0 +1,93 @@
+import GyreBase
+import GyreMessages
+import NIOCore
+
+/// Why a node cannot start with what its disk says of regions.
+package struct RegionDocumentError: Error, CustomStringConvertible {
+    /// For a person.
+    package let description: String
+}
+
+/// What a node remembers of a node of another region.
+struct FarNode: Field, Equatable {
+    var member: FarMember
+    /// Its last life that was heard, the ceiling of its dots then, and what its program read; all 0 before that.
+    var (life, ceiling, format): (UInt64, UInt64, UInt64) = (0, 0, 0)
+
+    init(_ member: FarMember) { self.member = member }
+
+    /// Whether a disk with that past lacks what this node has heard of it.
+    func isAhead(of lives: [NodeLife]) -> Bool {
+        guard let index = lives.firstIndex(where: { $0.number == self.life }) else {
+            return self.life != 0 && lives.contains { $0.floor < self.ceiling }
+        }
+        return lives[(index + 1)...].contains { $0.floor < self.ceiling }
+    }
+
+    func encode(into writer: inout ByteWriter) { writer.write(self.member, self.life, self.ceiling, self.format) }
+
+    init(decoding reader: inout ByteReader) throws(DecodeError) {
+        self.member = try reader.read()
+        (self.life, self.ceiling, self.format) = try (reader.read(), reader.read(), reader.read())
+    }
+}
+
+/// What a node remembers of a link.
+struct RegionNote: Field, Equatable {
+    let region: UInt64
+    /// The other region has all names of the log before this place.
+    var (epoch, position): (UInt64, UInt64) = (0, 0)
+    /// The ground on which all partitions were last compared.
+    var compared: UInt64 = 0
+    /// The time of the oldest change that it may lack, in milliseconds.
+    var oldest: UInt64?
+    var nodes: [FarNode] = []
+
+    init(region: UInt64) { self.region = region }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.write(self.region, self.epoch, self.position, self.compared, self.oldest, self.nodes)
+    }
+
+    init(decoding reader: inout ByteReader) throws(DecodeError) {
+        (self.region, self.epoch, self.position) = try (reader.read(), reader.read(), reader.read())
+        (self.compared, self.oldest, self.nodes) = try (reader.read(), UInt64?(decoding: &reader), reader.read())
+    }
+}
+
+/// The document `regions`. Pure value.
+struct RegionDocument: Field, Equatable {
+    static let livesMax = 32
+
+    var name = ""
+    var table: [RegionRecord] = []
+    var lives: [NodeLife] = []
+    var losses: UInt64 = 0
+    /// What is left of `RegionOptions.watchSpan`, in 24ths.
+    var watchedFor: UInt64 = 0
+    var notes: [RegionNote] = []
+
+    func encode(into writer: inout ByteWriter) {
+        writer.write(self.name, self.table, self.lives, self.losses, self.watchedFor, self.notes)
+    }
+}
+
+extension RegionDocument {
+    init(decoding reader: inout ByteReader) throws(DecodeError) {
+        try self.init(
+            name: reader.read(), table: reader.read(), lives: reader.read(), losses: reader.read(),
+            watchedFor: reader.read(), notes: reader.read())
+    }
+
+    /// What a node that is started in a region, or in none, goes on with.
+    init(_ bytes: ByteBuffer?, region: String) throws(RegionDocumentError) {
+        do { self = try bytes.map(Self.init(fieldBytes:)) ?? Self() } catch {
+            throw RegionDocumentError(description: "the kept regions cannot be read (\(error))")
+        }
+        if self.table.isEmpty { self.name = region }
+        guard region.isEmpty || region == self.name else {
+            throw RegionDocumentError(
+                description: "this data directory belongs to region \(self.name), not to \(region)")
+        }
+    }
+}

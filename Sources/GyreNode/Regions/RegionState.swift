@@ -1,0 +1,180 @@
+package import GyreBase
+package import GyreMembership
+package import GyreMessages
+import GyreRing
+package import NIOCore
+
+/// A node's region, and its change log.
+package struct RegionOptions: Sendable {
+    /// Empty for that of the other members.
+    package var name = ""
+    /// Beyond so many bytes the oldest entries of the log go.
+    package var logBytesMax: UInt64 = 256 << 20
+    /// For so long after a reader has asked, the log is kept for the feed.
+    package var watchSpan = TimeSpan.seconds(86_400)
+    /// A collection of so many bytes or more travels whole at a MiB a second at most.
+    package var pacedBytes = 64 << 10
+
+    /// The defaults.
+    package init() {}
+}
+
+/// What happens to a connection between regions. It carries messages both ways, in order, and loses none before its end.
+package enum LinkInput: Sendable {
+    /// The shell has given it a number; `dialled` is nil where the other end has opened it.
+    case opened(UInt64, dialled: PeerAddress?)
+    /// Nil for a part of a long message.
+    case received(UInt64, PeerMessage?)
+    /// It has ended.
+    case closed(UInt64)
+    /// A dial has come to nothing.
+    case failed(PeerAddress, reason: String)
+    /// A client's message is for the subscribers of other regions too.
+    case publish(channel: ByteBuffer, message: ByteBuffer)
+}
+
+/// What a node does about such connections.
+package enum LinkEffect: Sendable {
+    /// Ends as `opened` or `failed`.
+    case dial(PeerAddress)
+    /// Only a published message may be dropped.
+    case send(UInt64, PeerMessage)
+    /// Behind what was sent.
+    case close(UInt64)
+}
+
+/// A connection to a node of another region.
+final class FarConnection {
+    let (number, dialled): (UInt64, PeerAddress?)
+    let lot: UInt64
+    var heardAt: Instant
+    /// Once both have accepted each other.
+    var hello: LinkHello?
+    var view: RegionView?
+    /// Records that are read and not sent, and by tag those that are not answered.
+    var batch = Batch()
+    var sent: [UInt64: Batch] = [:]
+
+    init(_ number: UInt64, dialled: PeerAddress?, lot: UInt64, at now: Instant) {
+        (self.number, self.dialled, self.lot, self.heardAt) = (number, dialled, lot, now)
+    }
+}
+
+/// Another region that is linked.
+final class FarRegion {
+    var record: RegionRecord
+    /// What the disk keeps of it.
+    var note: RegionNote
+    /// Sorted by node.
+    var connections: [FarConnection] = []
+    var view: RegionView?
+    var ring: Ring?
+    var outbox = Outbox()
+    var comparison = RegionComparison()
+    var figures: LinkFigures
+    /// Since when a node of it cannot be reached, and what was free on the own disk then.
+    var outage: (since: Instant, freeBytes: UInt64)?
+
+    init(_ record: RegionRecord, _ note: RegionNote) {
+        (self.record, self.note, self.figures) = (record, note, LinkFigures(region: record.region))
+        self.outbox.read = note.position
+    }
+
+    var members: [FarMember] { self.note.nodes.map(\.member) }
+
+    func connection(to node: NodeID) -> FarConnection? { self.connections.first { $0.hello?.node == node } }
+
+    /// A connection to an owner of a token, preferably the one of that rank.
+    func route(_ token: Token, rank: Int) -> FarConnection? {
+        guard let owners = self.ring.map({ $0.owners(of: $0.partition(of: token)) }) else { return nil }
+        for step in 0..<owners.count {
+            if let found = self.connection(to: owners.node(at: (rank + step) % owners.count)) { return found }
+        }
+        return nil
+    }
+}
+
+/// All that a node knows of regions and of its change log (docs/internals/regions.md).
+final class RegionState {
+    /// Empty where nobody has said one.
+    var name: String
+    /// In force and on the disk, and what the disk will hold.
+    var (table, staged): (RecordTable<RegionRecord>, RecordTable<RegionRecord>)
+    /// Sorted as their records.
+    var far: [FarRegion] = []
+    var lives: [NodeLife]
+    /// The document that the disk has; nil before the first of this life.
+    var kept: RegionDocument?
+    /// The tag of its write. That one does not raise the ceiling of dots, or two regions would note each other's for ever.
+    var keeping: UInt64?
+    /// Operators who are answered when the disk has the staged table.
+    var operators: [ReplyTarget] = []
+    var invitation: Invitation?
+
+    var connections: [UInt64: FarConnection] = [:]
+    var dialling: Set<PeerAddress> = []
+    /// By address, why the last connection came to nothing.
+    var faults: [String: String] = [:]
+    var (secondAt, toldView, toldTables) = (Instant.start, RegionView?.none, UInt64(0))
+    /// What the other members have last said.
+    var shares: [NodeID: [LinkShare]] = [:]
+    var losses: UInt64
+    /// Whether hints were here when a comparison became due: it cannot have found their writes.
+    var comparesAfterHints = false
+
+    var log: LogState
+    var feeds: [FeedOperation] = []
+    var inbox = Inbox()
+    var fetches: [(tag: UInt64, shipment: Shipment, deadline: Instant)] = []
+    var barriers: [Barrier] = []
+    var flushes: [Flush] = []
+    /// Whether records can be read or merged at the end of this step.
+    var hasWork = false
+    private var lastTag: UInt64
+
+    init(_ document: RegionDocument, log: LogState, life: NodeLife) {
+        (self.name, self.losses, self.log, self.lastTag) = (document.name, document.losses, log, life.number)
+        self.lives = document.lives.suffix(RegionDocument.livesMax - 1) + [life]
+        self.table = RecordTable()
+        _ = self.table.merge(sorted: document.table)
+        self.staged = self.table
+        self.far = self.farRecords.map { record in
+            FarRegion(record, document.notes.first { $0.region == record.name } ?? RegionNote(region: record.name))
+        }
+    }
+
+    var own: RegionRecord? { self.staged.records.first { $0.region == self.name && !$0.isRemoved } }
+    var farRecords: [RegionRecord] { self.table.records.filter { !$0.isRemoved && $0.region != self.name } }
+
+    subscript(_ region: UInt64) -> FarRegion? { self.far.first { $0.record.name == region } }
+
+    func connection(to node: NodeID) -> FarConnection? { self.far.lazy.compactMap { $0.connection(to: node) }.first }
+
+    func nextTag() -> UInt64 {
+        self.lastTag &+= 1
+        return self.lastTag | OperationKind.region.rawValue << 60
+    }
+}
+
+/// What the disk does for regions and feeds.
+enum RegionWork {
+    case kept(RegionDocument)
+    case turned
+    case trimmed
+    case noted(Arrival?)
+    case flush(Flush)
+    case feed(FeedQuestion, from: UInt64?)
+    case page(FarRegion, epoch: UInt64)
+    case read(Shipment)
+    case merge(Arrival, place: Int)
+}
+
+extension MemberRecord {
+    /// The name of the label with the address at which other regions reach the node, where that is not `address`.
+    package static let regionAddressLabel = "far"
+
+    var asFarMember: FarMember {
+        let address = self.labels.first { $0.name == Self.regionAddressLabel }?.value
+        return FarMember(node: self.node, name: self.name, address: address ?? self.address.description)
+    }
+}

@@ -1,0 +1,205 @@
+package import GyreBase
+import GyreMembership
+import GyreMessages
+import GyreRing
+import GyreStorage
+import NIOCore
+
+/// Which regions there are, and what time brings about for them (docs/internals/regions.md).
+extension Node {
+    /// Empty where the node has none.
+    package var regionName: String { self.regions.name }
+
+    /// Whether there is another region.
+    package var isLinked: Bool { !self.regions.far.isEmpty }
+
+    /// Says something to a node of any region.
+    mutating func say(_ node: NodeID, _ message: PeerMessage) {
+        guard let connection = self.regions.connection(to: node) else {
+            if !self.farNodes.contains(node) { self.send(node, message) }
+            return
+        }
+        self.say(message, over: connection)
+    }
+
+    mutating func say(_ message: PeerMessage, over connection: FarConnection) {
+        self.effects.append(.link(.send(connection.number, message)))
+    }
+
+    var farNodes: [NodeID] { self.regions.far.flatMap(\.members).map(\.node) }
+
+    /// `isReachable`, for a node of any region.
+    func canTell(_ node: NodeID) -> Bool { self.isReachable(node) || self.regions.connection(to: node) != nil }
+
+    /// Whether no node of another region is left that might not read a format.
+    package func regionsRead(_ format: FormatVersion) -> Bool {
+        format <= .regions || self.regions.far.allSatisfy { $0.note.nodes.map(\.format).min() ?? 0 >= format.rawValue }
+    }
+
+    /// Why nothing of this can be begun here, if so.
+    var refusalOfRegions: String? {
+        mutating get {
+            self.enableMerging()
+            guard self.diskFormat < .regions else { return nil }
+            return "regions and the change feed need 0.10.0 or later on all nodes, and all of them up once"
+        }
+    }
+
+    mutating func onRegionInquiry(_ inquiry: Inquiry, _ target: ReplyTarget, timeout: TimeSpan) {
+        if self.isNoMember { return self.answer(target, .failed(.notMember)) }
+        // The client hears why before it gives up.
+        let deadline = self.now.instant.advanced(by: min(timeout, self.options.timeoutMost) / 10 * 9)
+        if inquiry.topic == .regionBarrier { return self.beginBarrier(target, until: deadline) }
+        if let reason = self.refusalOfRegions { return self.answer(target, .failed(.badRequest(reason))) }
+        do {
+            if inquiry.topic == .changes {
+                self.beginFeed(try FeedRequest(fieldBytes: inquiry.body), target, until: deadline)
+            } else {
+                self.change(try RegionChange(fieldBytes: inquiry.body), target, until: deadline)
+            }
+        } catch { self.answer(target, .failed(.badRequest("the request cannot be read: \(error)"))) }
+    }
+
+    /// A member, or this node itself, says something.
+    mutating func onRegion(from node: NodeID, _ message: RegionMessage) {
+        switch message {
+        case .table(let region, let records):
+            if self.regions.name.isEmpty { self.regions.name = region }
+            if self.regions.name == region { self.learn(records) }
+        case .beat(let beat):
+            self.regions.shares[node] = beat.links
+            self.regions.losses = max(self.regions.losses, beat.losses)
+            self.noteWatched(elsewhereFor: beat.watchedFor)
+            if beat.table != self.regions.table.hash { self.tellTable(to: node) }
+        case .flush(let tag, let table, let homes):
+            if table == self.regions.table.hash { self.beginFlush(tag, homes, for: node) }
+        case .flushed(let tag): self.onFlushed(tag, by: node)
+        case .readLog(let tag, let request): self.readLog(FeedQuestion(asker: node, tag: tag, request: request))
+        case .logRead(let tag, let place, let names): self.onLogRead(tag, place, names)
+        case .hello, .refused, .view, .ping, .pong, .records, .merged: self.counters.malformedMessages += 1
+        }
+    }
+
+    mutating func tell(_ node: NodeID, _ message: RegionMessage) {
+        if node == self.me { self.onRegion(from: node, message) } else { self.say(node, .region(message)) }
+    }
+
+    mutating func onRegionWork(_ work: RegionWork, _ outcome: StorageOutcome) {
+        if case .changes(let page) = outcome { self.regions.log.note(page.extent) }
+        switch (work, outcome) {
+        case (.kept(let document), _): self.onKept(document)
+        case (.read(let shipment), _): self.onRead(shipment, self.fetchOutcome(outcome, shipment.name))
+        case (.merge(let arrival, let place), _): self.onMerged(arrival, place, outcome)
+        case (.noted(let arrival?), _): self.acknowledge(arrival)
+        case (.turned, .changes(let page)): self.onLogTurned(page.extent)
+        case (.trimmed, _): self.regions.log.isTrimming = false
+        case (.flush(let flush), .changes(let page)): flush.end = page.extent.end
+        case (.feed(let question, let start), .changes(let page)): self.answer(question, page, from: start)
+        case (.page(let far, let epoch), .changes(let page)): self.onPage(page, of: epoch, for: far)
+        default: break
+        }
+    }
+
+    // MARK: - Time
+
+    /// Wanted with every tick. A cluster without regions and readers pays for the first look.
+    mutating func continueRegions() {
+        let state = self.regions
+        guard
+            !state.staged.records.isEmpty || state.log.isInUse || !state.connections.isEmpty || state.invitation != nil
+        else { return }
+        self.continueLog()
+        self.continueFeeds()
+        self.continueInvitation()
+        for far in state.far {
+            self.continueComparison(with: far)
+            self.continueOutbox(of: far)
+        }
+        self.continueInbox()
+        self.continueBarriers()
+        if state.toldTables != self.buckets.table.hash ^ self.access.spread.table.hash { self.tellTables() }
+        guard self.now.instant >= state.secondAt else { return }
+        state.secondAt = self.now.instant.advanced(by: .seconds(1))
+        self.continueConnections()
+        self.noteOutages()
+        if var own = state.own, !self.ringChange.banned.allSatisfy(own.banned.contains) {
+            own.banned = self.ringChange.banned.sorted()
+            self.learn([own])
+        }
+        self.keepRegions()
+        self.beat(to: self.peers.reachable)
+    }
+
+    // MARK: - The table
+
+    /// Takes records in; they come into force when the disk has them.
+    mutating func learn(_ records: [RegionRecord]) {
+        var hasNews = false
+        for record in records.prefix(RegionRecord.countMax)
+        where self.regions.staged.merge(sorted: [record.merged(with: record)]) {
+            hasNews = true
+        }
+        if hasNews { self.keepRegions() }
+    }
+
+    mutating func remove(_ records: [RegionRecord]) {
+        self.learn(
+            records.map {
+                var record = $0
+                record.isRemoved = true
+                return record
+            })
+    }
+
+    /// Writes the document if it has changed.
+    mutating func keepRegions() {
+        let state = self.regions
+        guard state.keeping == nil, !state.staged.records.isEmpty || state.log.isInUse else { return }
+        for far in state.far { (far.note.position, far.note.oldest) = (far.outbox.acknowledged, far.oldest) }
+        let document = RegionDocument(
+            name: state.name, table: state.staged.records, lives: state.lives, losses: state.losses,
+            watchedFor: self.watchedParts,
+            notes: state.far.map(\.note))
+        guard document != state.kept else { return }
+        self.withMembership { membership, _, out in membership.keep(.regions, into: &out) }
+        let tag = self.diskTag(.region(.kept(document)))
+        state.keeping = tag.rawValue
+        self.store(.keep(tag, document: .regions, document.fieldBytes))
+    }
+
+    private mutating func onKept(_ document: RegionDocument) {
+        let state = self.regions
+        let hasNews = state.table.merge(sorted: document.table)
+        if hasNews || state.kept == nil { state.secondAt = self.now.instant }
+        (state.kept, state.keeping) = (document, nil)
+        if hasNews { self.followTable() }
+        guard state.table == state.staged else { return self.keepRegions() }
+        for target in state.operators { self.answer(target, .inquired(ByteBuffer())) }
+        state.operators = []
+    }
+
+    private mutating func followTable() {
+        let state = self.regions
+        for far in state.far {
+            far.record = state.table[far.record.name] ?? far.record
+            far.note.nodes.removeAll { far.record.banned.contains($0.member.node) }
+            for connection in far.connections {
+                if let hello = connection.hello { _ = self.admits(hello, over: connection) }
+            }
+            if far.record.isRemoved { self.event(.region(far.record.region, "is removed")) }
+        }
+        state.far = state.farRecords.map { state[$0.name] ?? FarRegion($0, RegionNote(region: $0.name)) }
+        for node in self.peers.reachable + self.farNodes where node != self.me { self.tellTable(to: node) }
+    }
+
+    mutating func tellTable(to node: NodeID) {
+        let records = self.regions.table.records
+        if !records.isEmpty { self.tell(node, .table(region: self.regions.name, records)) }
+    }
+
+    /// A member may be new, or have missed something.
+    mutating func greetWithRegions(_ node: NodeID) {
+        self.tellTable(to: node)
+        self.beat(to: [node])
+    }
+}

@@ -1,0 +1,103 @@
+package import GyreClient
+import GyreInquiries
+import GyreMembership
+package import GyreMessages
+
+/// A region and its links, as `gyre region list`, status and the status page show them. Pure value.
+package struct RegionSummary: Sendable {
+    /// From this lag on somebody should look, in milliseconds.
+    private static let lagTolerated: UInt64 = 60_000
+
+    /// Nil for a cluster that is none.
+    package private(set) var region: String?
+    /// Whether it is one, and no member has answered.
+    package private(set) var isUnknown = false
+    /// By name.
+    package private(set) var links: [LinkFigures] = []
+
+    /// That of a cluster without a region.
+    package init() {}
+
+    /// Asks the members that have one.
+    package init(_ status: ClusterStatus, _ client: GyreClient, timeout: Duration) async {
+        let members = status.members(with: RegionsQuestion.counter)
+        let answers = await client.answers(to: RegionsQuestion(), of: members, timeout: timeout)
+            .sorted { $0.key < $1.key }.map(\.value)
+        (self.region, self.isUnknown) = (answers.first?.region, answers.isEmpty && !members.isEmpty)
+        self.links = Dictionary(answers.flatMap(\.links).map { ($0.region, $0) }) { first, second in
+            var both = first.lagMilliseconds < second.lagMilliseconds ? second : first
+            (both.connected, both.sentBytes) = (
+                max(first.connected, second.connected), first.sentBytes &+ second.sentBytes
+            )
+            (both.fault, both.grownBytes) = (max(first.fault, second.fault), max(first.grownBytes, second.grownBytes))
+            both.fullInSeconds = [first.fullInSeconds, second.fullInSeconds].compactMap(\.self).min()
+            return both
+        }.values.sorted { $0.region < $1.region }
+    }
+
+    /// One line for people.
+    package var text: String? {
+        self.region.map {
+            (["region \($0)"] + self.links.map { "\($0.region) is \($0.state), lag \($0.lagText)" }).joined(
+                separator: "; ")
+        }
+    }
+
+    /// What an operator should look at.
+    package var problems: [String] {
+        self.isUnknown ? ["no node has answered about its region in time"] : self.links.flatMap(Self.problems)
+    }
+
+    private static func problems(of link: LinkFigures) -> [String] {
+        var problems: [String] = []
+        let waiting = "lag \(link.lagText), \(byteText(link.waitingBytes)) of the change log wait"
+        if !link.fault.isEmpty {
+            var text =
+                "region \(link.region) is \(link.state) (\(link.fault)): \(waiting), and deleted keys keep their space"
+            if let seconds = link.fullInSeconds, link.grownBytes >= 1 << 20 {
+                let (size, unit): (UInt64, String) =
+                    seconds >= 172_800 ? (86_400, "d") : seconds >= 7_200 ? (3_600, "h") : (60, "m")
+                text +=
+                    ". A disk has filled by \(byteText(link.grownBytes)) since then, and is full in \(seconds / size)\(unit) at that rate"
+            }
+            problems.append(text + (link.connected == 0 ? ". If it is lost: gyre region remove \(link.region)" : ""))
+        } else if link.lagMilliseconds >= Self.lagTolerated {
+            problems.append("region \(link.region) is behind: \(waiting)" + (link.note.isEmpty ? "" : ", \(link.note)"))
+        }
+        if link.clockAheadMilliseconds.magnitude > 1_000 {
+            let way = link.clockAheadMilliseconds > 0 ? "ahead" : "behind"
+            problems.append(
+                "the clocks of region \(link.region) are \(link.clockAheadMilliseconds.magnitude / 1_000)s \(way)")
+        }
+        return problems
+    }
+
+    /// For programs.
+    package var fields: [(String, JSONText)] {
+        [("region", self.region.map(JSONText.text) ?? .null), ("regions", .list(self.links.map(\.json)))]
+    }
+}
+
+extension LinkFigures {
+    /// In seconds, with one decimal.
+    package var lagText: String { "\(self.lagMilliseconds / 1_000).\(self.lagMilliseconds % 1_000 / 100)s" }
+
+    /// What the link is at work on besides the log; empty for nothing.
+    package var note: String {
+        let parts = [("partitions to compare", self.uncompared), ("large keys paced", self.pacedKeys)]
+        return parts.filter { $1 > 0 }.map { "\($0): \($1)" }.joined(separator: ", ")
+    }
+
+    fileprivate var json: JSONText {
+        .object([
+            ("region", .text(self.region)), ("state", .text(self.state)),
+            ("lag_s", .number(Double(self.lagMilliseconds) / 1_000)),
+            ("waiting_bytes", .unsigned(self.waitingBytes)), ("sent_bytes", .unsigned(self.sentBytes)),
+            ("nodes", .integer(Int64(self.nodes))), ("connected", .integer(Int64(self.connected))),
+            ("round_trip_ms", self.roundTripMilliseconds.map(JSONText.integer) ?? .null),
+            ("uncompared_partitions", .unsigned(self.uncompared)), ("paced_keys", .unsigned(self.pacedKeys)),
+            ("clock_ahead_ms", .integer(self.clockAheadMilliseconds)),
+            ("fault", self.fault.isEmpty ? .null : .text(self.fault)),
+        ])
+    }
+}

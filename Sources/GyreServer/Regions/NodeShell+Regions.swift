@@ -1,0 +1,107 @@
+import CoreMetrics
+import GyreBase
+import GyreMembership
+import GyreMessages
+import GyreNode
+import GyreTLS
+import GyreWire
+import NIOCore
+
+/// What a shell keeps for regions.
+struct ShellRegions {
+    var links: [UInt64: RegionLink] = [:]
+    var lastNumber: UInt64 = 0
+    /// The region of the first peer that had one, for a node without any.
+    var firstMet: String?
+    /// Nodes of other regions that were dialled as peers in this second.
+    var strangers: Set<NodeID> = []
+    /// By region, the gauges and what its counter of bytes was last told.
+    var meters: [String: (gauges: [Gauge], sent: Counter, bytes: UInt64)] = [:]
+}
+
+/// Links to other regions, and keeping their nodes out of the own ring.
+extension NodeShell {
+    var isLinked: Bool { self.node.isLinked }
+
+    func sendToRegions(_ message: ByteBuffer, on channel: ByteBuffer) {
+        self.deliver(.link(.publish(channel: channel, message: message)))
+    }
+
+    func carryOut(link effect: LinkEffect) {
+        switch effect {
+        case .send(let number, let message): self.regions.links[number]?.send(message)
+        case .close(let number): self.regions.links[number]?.end()
+        case .dial(let address):
+            guard self.stop == nil else { return }
+            let link = RegionLink(self, dialled: address, version: self.identity.format.rawValue)
+            self.connect(link, to: address, timeout: .seconds(3)) { link.end(self.fault(of: $0, at: address).reason) }
+        }
+    }
+
+    /// Why who says that it is a node of another region is not listened to; nil where it is.
+    func objection(toRegion hello: Hello, _ security: ConnectionSecurity) -> String? {
+        guard hello.cluster == self.identity.cluster else {
+            return
+                "it belongs to cluster '\(self.identity.cluster)', not to '\(hello.cluster)'; regions share the cluster's name"
+        }
+        return self.objection(to: nil, security)
+    }
+
+    func welcome(_ hello: Hello) -> HelloReply {
+        let (version, identity) = (min(hello.protocolVersion, WireLimits.protocolVersion), self.identity)
+        guard case .peer = hello.role, version >= FormatVersion.regions.rawValue, let region = self.memberRegion else {
+            return .welcome(protocolVersion: version, cluster: identity.cluster, node: identity.node)
+        }
+        return .welcomeInRegion(
+            protocolVersion: version, cluster: identity.cluster, node: identity.node, region: region)
+    }
+
+    private var memberRegion: String? { self.node.regionName.isEmpty ? self.regions.firstMet : self.node.regionName }
+
+    /// Why a node of that region is no peer. Each of two nodes says nothing to the other before it has checked that.
+    func refusal(of node: NodeID, in region: String, at address: PeerAddress) -> SettingsRefusal? {
+        self.regions.firstMet = self.memberRegion ?? region
+        guard let own = self.memberRegion, own != region else { return nil }
+        self.regions.strangers.insert(node)
+        return SettingsRefusal(address: address, region: region, yours: own)
+    }
+
+    /// Wanted every second.
+    func sampleRegions() {
+        self.regions.strangers = []
+        for link in self.regions.links.values { link.check() }
+        let all = self.node.linkFigures
+        for (region, meter) in self.regions.meters where !all.contains(where: { $0.region == region }) {
+            for gauge in meter.gauges { gauge.destroy() }
+            meter.sent.destroy()
+            self.regions.meters[region] = nil
+        }
+        for link in all {
+            let label = [("region", link.region)]
+            let values = [
+                ("gyre_region_lag_seconds", Double(link.lagMilliseconds) / 1_000),
+                ("gyre_region_waiting_bytes", Double(link.waitingBytes)),
+                ("gyre_region_connected", link.fault.isEmpty ? 1 : 0),
+            ]
+            var meter =
+                self.regions.meters[link.region] ?? (
+                    values.map { Gauge(label: $0.0, dimensions: label) },
+                    Counter(label: "gyre_region_sent_bytes_total", dimensions: label), 0
+                )
+            for (gauge, value) in zip(meter.gauges, values) { gauge.record(value.1) }
+            meter.sent.increment(by: link.sentBytes - min(link.sentBytes, meter.bytes))
+            meter.bytes = link.sentBytes
+            self.regions.meters[link.region] = meter
+        }
+    }
+
+    /// For `INFO replication`.
+    var regionLines: [String] {
+        let links = self.node.linkFigures
+        guard !self.node.regionName.isEmpty else { return [] }
+        return ["gyre_region:\(self.node.regionName)", "gyre_linked_regions:\(links.count)"]
+            + links.enumerated().map {
+                "gyre_region\($0):name=\($1.region),state=\($1.state),lag=\(Double($1.lagMilliseconds) / 1_000),waiting_bytes=\($1.waitingBytes)"
+            }
+    }
+}

@@ -1,0 +1,141 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+import GyreNode
+import GyreTLS
+import GyreWire
+import NIOCore
+
+/// A connection to a node of another region, whichever end has opened it. It checks the cluster's name and the certificate; all else is the node's.
+///
+/// Confined to the shell's loop.
+final class RegionLink: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+
+    /// With so many bytes unsent, published messages are dropped.
+    private static let messageBytesMax = 16 << 20
+
+    let number: UInt64
+    private let shell: NodeShell
+    /// Nil for one that was accepted, and is past its handshake.
+    private let dialled: PeerAddress?
+    private let deadline: Instant
+    private var context: ChannelHandlerContext?
+    private var decoder: FrameDecoder
+    private var security = ConnectionSecurity(isEncrypted: false)
+    private var version: UInt16
+    private var output = ByteBuffer()
+    private var unsentBytes = 0
+    private var isOver = false
+
+    init(_ shell: NodeShell, dialled: PeerAddress?, version: UInt16) {
+        shell.regions.lastNumber += 1
+        (self.shell, self.dialled, self.version, self.number) = (shell, dialled, version, shell.regions.lastNumber)
+        self.decoder = FrameDecoder(handshakeDone: dialled == nil)
+        self.deadline = shell.now.instant.advanced(by: shell.limits.handshakeTimeout)
+        shell.regions.links[self.number] = self
+    }
+
+    func handlerAdded(context: ChannelHandlerContext) {
+        guard self.dialled == nil else { return }
+        self.context = context
+        self.shell.deliver(.link(.opened(self.number, dialled: nil)))
+    }
+
+    // A host with several addresses is dialled on several channels at once; the first that opens is this link.
+    func channelActive(context: ChannelHandlerContext) {
+        guard self.context == nil, !self.isOver else { return context.close(promise: nil) }
+        self.context = context
+        self.write(.hello(Hello(protocolVersion: self.version, cluster: self.shell.identity.cluster, role: .region)))
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        if context === self.context { self.end("the connection ended in the handshake") }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        guard context === self.context else { return context.close(promise: nil) }
+        if let address = self.dialled, self.shell.tls?.mode == .prefer, TLSFailure(error)?.mayBePlain ?? false {
+            self.shell.plainPeers.insert(address)
+        }
+        self.end(TLSFailure(error).map { "\($0)" } ?? "the connection was reset")
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        guard context === self.context, let security = event as? ConnectionSecurity else { return }
+        self.security = security
+        self.check()
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard context === self.context else { return }
+        self.shell.readClock()
+        self.decoder.append(self.unwrapInboundIn(data))
+        do {
+            while !self.isOver, let frame = try self.decoder.next() { self.take(frame) }
+            if self.decoder.pendingBytes > 0 { self.shell.deliver(.link(.received(self.number, nil))) }
+        } catch {
+            self.shell.counters.framesRejected += 1
+            self.end("what listens there does not speak Gyre's protocol")
+        }
+    }
+
+    private func take(_ frame: Frame) {
+        switch frame {
+        case .peer(let message): self.shell.deliver(.link(.received(self.number, message)))
+        case .helloReply(.welcome(let version, _, _)):
+            self.version = version
+            self.decoder.completeHandshake()
+            self.shell.deliver(.link(.opened(self.number, dialled: self.dialled)))
+        case .helloReply(.refused(let reason)):
+            self.end(
+                reason.hasPrefix("unreadable frame") ? "it knows no regions; upgrade it to 0.10.0 or later" : reason)
+        case .hello, .helloReply, .request, .response: self.end("it sent a frame that is not allowed here")
+        }
+    }
+
+    /// Wanted every second.
+    func check() {
+        if let reason = self.shell.objection(to: nil, self.security) { return self.end(reason) }
+        if self.decoder.isInHandshake, self.shell.now.instant >= self.deadline { self.end("no answer") }
+    }
+
+    func send(_ message: PeerMessage) {
+        if case .published = message, self.unsentBytes + self.output.readableBytes > Self.messageBytesMax {
+            self.shell.counters.peerMessagesDropped += 1
+        } else if let known = message.spoken(in: self.version) {
+            self.write(.peer(known))
+        }
+    }
+
+    private func write(_ frame: Frame) {
+        if self.output.readableBytes == 0 { self.shell.loop.assumeIsolated().execute(self.flush) }
+        do { try FrameEncoder.encode(frame, into: &self.output) } catch {
+            self.shell.counters.framesUnsendable += 1
+            self.end("\(error)")
+        }
+    }
+
+    private func flush() {
+        let (output, bytes) = (self.output, self.output.readableBytes)
+        self.output = ByteBuffer()
+        guard let context = self.context, bytes > 0 else { return }
+        self.unsentBytes += bytes
+        context.writeAndFlush(self.wrapOutboundOut(output)).assumeIsolated().whenComplete { _ in
+            self.unsentBytes -= bytes
+        }
+    }
+
+    /// Closes it, and tells the node once; the reason counts for a dial that has not been welcomed.
+    func end(_ reason: String = "") {
+        guard !self.isOver else { return }
+        self.isOver = true
+        self.flush()
+        self.context.take()?.close(promise: nil)
+        self.shell.regions.links[self.number] = nil
+        guard !self.shell.isOver else { return }
+        let failed = self.decoder.isInHandshake ? self.dialled : nil
+        self.shell.deliver(.link(failed.map { .failed($0, reason: reason) } ?? .closed(self.number)))
+    }
+}

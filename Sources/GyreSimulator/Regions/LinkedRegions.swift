@@ -1,0 +1,180 @@
+package import GyreBase
+import GyreMembership
+package import GyreMessages
+import GyreNode
+import GyreWire
+import NIOCore
+
+/// Simulated clusters that go through time together, with connections between them as TCP gives them: 50 ms each way, and in order.
+package final class LinkedRegions {
+    /// The regions' names.
+    package static let names = ["eu", "us", "ap"]
+
+    /// One direction of a connection.
+    final class Way {
+        let (number, region, node, life): (UInt64, Int, Int, UInt64)
+        /// Where it comes from.
+        let source: Int
+        /// Nil for its end.
+        var frames = CircularBuffer<(due: Instant, message: PeerMessage?)>()
+        var stalledUntil = Instant.start
+        var isOver = false
+
+        init(_ number: UInt64, from source: Int, to region: Int, _ machine: SimNode) {
+            (self.number, self.source, self.region, self.node, self.life) = (
+                number, source, region, machine.index, machine.lives
+            )
+        }
+    }
+
+    /// By region.
+    package let clusters: [RedisCluster]
+    /// The bytes of all frames with records.
+    package private(set) var recordBytes = 0
+    private(set) var now: Instant
+    private(set) var ways: [Way] = []
+    private var dials: [(due: Instant, region: Int, node: Int, life: UInt64, address: PeerAddress)] = []
+    private var cuts: Set<[Int]> = []
+    private var lastNumber: UInt64 = 0
+    var worlds: [SimWorld] { self.clusters.map(\.world) }
+
+    init(_ worlds: [SimWorld]) throws(Violation) {
+        for world in worlds { try world.boot() }
+        (self.clusters, self.now) = (worlds.map(RedisCluster.init), worlds.map(\.queue.now).max() ?? .start)
+        for (region, world) in worlds.enumerated() {
+            world.onLink = { [unowned self] node, effect throws(Violation) in
+                try self.carryOut(effect, of: node, in: region)
+            }
+        }
+        // A node grants no locks until those of an earlier life have run out.
+        try self.wait(.seconds(4))
+    }
+
+    /// Regions with so many nodes each, not linked yet, and without faults but those that are asked for.
+    package convenience init(
+        nodes: [Int], seed: UInt64 = 1, logBytes: UInt64 = 1 << 20, names: [String] = LinkedRegions.names
+    ) throws {
+        try self.init(
+            nodes.enumerated().map { region, count in
+                var plan = RedisCluster.plan(nodes: count, collects: true)
+                (plan.regions.name, plan.regions.logBytesMax, plan.network) = (names[region], logBytes, region)
+                return try RedisCluster.world(plan, seed: seed &* 4 &+ UInt64(region))
+            })
+        for cluster in self.clusters { cluster.splitWork(false) }
+    }
+
+    /// `gyre region add`.
+    @discardableResult
+    package func add(_ region: Int, to asked: Int = 0) throws(Violation) -> ClientResponse {
+        let world = self.worlds[region]
+        return try self.ask(
+            RegionChange(region: world.plan.regions.name, seeds: [world.nodes[0].address.description]).request,
+            in: asked)
+    }
+
+    /// Asks the first node of a region that runs.
+    package func ask(_ request: ClientRequest, in region: Int, timeout: TimeSpan = .seconds(60)) throws(Violation)
+        -> ClientResponse
+    {
+        var response: ClientResponse?
+        self.worlds[region].witness?.life?.redis?.ask(request, timeout: timeout) { response = $0 }
+        try self.wait(timeout) { response != nil }
+        return response ?? .failed(.timeout)
+    }
+
+    /// The same with Redis commands, as `RedisCluster.ask`.
+    @discardableResult
+    package func ask(_ commands: [String], in region: Int) throws(Violation) -> String {
+        guard let client = self.worlds[region].witness?.life?.redis?.connect() else { return "" }
+        defer { client.close() }
+        client.send(commands)
+        try self.wait(.seconds(60)) { client.isAnswered }
+        return client.take()
+    }
+
+    /// What the first node of a region says of its links.
+    package func links(of region: Int) -> [LinkFigures] { self.worlds[region].witness?.life?.node.linkFigures ?? [] }
+
+    /// Lets nothing pass from a region to the others, and unless `isOneWay` nothing back; nil mends all.
+    package func cut(_ region: Int?, isOneWay: Bool = false) {
+        self.cuts = Set(
+            self.clusters.indices.flatMap { other in
+                region.map { isOneWay ? [[$0, other]] : [[$0, other], [other, $0]] } ?? []
+            })
+    }
+
+    /// Lets time pass.
+    package func wait(_ span: TimeSpan, until isDone: () -> Bool = { false }) throws(Violation) {
+        let (end, worlds) = (self.now.advanced(by: span), self.worlds)
+        while self.now < end, !isDone() {
+            self.now = self.now.advanced(by: .milliseconds(5))
+            for world in worlds { try world.run(to: self.now) }
+            while let dial = self.dials.first, dial.due <= self.now {
+                self.dials.removeFirst()
+                if worlds[dial.region].nodes[dial.node].lives == dial.life {
+                    try self.connect(dial.node, in: dial.region, to: dial.address)
+                }
+            }
+            for way in self.ways where !way.frames.isEmpty { try self.deliver(way, in: worlds[way.region]) }
+            self.ways.removeAll(where: \.isOver)
+        }
+    }
+
+    private func connect(_ node: Int, in region: Int, to address: PeerAddress) throws(Violation) {
+        let own = self.worlds[region]
+        for (other, world) in self.worlds.enumerated()
+        where self.cuts.isDisjoint(with: [[region, other], [other, region]]) {
+            guard let machine = world.nodes.first(where: { $0.address == address && $0.life != nil }) else { continue }
+            self.lastNumber += 1
+            self.ways += [
+                Way(self.lastNumber, from: region, to: other, machine),
+                Way(self.lastNumber, from: other, to: region, own.nodes[node]),
+            ]
+            try world.feed(machine.index, .link(.opened(self.lastNumber, dialled: nil)))
+            return try own.feed(node, .link(.opened(self.lastNumber, dialled: address)))
+        }
+        try own.feed(node, .link(.failed(address, reason: "no answer")))
+    }
+
+    private func deliver(_ way: Way, in world: SimWorld) throws(Violation) {
+        guard !self.cuts.contains([way.source, way.region]) else { return }
+        while let frame = way.frames.first, frame.due <= self.now,
+            self.now >= way.stalledUntil || self.overtakes(frame.message), !way.isOver
+        {
+            way.frames.removeFirst()
+            way.isOver = frame.message == nil || world.nodes[way.node].lives != way.life
+            guard world.nodes[way.node].lives == way.life else {
+                return try self.carryOut(.close(way.number), of: way.node, in: way.region)
+            }
+            try world.feed(way.node, .link(frame.message.map { .received(way.number, $0) } ?? .closed(way.number)))
+        }
+    }
+
+    private func carryOut(_ effect: LinkEffect, of node: Int, in region: Int) throws(Violation) {
+        let (world, due) = (self.clusters[region].world, self.now.advanced(by: .milliseconds(50)))
+        switch effect {
+        case .dial(let address):
+            self.dials.append(
+                (self.now.advanced(by: .milliseconds(200)), region, node, world.nodes[node].lives, address))
+        case .close(let number): self.way(number, from: region)?.frames.append((due, nil))
+        case .send(let number, let message):
+            guard let way = self.way(number, from: region) else { return }
+            var (bytes, decoder) = (ByteBuffer(), FrameDecoder(handshakeDone: true))
+            try? FrameEncoder.encode(message, into: &bytes)
+            decoder.append(bytes)
+            guard (try? decoder.next()) == .peer(message) else {
+                throw Violation("wire", "\(message) does not survive the wire")
+            }
+            world.hash.record(bytes)
+            if case .region(.records) = message { self.recordBytes += bytes.readableBytes }
+            let place =
+                self.overtakes(message) ? way.frames.prefix { self.overtakes($0.message) }.count : way.frames.count
+            way.frames.insert(
+                (due, self.tampered(message, on: way)), at: way.frames.index(way.frames.startIndex, offsetBy: place))
+        }
+    }
+
+    func way(_ number: UInt64, from region: Int) -> Way? {
+        self.ways.first { $0.number == number && $0.source == region }
+    }
+}

@@ -1,0 +1,191 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreNode
+import GyreStorage
+import NIOCore
+
+/// One seed with several regions: all faults inside each, and links that are cut, slow, one-way or reset.
+final class RegionRun {
+    private let options: SimulationOptions
+    private let worlds: [SimWorld]
+    private let workload: RegionWorkload
+    private let mirrors: [FeedMirror]
+    private var random: SeededRandom
+    /// By key, what the tombstones covered that rounds have dropped.
+    private var dropped: [ObjectName: VersionVector] = [:]
+    private var violation: Violation?
+
+    private init(_ options: SimulationOptions) {
+        var random = SeededRandom(seed: options.seed).split("regions")
+        self.worlds = (0..<options.regions).map { Self.world($0, options, &random) }
+        self.workload = RegionWorkload(
+            random: random.split("clients"), expires: !self.worlds.contains { $0.plan.faults.contains(.clock) })
+        (self.options, self.random, self.mirrors) = (options, random, self.worlds.map(FeedMirror.init))
+    }
+
+    private static func world(_ region: Int, _ all: SimulationOptions, _ random: inout SeededRandom) -> SimWorld {
+        var options = all
+        (options.seed, options.nodes) = (random.next(), all.nodes ?? [1, 3, 3, 4, 5][Int(random.below(5))])
+        // In a calm region nothing makes the nodes compare, so the log alone has to be right.
+        options.faults = random.chance(1, in: 3) ? [] : Set(all.faults.sorted().filter { _ in random.chance(2, in: 3) })
+        if options.nodes ?? 0 < 3 { options.faults.subtract([.membership, .replicas]) }
+        var plan = SimulationPlan(options: options, random: &random)
+        let replicas = plan.nodeCount < 3 ? 1 : plan.nodeCount > 3 && random.chance(1, in: 2) ? 2 : 3
+        (plan.replicas, plan.reads, plan.writes) = (replicas, replicas / 2 + 1, replicas / 2 + 1)
+        if options.faults.contains(.replicas), random.chance(1, in: 3) {
+            plan.faults.append(.replicas)
+            (plan.replicaChoices, plan.hasDefaultQuorum) = ([replicas, 5 - replicas], true)
+        }
+        (plan.partitionCount, plan.speaksRedis, plan.network, plan.comparesInRounds) = (8, true, region, false)
+        (plan.sendsEarly, plan.leaseBlock) = (all.plantedBug == nil && random.chance(1, in: 5), 4_096)
+        plan.collect(every: .milliseconds(300))
+        (plan.deletion.countLeast, plan.deletion.countMax, plan.deletion.expiryDelay) = (32, 256, .seconds(2))
+        (plan.regions.name, plan.regions.pacedBytes) = (LinkedRegions.names[region], 512)
+        if random.chance(1, in: 3), all.plantedBug != .passMissingRecord { plan.regions.logBytesMax = 300 }
+        if all.virtualSeconds >= 3_600 { plan.faultInterval = .seconds(Int64(all.virtualSeconds / 20)) }
+        return SimWorld(options: options, plan: plan, keys: ["unused"], bucketRandom: random.split("buckets"))
+    }
+
+    static func run(_ options: SimulationOptions) -> SimulationResult {
+        let run = RegionRun(options)
+        do throws(Violation) {
+            let regions = try LinkedRegions(run.worlds)
+            try run.serve(regions)
+            try run.converge(regions)
+        } catch { run.violation = run.violation ?? error }
+        var hash = TraceHash()
+        for world in run.worlds { hash.record(StableHash.xxh3("\(world.hash)")) }
+        return SimulationResult(
+            seed: options.seed, traceHash: hash, events: run.worlds.reduce(0) { $0 + $1.events },
+            virtualSeconds: Int(run.worlds[0].queue.now.nanoseconds / 1_000_000_000),
+            plan: run.worlds.map { "\($0.plan.regions.name): \($0.plan.summary) log=\($0.plan.regions.logBytesMax)" }
+                .joined(separator: "; "),
+            violation: run.violation, marks: run.worlds.reduce([:]) { $0.merging($1.marks, uniquingKeysWith: +) },
+            steps: [:], stepsCrashed: [])
+    }
+
+    private func host(in region: Int) -> SimRedisHost? {
+        self.worlds[region].members.randomElement(using: &self.random)?.life?.redis
+    }
+
+    private func readFeeds() {
+        for region in self.worlds.indices {
+            if let host = self.host(in: region) { self.mirrors[region].read(at: host) }
+        }
+    }
+
+    private func serve(_ regions: LinkedRegions) throws(Violation) {
+        // A cluster that has data can become a region.
+        for _ in 0..<20 where self.options.plantedBug == nil {
+            if let host = self.host(in: 0) { self.workload.act(at: host) }
+        }
+        try regions.wait(.seconds(1))
+        for region in self.worlds.indices.dropFirst() {
+            if case .failed(let failure) = try regions.add(region) { throw Violation("INV 28", "no link: \(failure)") }
+        }
+        try regions.wait(.seconds(self.options.plantedBug == nil ? 1 : 5))
+        for world in self.worlds {
+            world.onWritten = { [unowned self, unowned world] in self.check($1, $2, at: $0, in: world) }
+            (world.isServing, world.links.rates) = (true, world.plan.links)
+            world.scheduleFaults()
+        }
+        let seconds = Int64(self.options.virtualSeconds)
+        let (end, isLongCut) = (
+            regions.now.advanced(by: .seconds(seconds)), seconds >= 3_600 || self.random.chance(1, in: 5)
+        )
+        var faultAt = regions.now.advanced(by: .seconds(3))
+        while regions.now < end, self.violation == nil {
+            if regions.now >= faultAt, self.options.faults.contains(.network) {
+                if isLongCut { regions.cut(1) } else { self.breakLinks(regions) }
+                faultAt = regions.now.advanced(by: .milliseconds(self.random.within(500...9_000)))
+            }
+            if let host = self.host(in: Int(self.random.below(UInt64(self.worlds.count)))) {
+                self.workload.act(at: host)
+            }
+            if self.random.chance(1, in: 6) { self.readFeeds() }
+            try regions.wait(.milliseconds(self.random.within(1...max(120, seconds))))
+        }
+    }
+
+    private func breakLinks(_ regions: LinkedRegions) {
+        let kind = self.random.below(6)
+        regions.cut(kind < 2 ? Int(self.random.below(UInt64(self.worlds.count))) : nil, isOneWay: kind == 1)
+        for way in regions.ways where self.random.chance(1, in: 3) {
+            if kind == 2 { way.frames = [(regions.now, nil)] }
+            if kind == 3 || kind == 4 {
+                way.stalledUntil = regions.now.advanced(by: .milliseconds(self.random.within(100...4_000)))
+            }
+        }
+    }
+
+    /// INV 29: what a dropped tombstone covered is on no disk of any region, and comes to none.
+    private func check(_ request: StorageRequest, _ outcome: StorageOutcome, at node: Int, in world: SimWorld) {
+        func refuse(_ siblings: Siblings, of name: ObjectName, _ place: String) {
+            guard
+                let old = siblings.versions.first(where: { !$0.isEnded && self.dropped[name]?.covers($0.dot) ?? false })
+            else { return }
+            self.violation =
+                self.violation ?? Violation("INV 29", "\(place) has \(old.dot) of \(name), whose tombstone was dropped")
+        }
+        switch (request, outcome) {
+        case (.remove(_, let objects), .removed(let gone)):
+            for ((name, _), isGone) in zip(objects, gone)
+            where isGone && world.owners(of: name, at: node).contains(node) {
+                self.dropped[name, default: VersionVector()].merge(world.nodes[node].disk.siblings(name).context)
+                for other in self.worlds { refuse(other.joined(name), of: name, other.plan.regions.name) }
+            }
+        case (.merge(_, let name, let record, _), .merged) where self.dropped[name] != nil:
+            refuse((try? Siblings(encoded: record)) ?? Siblings(), of: name, "a merge in \(world.plan.regions.name)")
+        default: break
+        }
+    }
+
+    private func converge(_ regions: LinkedRegions) throws(Violation) {
+        if let violation = self.violation { throw violation }
+        regions.cut(nil)
+        for world in self.worlds { try world.heal() }
+        try regions.wait(.seconds(8))
+        try self.expect("INV 8", regions) {
+            self.worlds.first { !$0.isAgreed }.map { "no agreement in \($0.plan.regions.name)" }
+        }
+        // No comparison has run but those that the nodes found due.
+        guard case .inquired = try regions.ask(.regionBarrier, in: 0) else {
+            throw Violation(
+                "INV 28", "no barrier is passed after all faults: \(self.worlds.indices.map(regions.links))")
+        }
+        for world in self.worlds { try self.workload.check(world) }
+        let tuning = Tuning(slowThreshold: nil, pace: 100, antiEntropyInterval: .seconds(3), scrubPeriod: .seconds(60))
+        for world in self.worlds { for machine in world.members { try world.feed(machine.index, .tune(tuning)) } }
+        try self.expect("INV 28", regions, self.firstDifference)
+        for region in self.worlds.indices {
+            try self.workload.check(self.worlds[region])
+            try self.workload.check(queue: regions.ask(["LRANGE q 0 -1"], in: region))
+        }
+        try self.expect("INV 30", regions) {
+            self.mirrors.lazy.compactMap(\.firstStale).first.map { "a reader of the feed has missed \($0)" }
+        }
+        // A date of the future keeps its tombstone.
+        guard !self.worlds.contains(where: { $0.plan.faults.contains(.clock) }) else { return }
+        try self.expect("INV 29", regions) {
+            self.worlds.lazy.compactMap { world in world.storedNames.first { world.joined($0).isDroppable } }.first.map
+            { "the tombstone of \($0) stays" }
+        }
+    }
+
+    private func expect(_ invariant: String, _ regions: LinkedRegions, _ objection: () -> String?) throws(Violation) {
+        for _ in 0..<240 {
+            if objection() == nil { return }
+            self.readFeeds()
+            try regions.wait(.milliseconds(500))
+        }
+        if let text = objection() { throw Violation(invariant, text) }
+    }
+
+    private func firstDifference() -> String? {
+        Set(self.worlds.flatMap(\.storedNames)).sorted().first { name in
+            Set(self.worlds.flatMap { world in world.owners(of: name).map { world.nodes[$0].disk.held(name) } }).count
+                > 1
+        }.map { "the owners of \($0) differ after healing" }
+    }
+}

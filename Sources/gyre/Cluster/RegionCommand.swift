@@ -1,0 +1,119 @@
+import ArgumentParser
+import GyreClient
+import GyreMembership
+import GyreMessages
+import GyreReports
+
+/// Links clusters as regions.
+struct RegionCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "region", abstract: "Link this cluster with those of other regions, and show their lag.",
+        subcommands: [Add.self, List.self, Wait.self, Remove.self])
+
+    struct Add: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "add", abstract: "Link another region; once, at either end.",
+            discussion:
+                "Both clusters need --region, and the same --cluster and --partitions. Their keys, users and bucket properties are merged."
+        )
+
+        @OptionGroup var cluster: ClusterOptions
+        @Argument(help: "The other region.") var region: String
+        @Argument(help: "HOST:PORT of one of its nodes, or of several.") var address: [String]
+
+        func run() async throws {
+            let seeds = try self.address.words.map { text in
+                guard let seed = PeerAddress(typed: text, port: 7_400) else {
+                    throw ValidationError("not HOST:PORT: \(text)")
+                }
+                return seed.description
+            }
+            guard !seeds.isEmpty else { throw ValidationError("give HOST:PORT of a node of the other region") }
+            try await RegionCommand.change(
+                RegionChange(region: self.region, seeds: seeds), self.cluster,
+                "is linked; 'gyre region wait' ends when both have all keys")
+        }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "remove", abstract: "Unlink a region from all others, for good.",
+            discussion:
+                "What it has not sent stays there. It goes on as a cluster by itself, and can come back only empty.")
+
+        @OptionGroup var cluster: ClusterOptions
+        @Argument(help: "The other region.") var region: String
+
+        func run() async throws {
+            try await RegionCommand.change(RegionChange(region: self.region, seeds: []), self.cluster, "is removed")
+        }
+    }
+
+    struct Wait: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "wait", abstract: "Wait until every region has all that any region has acknowledged until now."
+        )
+
+        @OptionGroup var cluster: ClusterOptions
+        @Option(name: .customLong("for"), help: "How long to wait at most.") var most = TimeText(seconds: 3_600)
+
+        func run() async throws {
+            try await self.cluster.withClient { client in
+                guard try await !RegionCommand.summary(client).links.isEmpty else {
+                    throw GyreError(.badRequest, "no other region is linked")
+                }
+                try await client.waitForRegions(timeout: self.most.duration)
+                StandardStreams.writeLine(
+                    self.cluster.json
+                        ? JSONText.object([("caught_up", .bool(true))]).line : "all regions have caught up")
+            }
+        }
+    }
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "list", abstract: "Show how far each other region is behind this one.")
+
+        @OptionGroup var cluster: ClusterOptions
+
+        func run() async throws {
+            try await self.cluster.withClient { client in
+                let summary = try await RegionCommand.summary(client)
+                if self.cluster.json { return StandardStreams.writeLine(JSONText.object(summary.fields).line) }
+                guard let region = summary.region else {
+                    return StandardStreams.writeLine("this cluster has no region; start its nodes with --region NAME")
+                }
+                var table = TextTable(
+                    [.init("REGION"), .init("STATE")]
+                        + ["LAG", "WAITING", "SENT", "NODES", "RTT"].map { .init($0, isNumber: true) })
+                table.add([region, "here", "-", "-", "-", "-", "-"])
+                for link in summary.links {
+                    table.add([
+                        link.region, link.state, link.lagText, byteText(link.waitingBytes), byteText(link.sentBytes),
+                        "\(link.connected)/\(link.nodes)", link.roundTripMilliseconds.map { "\($0)ms" } ?? "-",
+                    ])
+                }
+                let notes = summary.links.filter { !$0.note.isEmpty }.map { "\($0.region): \($0.note)" }
+                for line in table.lines + notes + summary.problems { StandardStreams.writeLine(line) }
+            }
+        }
+    }
+
+    private static func summary(_ client: GyreClient) async throws -> RegionSummary {
+        let summary = await RegionSummary(
+            try await client.gatherStatus(timeout: client.options.timeout), client, timeout: client.options.timeout)
+        guard !summary.isUnknown else {
+            throw GyreError(.timeout, "no node has answered about its region in time", try: "a longer --timeout")
+        }
+        return summary
+    }
+
+    private static func change(_ change: RegionChange, _ cluster: ClusterOptions, _ result: String) async throws {
+        if let reason = RegionRecord.objection(toName: change.region) { throw ValidationError(reason) }
+        try await cluster.withClient { client in
+            _ = try await client.call(change.request, timeout: max(.seconds(10), cluster.timeout.duration))
+            let document = JSONText.object([("region", .text(change.region)), ("linked", .bool(!change.seeds.isEmpty))])
+            StandardStreams.writeLine(cluster.json ? document.line : "region \(change.region) \(result)")
+        }
+    }
+}
