@@ -18,6 +18,15 @@ listen: 127.0.0.1:7400
 # The address that others use, where it is not the one above: behind NAT, or when listening on 0.0.0.0.
 # advertise: 10.0.0.1:7400
 
+# The region of this cluster, for example eu. Seeds are nodes of the own region; "gyre region add" links regions.
+# region:
+
+# The address that other regions use, where it is not the one above.
+# advertise-region:
+
+# The most bytes of changed names that are kept for other regions and for "gyre watch".
+# change-log: 256MiB
+
 # Where Redis clients are served, for example 10.0.0.1:6379; a port alone is on the host of listen.
 # resp:
 

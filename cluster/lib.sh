@@ -130,3 +130,18 @@ running_pid() {
     done
     return 1
 }
+
+# The regions of `cluster/up --regions`: each is a cluster with a home of its own, 100 ports above the one before.
+regions=(eu us ap)
+in_region() {
+    GYRE_CLUSTER_HOME=$cluster_home/data/${regions[$1]} GYRE_CLUSTER_PORT=$((first_port + 100 * $1)) GYRE_CLUSTER_REGION=${regions[$1]} "${@:2}"
+}
+
+# Ends the process that delays their links, also while it is stopped.
+end_delay() {
+    local file=$cluster_home/data/delay.pid pid
+    [[ -f $file ]] || return 0
+    pid=$(<"$file")
+    while grep --quiet --no-messages cluster/delay.py "/proc/$pid/cmdline" && kill -KILL "$pid" 2>/dev/null; do sleep 0.05; done
+    rm "$file"
+}

@@ -118,3 +118,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use its new certificate files"
           description: It goes on with the former ones, and would not start again. Its log says what is wrong with the files.
+
+      - alert: GyreRegionBehind
+        expr: max by (job, region) (gyre_region_lag_seconds) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Region {{ $labels.region }} is more than a minute behind
+          description: What it lacks would be lost with the region that took the writes. gyre region list there says why.
+
+      - alert: GyreRegionDisconnected
+        expr: min by (job, region) (gyre_region_connected) < 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Nodes of region {{ $labels.region }} cannot be reached
+          description: No region frees the space of deleted and expired keys meanwhile. Mend the link, or remove the node or the region.
