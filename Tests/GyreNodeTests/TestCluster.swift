@@ -186,7 +186,7 @@ final class TestCluster {
                 else { continue }
                 self.deliver(other, .peer(self.ids[index], message))
             case .keepFormat(let format): self.nodes[index].diskFormat = format
-            case .dial, .persist, .notePlace, .visit: break
+            case .dial, .persist, .notePlace, .visit, .link: break
             }
         }
     }

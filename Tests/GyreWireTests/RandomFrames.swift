@@ -12,7 +12,7 @@ struct RandomFrames {
     init(seed: UInt64) { self.random = SeededRandom(seed: seed) }
 
     mutating func frame() -> Frame {
-        switch self.random.below(24) {
+        switch self.random.below(25) {
         case 0: .request(tag: self.random.next(), timeoutMilliseconds: self.word32(), self.request())
         case 1: .response(tag: self.random.next(), self.response())
         case 2: .peer(.replicate(tag: self.random.next(), name: self.name(), record: self.bytes(max: 300)))
@@ -43,6 +43,7 @@ struct RandomFrames {
         case 20: .peer(.tombstones(self.tombstones()))
         case 21: .peer(.access(self.access()))
         case 22: .peer(self.pick((try? TransactionFormatTests.messages()) ?? []).message)
+        case 23: .peer(.region(self.pick((try? RegionFormatTests.messages()) ?? []).message))
         default: .helloReply(self.helloReply())
         }
     }

@@ -36,13 +36,28 @@ struct TwinTests {
         try sites.heal()
         #expect(sites.withSiblings > 0)
     }
+
+    @Test("in linked regions, through cuts between and inside them", arguments: [[4, 1], [1, 1, 1]], 0..<scale)
+    func regions(_ nodes: [Int], _ seed: UInt64) throws {
+        let sites = try Sites(seed: seed, nodes: nodes)
+        try sites.runPhase()
+        for _ in 0..<2 { try sites.runPhase(cutting: 1) }
+        try sites.runPhase(cutting: nodes.count - 1, isOneWay: true)
+        try sites.runPhase()
+        try sites.heal()
+        #expect(sites.withSiblings > 0)
+    }
 }
 
 private struct Difference: Error, CustomStringConvertible { let description: String }
 
-/// Four simulated nodes. The twins hear of each write at its coordinator's disk.
+/// Simulated nodes in one region or several. The twins hear of each write at its coordinator's disk.
 private final class Sites {
-    private let cluster: RedisCluster
+    private let regions: LinkedRegions?
+    private let clusters: [RedisCluster]
+    private let nodes: [(region: Int, node: Int)]
+    /// The one that has faults inside, if it has four nodes.
+    private var cluster: RedisCluster { self.clusters[0] }
     private var random: SeededRandom
     private let keys = (0..<12).map { "k\($0)" }
     private var twins: [ObjectName: Twin] = [:]
@@ -50,10 +65,20 @@ private final class Sites {
     private var listed: [RecordDigest?: VersionVector] = [:]
     private(set) var withSiblings = 0
 
-    init(seed: UInt64) throws {
-        (self.cluster, self.random) = (try RedisCluster(nodes: 4, seed: seed, collects: true), SeededRandom(seed: seed))
-        self.cluster.onStaged { [unowned self] in self.note($0, $1) }
+    init(seed: UInt64, nodes: [Int] = [4]) throws {
+        let regions = nodes.count > 1 ? try LinkedRegions.linked(nodes, seed: seed) : nil
+        self.clusters = try regions?.clusters ?? [RedisCluster(nodes: nodes[0], seed: seed, collects: true)]
+        self.nodes = nodes.indices.flatMap { region in (0..<nodes[region]).map { (region, $0) } }
+        (self.regions, self.random) = (regions, SeededRandom(seed: seed))
+        for cluster in self.clusters { cluster.onStaged { [unowned self] in self.note($0, $1) } }
     }
+
+    private func pass(_ span: TimeSpan, until isDone: () -> Bool = { false }) throws {
+        guard let regions = self.regions else { return try self.cluster.wait(span, until: isDone) }
+        try regions.wait(span, until: isDone)
+    }
+
+    private func records(of name: ObjectName) -> [Siblings] { self.clusters.flatMap { $0.records(of: name) } }
 
     private func note(_ request: StorageRequest, _ outcome: StorageOutcome) {
         switch (request, outcome) {
@@ -81,26 +106,27 @@ private final class Sites {
     }
 
     /// Cuts the cluster in two, stops a node or does neither, for much longer than the expiry delay.
-    func runPhase() throws {
-        let (way, other) = (self.random.below(5), 1 + Int(self.random.below(3)))
+    func runPhase(cutting region: Int? = nil, isOneWay: Bool = false) throws {
+        self.regions?.cut(region, isOneWay: isOneWay)
+        let hasFaults = self.nodes.count { $0.region == 0 } == 4
+        let (way, other) = (hasFaults ? self.random.below(5) : 4, 1 + Int(self.random.below(3)))
         self.cluster.isolate(way < 3 ? [0, other] : [])
         if way == 3 { try self.cluster.kill(other) }
-        try self.cluster.wait(.seconds(12))
+        try self.pass(.seconds(12))
         for _ in 0..<8 {
             // Expiries are whole seconds, and commands keep away from these: the twin does not know the millisecond of a read.
             let now = self.cluster.clusterTime.milliseconds
-            try self.cluster.wait(.milliseconds(Int64(1_300 - now % 1_000)))
+            try self.pass(.milliseconds(Int64(1_300 - now % 1_000)))
             let clients = try self.keys.enumerated().map { index, key in
                 let end = (now / 1_000 + 5 + self.random.below(self.random.chance(1, in: 2) ? 3 : 40)) * 1_000
-                let (edit, node) = (
-                    Edit([.string, .set, .hash, nil][index % 4], end: end, &self.random), Int(self.random.below(4))
-                )
+                let edit = Edit([.string, .set, .hash, nil][index % 4], end: end, &self.random)
+                let (region, node) = self.nodes[Int(self.random.below(UInt64(self.nodes.count)))]
                 self.edits[try name(key)] = edit
-                let client = self.cluster.connect(way == 3 && node == other ? 0 : node)
+                let client = self.clusters[region].connect(way == 3 && node == other ? 0 : node)
                 client.send([edit.command(key)])
                 return client
             }
-            try self.cluster.wait(.seconds(20)) { clients.allSatisfy(\.isAnswered) }
+            try self.pass(.seconds(20)) { clients.allSatisfy(\.isAnswered) }
             try self.check()
         }
         if way == 3 { try self.cluster.start(other) }
@@ -109,7 +135,7 @@ private final class Sites {
     private func check() throws {
         let now = self.cluster.clusterTime
         for (index, key) in self.keys.enumerated() {
-            let records = self.cluster.records(of: try name(key))
+            let records = self.records(of: try name(key))
             for record in records + [records.reduce(into: Siblings()) { $0.merge($1) }] {
                 if record.versions.count > 1 { self.withSiblings += 1 }
                 if let text = self.twins[try name(key)]?.difference(
@@ -124,19 +150,25 @@ private final class Sites {
     /// All owners end equal and have every write, and after a flush nothing stays.
     func heal() throws {
         self.cluster.isolate([])
+        self.regions?.cut(nil)
         let names = try self.keys.map(name)
         func wait(until isSo: ([Siblings]) -> Bool) throws {
-            for _ in 0..<120 where !names.map(self.cluster.records).allSatisfy(isSo) {
-                try self.cluster.wait(.seconds(1))
+            for _ in 0..<120 where !names.map(self.records).allSatisfy(isSo) {
+                try self.pass(.seconds(1))
             }
-            let rest = names.map(self.cluster.records).filter { !isSo($0) }
+            let rest = names.map(self.records).filter { !isSo($0) }
             #expect(rest.isEmpty)
         }
-        try self.cluster.wait(.seconds(15))
+        try self.pass(.seconds(15))
         try wait { Set($0).count == 1 }
         try self.check()
-        for name in names { #expect(self.twins[name]?.isAllKnown(self.cluster.records(of: name)[0].context) == true) }
-        try converse("FLUSHDB -> +OK\nDBSIZE -> :0", in: self.cluster)
+        for name in names { #expect(self.twins[name]?.isAllKnown(self.records(of: name)[0].context) == true) }
+        let client = self.cluster.connect()
+        for (command, reply) in [("FLUSHDB", "+OK"), ("DBSIZE", ":0")] {
+            client.send([command])
+            try self.pass(.seconds(60)) { client.isAnswered }
+            #expect(client.take() == reply)
+        }
         try wait { $0.allSatisfy(\.isEmpty) }
     }
 }
