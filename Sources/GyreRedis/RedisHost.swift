@@ -21,6 +21,8 @@ package protocol RedisHost: Store {
     func hasLink(to node: NodeID, format: FormatVersion) -> Bool
     /// False for a node that was removed.
     func isMember(_ node: NodeID) -> Bool
+    /// Nil unless that bucket has its home in another region.
+    func refusal(ofWritesTo bucket: ByteBuffer) -> Failure?
 
     /// Calls `body` later, unless what is returned is called before.
     @discardableResult

@@ -14,6 +14,8 @@ package struct RegionSummary: Sendable {
     package private(set) var isUnknown = false
     /// By name.
     package private(set) var links: [LinkFigures] = []
+    /// Of buckets whose home was removed.
+    private var homeProblems: [String] = []
 
     /// That of a cluster without a region.
     package init() {}
@@ -33,6 +35,16 @@ package struct RegionSummary: Sendable {
             both.fullInSeconds = [first.fullInSeconds, second.fullInSeconds].compactMap(\.self).min()
             return both
         }.values.sorted { $0.region < $1.region }
+        guard let own = self.region else { return }
+        for bucket in (try? await client.buckets(timeout: timeout)) ?? [] {
+            guard let home = bucket.home, home != own, !self.links.contains(where: { $0.region == home }) else {
+                continue
+            }
+            let name = bucket.name.debugDescription
+            self.homeProblems.append(
+                "bucket \(name) takes no writes, as its home \(home) is no longer linked; give it another with gyre bucket set"
+            )
+        }
     }
 
     /// One line for people.
@@ -45,7 +57,8 @@ package struct RegionSummary: Sendable {
 
     /// What an operator should look at.
     package var problems: [String] {
-        self.isUnknown ? ["no node has answered about its region in time"] : self.links.flatMap(Self.problems)
+        self.isUnknown
+            ? ["no node has answered about its region in time"] : self.links.flatMap(Self.problems) + self.homeProblems
     }
 
     private static func problems(of link: LinkFigures) -> [String] {

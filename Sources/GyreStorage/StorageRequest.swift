@@ -60,8 +60,8 @@ package enum StorageRequest: Sendable {
     /// Reads, applies the update, writes, as one step. Replies: `updated`, `refused`.
     indirect case update(StorageTag, ObjectName, Update)
     /// Reads, merges canonical `Siblings` bytes from a replica, writes, as one step; patient where no client waits for it.
-    /// Replies: `merged`, `refused`.
-    case merge(StorageTag, ObjectName, record: ByteBuffer, isPatient: Bool = false)
+    /// A record of another region has `receivedAt`, and goes into the change log. Replies: `merged`, `refused`.
+    case merge(StorageTag, ObjectName, record: ByteBuffer, isPatient: Bool = false, receivedAt: WallTime? = nil)
     /// As `merge`, but over a record that is corrupt: the old bytes are replaced. Replies: `merged`, `refused`.
     case heal(StorageTag, ObjectName, record: ByteBuffer)
     /// Makes sure that after any crash the dot counter restarts at `ceiling` or above.
@@ -121,7 +121,7 @@ package enum StorageRequest: Sendable {
     /// The request's number.
     package var tag: StorageTag {
         switch self {
-        case .read(let tag, _, _), .update(let tag, _, _), .merge(let tag, _, _, _), .heal(let tag, _, _),
+        case .read(let tag, _, _), .update(let tag, _, _), .merge(let tag, _, _, _, _), .heal(let tag, _, _),
             .lease(let tag, _), .keep(let tag, _, _), .figures(let tag), .hint(let tag, _), .list(let tag, _),
             .collect(let tag, _, _, _, _), .checkpoint(let tag, _), .remove(let tag, _), .endings(let tag, _),
             .transactions(let tag, _), .changes(let tag, _):
@@ -144,7 +144,7 @@ package enum StorageRequest: Sendable {
     /// and it is done in pieces of `pieceMax`.
     package var isPatient: Bool {
         switch self {
-        case .merge(_, _, _, let isPatient): isPatient
+        case .merge(_, _, _, let isPatient, _): isPatient
         case .list(_, let range): range.isOrdered || range.shape != .heads
         case .remove, .collect, .endings: true
         case .read, .update, .heal, .lease, .keep, .figures, .checkpoint, .hint, .transactions, .changes: false
@@ -175,7 +175,7 @@ package enum StorageRequest: Sendable {
     /// The object that a client's write, or a replica's copy of it, changes.
     package var written: ObjectName? {
         switch self {
-        case .update(_, let name, _), .merge(_, let name, _, _), .heal(_, let name, _): name
+        case .update(_, let name, _), .merge(_, let name, _, _, _), .heal(_, let name, _): name
         case .hint(_, .keep(_, let name, _, _)), .hint(_, .update(_, let name, _, _)), .hint(_, .drop(_, let name, _)):
             name
         default: nil
@@ -188,7 +188,7 @@ package enum StorageRequest: Sendable {
         case .update(_, _, .put(let version, _, _, _, _, _, _)),
             .hint(_, .update(_, _, .put(let version, _, _, _, _, _, _), _)):
             version.value.readableBytes
-        case .merge(_, _, let record, _), .heal(_, _, let record), .hint(_, .keep(_, _, let record, _)):
+        case .merge(_, _, let record, _, _), .heal(_, _, let record), .hint(_, .keep(_, _, let record, _)):
             record.readableBytes
         default: 0
         }

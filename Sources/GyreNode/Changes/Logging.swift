@@ -137,6 +137,6 @@ extension Node {
             }
             names.append(LoggedName(one.name, .own))
         }
-        if !names.isEmpty { self.askLog(.note(names, at: self.now.wall), .noted(nil)) }
+        if !names.isEmpty { self.askLog(.note(names, at: self.now.wall), .noted) }
     }
 }

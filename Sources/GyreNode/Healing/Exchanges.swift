@@ -95,7 +95,7 @@ extension Node {
     private func mustWait(_ index: Int, _ step: ExchangeMachine.Step) -> Bool {
         if self.mustYield { return true }
         if let region = self.healing.exchanges[index].purpose.region {
-            return self.regions[region]?.outbox.hasRoom == false
+            return !self.takesListing(for: region)
         }
         guard case .copy = step, self.healing.exchanges[index].purpose.isRingChange, let sync = self.ringChange.sync
         else {

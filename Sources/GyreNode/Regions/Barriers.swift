@@ -1,8 +1,8 @@
 import GyreBase
 import GyreMembership
-import GyreMessages
+package import GyreMessages
 import GyreStorage
-import NIOCore
+package import NIOCore
 
 /// Somebody waits until all regions have each other's writes.
 final class Barrier {
@@ -102,7 +102,7 @@ extension Node {
         let isOver =
             state.log.isOn && !state.comparesAfterHints
             && state.far.allSatisfy {
-                $0.outbox.acknowledged >= flush.end ?? .max && $0.note.compared == self.ground(of: $0)
+                $0.outbox.acknowledged >= flush.end ?? .max && $0.note.compared == self.ground
             }
         if isOver { self.tell(flush.asker, .flushed(tag: flush.tag)) }
         if isOver || self.now.instant.since(flush.askedAt) > .seconds(5) { state.flushes.removeAll { $0 === flush } }
@@ -118,7 +118,7 @@ extension Node {
     }
 
     /// Why that bucket cannot be written here, if so.
-    mutating func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? {
+    package mutating func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? {
         guard let home = self.buckets.table.properties(of: bucket)?.home,
             home.isMoving || home.region != self.regions.name
         else { return nil }
@@ -127,7 +127,8 @@ extension Node {
 
     /// The home that a bucket gets for the one that an operator wants.
     func home(_ wanted: BucketHome, after known: BucketHome?) throws(Failure) -> BucketHome {
-        let regions = self.regions.table.records.filter { !$0.isRemoved }.map(\.region)
+        let regions =
+            self.regions.table.records.isEmpty ? [] : [self.regions.name] + self.regions.farRecords.map(\.region)
         guard regions.contains(wanted.region) else {
             throw .badRequest("there is no linked region \(wanted.region); see gyre region list")
         }

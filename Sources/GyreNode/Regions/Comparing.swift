@@ -3,6 +3,7 @@ import GyreMerkle
 import GyreMessages
 import GyreRing
 import GyreStorage
+import NIOCore
 
 /// The comparison of one node's partitions with another region.
 struct RegionComparison {
@@ -18,15 +19,19 @@ struct RegionComparison {
     /// Its partitions that are not begun, the next one last.
     var rest: [Int] = []
     var (active, retryAt) = (0, Instant.start)
+    /// How many listings may still begin in this tick: clients' reads wait behind them.
+    var listingsLeft = 0
     /// The rounds that nobody asks for.
     var (roundAt, roundPartition) = (Instant.start, 0)
 }
 
 /// Finding what no log has. A node only sends what differs, as it sends the names of its log; the other region does the same.
 extension Node {
-    /// Changes whenever the other region may lack a write that no log will send.
-    func ground(of far: FarRegion) -> UInt64 {
-        let gone = UInt64(self.ringChange.banned.count + far.record.banned.count)
+    /// Changes whenever another region may lack a write that no log will send.
+    var ground: UInt64 {
+        // A third region that is removed, or has lost a node, may have sent a write here and not there.
+        let lost = self.regions.table.records.reduce(0) { $0 + $1.banned.count + ($1.isRemoved ? 1 : 0) }
+        let gone = UInt64(self.ringChange.banned.count + lost)
         return StableHash.xxh3(self.ring.hash, self.regions.losses, seed: gone << 32 &+ self.ringChange.state.version)
     }
 
@@ -38,12 +43,13 @@ extension Node {
 
     mutating func continueComparison(with far: FarRegion) {
         let (state, now) = (self.regions, self.now.instant)
+        far.comparison.listingsLeft = 3
         if state.log.isOn, far.note.epoch != state.log.extent.epoch { self.skipLog(for: far) }
         if state.comparesAfterHints, self.handoff.targets.isEmpty {
             state.comparesAfterHints = false
             self.noteLoss()
         }
-        let ground = self.ground(of: far)
+        let ground = self.ground
         if ground != far.comparison.ground {
             (far.comparison.ground, far.comparison.groundAt) = (ground, now)
             if !self.handoff.targets.isEmpty { state.comparesAfterHints = true }
@@ -112,8 +118,16 @@ extension Node {
     mutating func sendDiffering(_ names: [ObjectName], to region: UInt64) {
         guard let far = self.regions[region] else { return }
         let ticket = far.comparison.pass?.ticket ?? Ticket()
+        // Without the import of NIOCore this compiles too, as the generic `append` that copies the whole buffer.
         for name in names { far.outbox.ready.append(Shipment(name, to: far, ticket)) }
         self.regions.hasWork = true
+    }
+
+    /// Whether an exchange with that region may list a page now.
+    func takesListing(for region: UInt64) -> Bool {
+        guard let far = self.regions[region] else { return true }
+        far.comparison.listingsLeft -= 1
+        return far.outbox.hasRoom && far.comparison.listingsLeft >= 0
     }
 
     func onCompared(_ partition: Int, with region: UInt64, mustRepeat: Bool) {

@@ -173,7 +173,7 @@ extension Node {
         case .merged(let tag, let rest): self.onAcknowledged(tag, but: rest, over: connection, by: far)
         case .flush, .flushed: self.onRegion(from: hello.node, message)
         case .table(_, let records):
-            let own = self.regions.own?.name
+            guard let own = self.regions.own?.name else { return }
             if records.contains(where: { $0.name == own && $0.isRemoved }) {
                 self.onRemoved()
             } else {

@@ -36,7 +36,7 @@ extension Node {
         return LinkShare(
             region: far.record.name, lag: now - min(now, far.oldest ?? now),
             bytes: far.oldest == nil ? 0 : end - min(end, far.outbox.acknowledged),
-            uncompared: far.note.compared == self.ground(of: far) ? 0 : UInt64(max(1, left)),
+            uncompared: far.note.compared == self.ground ? 0 : UInt64(max(1, left)),
             paced: UInt64(Set(far.outbox.postponed.filter(\.isPaced).map(\.name)).count),
             fault: self.fault(of: far) ?? "")
     }

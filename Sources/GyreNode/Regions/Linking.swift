@@ -40,9 +40,19 @@ extension Node {
         if change.seeds.isEmpty, !self.regions.staged.records.contains(where: { $0.region == change.region }) {
             return "there is no region \(change.region)"
         }
+        if !change.seeds.isEmpty, let reason = self.objectionToLinks { return reason }
         let areAddresses = change.seeds.allSatisfy { PeerAddress(parsing: $0)?.description == $0 }
         return areAddresses && change.seeds.count <= RegionRecord.seedsMax
             ? nil : "give 1 to \(RegionRecord.seedsMax) addresses, as HOST:PORT"
+    }
+
+    private var objectionToLinks: String? {
+        if self.regions.isRemoved { return LinkHello.objection(toRemoved: self.regions.name) }
+        // A new region of that name would be the home before it has the keys.
+        let linked = self.regions.staged.records.filter { !$0.isRemoved }.map(\.region)
+        return self.buckets.table.records.compactMap(\.properties.home?.region).first { !linked.contains($0) }.map {
+            "in region \(self.regions.name) a bucket has its home in \($0), which was removed; give it another first (gyre status names it)"
+        }
     }
 
     private mutating func answerWhenKept(_ target: ReplyTarget) {
@@ -96,7 +106,7 @@ extension Node {
         guard hello.invites.isEmpty else { return self.onInvitation(hello, over: connection) }
         // The member that accepted the link may have ended before its disk had that.
         let own = self.ownRecord
-        if state.own == nil,
+        if state.staged.records.isEmpty,
             hello.table.contains(where: { ($0.name, $0.region, $0.isRemoved) == (own.name, own.region, false) })
         {
             self.learn(hello.table)
@@ -118,7 +128,9 @@ extension Node {
         let record = self.regions.table[hello.region]
         let known = self.regions[hello.region]?.note.nodes.first { $0.member.node == hello.node }
         var reason = self.hello(over: connection).difference(from: hello)
-        if let record, record.isRemoved {
+        if self.regions.isRemoved {
+            reason = "region \(self.regions.name) was removed"
+        } else if let record, record.isRemoved {
             reason = "region \(record.region) was removed"
         } else if self.regions[hello.region] == nil || self.regions.kept == nil || self.isBanned {
             reason = "\(self.membership.me.name) does not know this link"
@@ -146,7 +158,8 @@ extension Node {
             self.learn(hello.table + [record])
             return self.answerWhenKept(invitation.target)
         }
-        var reason = own.difference(from: hello) ?? own.objection(toJoining: hello) ?? self.refusalOfRegions
+        var reason = own.difference(from: hello) ?? own.objection(toJoining: hello)
+        if reason == nil { reason = self.objectionToLinks ?? self.refusalOfRegions }
         if self.isNoMember || self.isOut || self.ringChange.state.version == 0 {
             reason = "it is no member of a cluster that has formed"
         }
@@ -167,11 +180,15 @@ extension Node {
         self.close(connection, fault: reason)
     }
 
-    /// A linked region has removed this one, which therefore removes all others and goes on alone.
-    mutating func onRemoved() { self.remove(self.regions.staged.records.filter { $0.region != self.regions.name }) }
+    /// A linked region has removed this one, which goes on alone. It must not mark the others as removed: one that has not heard would believe it.
+    mutating func onRemoved() { self.remove(self.regions.staged.records.filter { $0.region == self.regions.name }) }
 }
 
 extension LinkHello {
+    fileprivate static func objection(toRemoved region: String) -> String {
+        "region \(region) was removed, and can come back only empty: with new data directories for the nodes of \(region)"
+    }
+
     fileprivate func difference(from other: LinkHello) -> String? {
         if self.partitions != other.partitions {
             return "one region has \(self.partitions) partitions, the other \(other.partitions)"
@@ -184,8 +201,8 @@ extension LinkHello {
         let all = self.table + other.table
         let linked = all.filter { !$0.isRemoved }
         // What the others have deleted since then would come back.
-        if linked.contains(where: { one in all.contains { $0.name == one.name && $0.isRemoved } }) {
-            return "a region that was removed can come back only empty; start its nodes with new data directories"
+        if let removed = linked.first(where: { one in all.contains { $0.name == one.name && $0.isRemoved } }) {
+            return Self.objection(toRemoved: removed.region)
         }
         if let twice = linked.first(where: { one in linked.contains { $0.region == one.region && $0.name != one.name } }
         ) {

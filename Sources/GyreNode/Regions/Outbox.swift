@@ -56,6 +56,10 @@ struct Outbox {
     /// By token: a shipment covers all entries before this position. So a key that changed many times travels once.
     var covered: [Token: UInt64] = [:]
     var ready = CircularBuffer<Shipment>()
+    /// The names of the log among those. Their reads will see later changes too.
+    var unbegun: Set<ObjectName> = []
+    /// How many may still begin in this tick: reads from the cache would else keep the node's thread until all are done.
+    var allowance = 0
     var postponed: [Shipment] = []
     /// For names among those: the earliest page that waits for one.
     var postponedFrom: [ObjectName: UInt64] = [:]
@@ -70,7 +74,7 @@ struct Outbox {
     var hasRoom: Bool { self.ready.count < Self.readyMax && self.postponed.count < Self.postponedMax }
 
     var mayRead: Bool {
-        self.reading < 16 && self.flying < Self.flyingMax
+        self.allowance > 0 && self.reading < 16 && self.flying < Self.flyingMax
             && self.flyingBytes + self.reading * self.longest < Self.flyingBytesMax
     }
 

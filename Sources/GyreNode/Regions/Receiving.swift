@@ -87,7 +87,9 @@ extension Node {
             self.regions.connections[arrival.connection.number] != nil
         else { return self.end(arrival, place, isMerged: false) }
         self.observe(one.record)
-        self.store(.merge(self.diskTag(.region(.merge(arrival, place: place))), one.name, record: one.record))
+        self.regions.log.isUntouched = false
+        let tag = self.diskTag(.region(.merge(arrival, place: place)))
+        self.store(.merge(tag, one.name, record: one.record, receivedAt: self.now.wall))
     }
 
     mutating func onMerged(_ arrival: Arrival, _ place: Int, _ outcome: StorageOutcome) {
@@ -133,19 +135,7 @@ extension Node {
         if let change = arrival.news[place] { self.event(.changed(change)) }
         arrival.open -= 1
         guard arrival.open == 0 else { return }
-        // After a crash before this, the batch comes again.
-        let rest = Set(arrival.unmerged.map { Int($0.place) })
-        let names = arrival.records.indices.filter { !rest.contains($0) }.map {
-            LoggedName(arrival.records[$0].name, .received)
-        }
-        if names.isEmpty {
-            self.acknowledge(arrival)
-        } else {
-            self.askLog(.note(names, at: self.now.wall), .noted(arrival))
-        }
-    }
-
-    mutating func acknowledge(_ arrival: Arrival) {
+        self.regions.log.updates += 1
         self.regions.inbox.arrivals[arrival.tag] = nil
         self.regions.inbox.bytes -= arrival.bytes
         self.say(.region(.merged(tag: arrival.theirTag, but: arrival.unmerged)), over: arrival.connection)

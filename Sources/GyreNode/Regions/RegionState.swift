@@ -144,7 +144,14 @@ final class RegionState {
     }
 
     var own: RegionRecord? { self.staged.records.first { $0.region == self.name && !$0.isRemoved } }
-    var farRecords: [RegionRecord] { self.table.records.filter { !$0.isRemoved && $0.region != self.name } }
+    /// Whether the others have removed this region.
+    var isRemoved: Bool { !self.staged.records.isEmpty && self.own == nil }
+
+    /// None for a region that was removed.
+    var farRecords: [RegionRecord] {
+        let linked = self.table.records.filter { !$0.isRemoved }
+        return linked.contains { $0.region == self.name } ? linked.filter { $0.region != self.name } : []
+    }
 
     subscript(_ region: UInt64) -> FarRegion? { self.far.first { $0.record.name == region } }
 
@@ -161,7 +168,7 @@ enum RegionWork {
     case kept(RegionDocument)
     case turned
     case trimmed
-    case noted(Arrival?)
+    case noted
     case flush(Flush)
     case feed(FeedQuestion, from: UInt64?)
     case page(FarRegion, epoch: UInt64)

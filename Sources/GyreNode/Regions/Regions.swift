@@ -90,7 +90,6 @@ extension Node {
         case (.kept(let document), _): self.onKept(document)
         case (.read(let shipment), _): self.onRead(shipment, self.fetchOutcome(outcome, shipment.name))
         case (.merge(let arrival, let place), _): self.onMerged(arrival, place, outcome)
-        case (.noted(let arrival?), _): self.acknowledge(arrival)
         case (.turned, .changes(let page)): self.onLogTurned(page.extent)
         case (.trimmed, _): self.regions.log.isTrimming = false
         case (.flush(let flush), .changes(let page)): flush.end = page.extent.end
@@ -187,6 +186,10 @@ extension Node {
                 if let hello = connection.hello { _ = self.admits(hello, over: connection) }
             }
             if far.record.isRemoved { self.event(.region(far.record.region, "is removed")) }
+        }
+        if state.isRemoved, !state.far.isEmpty { self.event(.region(state.name, "was removed, and goes on alone")) }
+        for record in state.farRecords where state[record.name] == nil {
+            self.event(.region(record.region, "is linked"))
         }
         state.far = state.farRecords.map { state[$0.name] ?? FarRegion($0, RegionNote(region: $0.name)) }
         for node in self.peers.reachable + self.farNodes where node != self.me { self.tellTable(to: node) }

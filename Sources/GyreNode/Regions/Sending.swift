@@ -9,6 +9,7 @@ import NIOCore
 extension Node {
     mutating func continueOutbox(of far: FarRegion) {
         let now = self.now.instant
+        far.outbox.allowance = Outbox.readyMax
         far.outbox.pages.removeAll { $0.open == 0 }
         if now >= far.outbox.lookAt {
             far.outbox.lookAt = now.advanced(by: .milliseconds(50))
@@ -66,6 +67,7 @@ extension Node {
                     if far.outbox.covered.count < Outbox.coveredMax {
                         far.outbox.covered[logged.name.token] = page.extent.end
                     }
+                    guard far.outbox.unbegun.insert(logged.name).inserted else { continue }
                 }
                 let own = ticket ?? Ticket(page: (entry.position, entry.time))
                 ticket = own
@@ -92,6 +94,8 @@ extension Node {
 
     private mutating func begin(_ shipment: Shipment) {
         let (far, token) = (shipment.far, shipment.name.token)
+        far.outbox.unbegun.remove(shipment.name)
+        far.outbox.allowance -= 1
         if far.outbox.makesNeedless(shipment) {
             shipment.ticket.open -= 1
             return

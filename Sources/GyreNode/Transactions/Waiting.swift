@@ -79,7 +79,7 @@ extension Node {
         case .read(_, let name, _):
             guard let part = self.transactions.prepared[name]?.part, !part.isBypassed else { return false }
             part.diskRequests.append(request)
-        case .merge(_, let name, _, _), .collect(_, let name, _, _, _):
+        case .merge(_, let name, _, _, _), .collect(_, let name, _, _, _):
             guard let (part, record) = self.transactions.prepared[name], Siblings.isTail(record) else { return false }
             part.diskRequests.append(request)
         default: return false

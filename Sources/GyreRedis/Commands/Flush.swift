@@ -34,6 +34,7 @@ final class Flush {
         _ buckets: [ByteBuffer], _ service: RedisService, _ done: @escaping (Reply) -> Void
     ) {
         guard service.flushes < Self.countMax else { return done(.overloaded) }
+        if let failure = buckets.compactMap(service.host.refusal).first { return done(Reply(failure)) }
         service.flushes += 1
         if buckets.contains(ScriptStore.bucket) { service.scripts.forgetEverywhere() }
         Flush(buckets, service, done).fixMoment()

@@ -23,6 +23,8 @@ struct ShellRegions {
 extension NodeShell {
     var isLinked: Bool { self.node.isLinked }
 
+    func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? { self.withNode { $0.refusal(ofWritesTo: bucket) } }
+
     func sendToRegions(_ message: ByteBuffer, on channel: ByteBuffer) {
         self.deliver(.link(.publish(channel: channel, message: message)))
     }

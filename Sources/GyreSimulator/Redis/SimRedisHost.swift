@@ -168,6 +168,8 @@ final class SimRedisHost: RedisHost {
 
     var isLinked: Bool { self.machine.life?.node.isLinked ?? false }
 
+    func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? { self.machine.life?.node.refusal(ofWritesTo: bucket) }
+
     func sendToRegions(_ message: ByteBuffer, on channel: ByteBuffer) {
         self.feed(.link(.publish(channel: channel, message: message)))
     }

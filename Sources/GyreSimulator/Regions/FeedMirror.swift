@@ -1,6 +1,7 @@
 import GyreBase
 import GyreCausality
 import GyreMessages
+import GyreNode
 import NIOCore
 
 /// A reader of the change feed, which has to hear of the last state of every key or be told to list anew (INV 30).
@@ -57,12 +58,14 @@ final class FeedMirror {
     }
 
     /// The first key whose state it has not heard.
-    var firstStale: ObjectName? {
+    var firstStale: String? {
         (self.world.storedNames + self.living.sorted()).first { name in
             let versions = self.world.joined(name).versions.filter { !$0.isEnded }
             guard name.bucket != SegmentID.bucket else { return false }
             return versions.isEmpty
                 ? self.living.contains(name) : !versions.allSatisfy { self.seen[name]?.covers($0.dot) ?? false }
+        }.map {
+            "the feed of \(self.world.plan.regions.name) has shown \(self.seen[$0]?.entries ?? []) of \($0), not \(self.world.joined($0).context.entries)"
         }
     }
 }

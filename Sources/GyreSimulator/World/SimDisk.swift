@@ -247,15 +247,15 @@ extension SimDisk {
                     tag, name, .put(version, seen: all, ifAbsent: ifAbsent, now: now, isDated: true, byRules: true)),
                 nil
             )
-        case (.mergeByTime, .merge(_, let name, let record, _)):
+        case (.mergeByTime, .merge(_, let name, let record, _, _)):
             guard case .held(let mine) = self.engine.held(name) else { return (request, nil) }
             if Self.time(mine.body) > Self.time(record) {
                 return (request, .merged(mine.digest, clash: false, change: nil))
             }
             self.remove(name)
-        case (.readRepairWritesLoser, .merge(_, let name, let record, _)):
+        case (.readRepairWritesLoser, .merge(_, let name, let record, _, _)):
             if self.repairs.remove(RecordDigest(of: record, name: name)) != nil { self.remove(name) }
-        case (.forgetSiblingsOnMerge, .merge(let tag, let name, let record, _)):
+        case (.forgetSiblingsOnMerge, .merge(let tag, let name, let record, _, _)):
             guard var merged = try? Siblings(encoded: record) else { return (request, nil) }
             merged.merge(self.siblings(name))
             guard merged.versions.count > 1,

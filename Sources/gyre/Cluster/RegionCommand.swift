@@ -81,7 +81,8 @@ struct RegionCommand: AsyncParsableCommand {
                 let summary = try await RegionCommand.summary(client)
                 if self.cluster.json { return StandardStreams.writeLine(JSONText.object(summary.fields).line) }
                 guard let region = summary.region else {
-                    return StandardStreams.writeLine("this cluster has no region; start its nodes with --region NAME")
+                    return StandardStreams.writeLine(
+                        "this cluster has no region; start its nodes with --region NAME (0.10.0 or later)")
                 }
                 var table = TextTable(
                     [.init("REGION"), .init("STATE")]

@@ -39,7 +39,8 @@ struct WatchCommand: AsyncParsableCommand {
         switch event.kind {
         case .position(let nodes):
             return "token    \(event.token)" + (nodes.isEmpty ? "" : "  waits for \(nodes.joined(separator: ", "))")
-        case .listAnew: return "list anew: the change log no longer has all changes since the token"
+        case .listAnew:
+            return "list anew: the change log no longer has all changes since the token, or that is of another cluster"
         case .changed(let change):
             let words = [
                 event.word, TerminalText.bucket(Array(change.name.bucket.readableBytesView)), KeyText(change.key).word,
