@@ -84,8 +84,11 @@ struct ExporterTests {
             let shown = Set(exporter.familyNames)
             let known = Set(MetricCatalogue.families.map(\.name))
             #expect(shown.subtracting(known).isEmpty, "not explained: \(shown.subtracting(known).sorted())")
-            // What has a series only once there is a hint.
-            let later: Set = ["gyre_hints_pending", "gyre_hint_bytes", "gyre_replication_lag_seconds"]
+            // What has a series only once there is a hint, or another region.
+            let later: Set = [
+                "gyre_hints_pending", "gyre_hint_bytes", "gyre_replication_lag_seconds", "gyre_region_connected",
+                "gyre_region_lag_seconds", "gyre_region_sent_bytes_total", "gyre_region_waiting_bytes",
+            ]
             #expect(known.subtracting(shown).isSubset(of: later), "missing: \(known.subtracting(shown).sorted())")
         }
     }
