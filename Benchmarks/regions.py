@@ -78,4 +78,6 @@ with tempfile.TemporaryDirectory(dir="/dev/shm") as memory, Rig() as rig, Thread
     eu[0].gyre("region", "wait")
     load = pool.submit(rig.load, [node.port for node in eu], COMMANDS["SET"], 20)
     found = lags(eu[0], us[0], 20)
-    print(f"lag at {load.result().rate:.0f} SETs a second: median {statistics.median(found) * 1e3:.0f} ms, p99 {found[len(found) * 99 // 100] * 1e3:.0f} ms")
+    print(
+        f"lag at {load.result().rate:.0f} SETs a second: median {statistics.median(found) * 1e3:.0f} ms, p99 {found[len(found) * 99 // 100] * 1e3:.0f} ms"
+    )

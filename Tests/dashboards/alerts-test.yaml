@@ -100,3 +100,17 @@ tests:
           - { labels: '{alertname="GyreCertificateRenewalDue", instance="forgotten"}', value: 1 }
           - { labels: '{alertname="GyreCertificateExpiring", instance="forgotten"}', value: 1 }
           - { labels: '{alertname="GyreCertificateUnusable", instance="yearly"}', value: 1 }
+
+  - name: one region is cut off, and another was for three minutes
+    interval: 1m
+    input_series:
+      - { series: 'gyre_region_lag_seconds{region="us"}', values: 0+60x20 }
+      - { series: 'gyre_region_connected{region="us"}', values: 1 0x20 }
+      - { series: 'gyre_region_lag_seconds{region="ap"}', values: 0 60 120 180 0x17 }
+      - { series: 'gyre_region_connected{region="ap"}', values: 1 0 0 0 1x17 }
+    promql_expr_test:
+      - expr: count by (alertname, region) (max_over_time(ALERTS{alertname=~"GyreRegion.*", alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="GyreRegionBehind", region="us"}', value: 1 }
+          - { labels: '{alertname="GyreRegionDisconnected", region="us"}', value: 1 }

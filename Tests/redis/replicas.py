@@ -100,7 +100,7 @@ def expect_copies(nodes, replicas):
         return sum(row["keys"] - row["counters"]["storage_tombstones"] for row in json.loads(gyre(nodes[0], "status", "--json"))["nodes"])
 
     until(lambda: copies() == keys * replicas, f"{keys} keys have {replicas} copies each")
-    assert [(noted["format_version"], noted["replicas"]) for noted in map(identity, nodes)] == [(15, replicas)] * len(nodes)
+    assert [(noted["format_version"], noted["replicas"]) for noted in map(identity, nodes)] == [(16, replicas)] * len(nodes)
 
 
 def identity(node):

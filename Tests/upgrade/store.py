@@ -18,7 +18,7 @@ import tempfile
 import time
 
 # The newest one that data directories take by themselves.
-NEWEST_FORMAT = 15
+NEWEST_FORMAT = 16
 HERE = os.path.dirname(os.path.abspath(__file__))
 ARCHIVE, ANSWERS = f"{HERE}/store.tar.xz", f"{HERE}/store.json"
 ADDRESSES = {"n1": "127.0.0.11:9", "n2": "127.0.0.12:9", "n3": "127.0.0.13:9"}

@@ -5,8 +5,10 @@ import Glibc
 enum EnvironmentNames {
     /// What the scripts of this project read (`cluster/lib.sh`, `Tests`), and is often exported beside the settings.
     private static let ofScripts: Set<String> = [
-        "BINARY", "CLUSTER_HOME", "CLUSTER_PORT", "FUZZ", "FUZZ_SECONDS", "IDENTITY_ROUNDS", "OLD_BINARY",
-        "SESSIONS_DELAY", "SESSIONS_SECONDS", "SIMULATE_SEEDS", "SWIM_SECONDS", "TEST_SEED", "TORTURE_SECONDS",
+        "BINARY", "CLUSTER_HOME", "CLUSTER_PORT", "CLUSTER_REGION", "FUZZ", "FUZZ_SECONDS", "IDENTITY_ROUNDS",
+        "OLD_BINARY",
+        "SESSIONS_DELAY", "SESSIONS_SECONDS", "SIMULATE_SEEDS", "STEP_SECONDS", "SWIM_SECONDS", "TEST_SEED",
+        "TORTURE_SECONDS",
     ]
 
     /// Those that no setting of a node is named after.
