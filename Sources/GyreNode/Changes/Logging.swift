@@ -110,10 +110,12 @@ extension Node {
         // The answer also says how far the log has grown.
         let hasGrown = state.log.updates != state.log.trimmedAt
         let isDue =
-            self.now.instant >= state.secondAt ? hasGrown || start > extent.start : start > extent.start + 32_768
+            self.now.instant >= state.secondAt ? hasGrown || start > extent.start : start > extent.start + 2_048
         guard isDue, !state.log.isTrimming, !self.draining else { return }
         (state.log.isTrimming, state.log.trimmedAt) = (true, state.log.updates)
-        self.askLog(.trim(before: start), .trimmed)
+        // In pieces, since the writes of the same commit wait for it.
+        let piece = 2_048 + (start - min(start, extent.start)) / 32
+        self.askLog(.trim(before: min(start, extent.start + piece)), .trimmed)
     }
 
     /// Whether readers have had the time to come to the end of the log of this node, which leaves.

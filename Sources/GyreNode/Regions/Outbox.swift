@@ -48,7 +48,7 @@ struct Outbox {
 
     /// Where the next page begins, and `LogState.updates` when the last one was asked for.
     var (read, updates): (UInt64, UInt64) = (0, 0)
-    var isPaging = false
+    var (isPaging, pageAt) = (false, Instant.start)
     /// The time of the last entry that was read, while there are more.
     var readUpTo: WallTime?
     /// Pages with open shipments, in their order.

@@ -24,7 +24,10 @@ extension Node {
             self.onShipmentFetched(fetch.tag, .overloaded)
         }
         self.sendBatches(to: far)
-        if far.outbox.updates != self.regions.log.updates || far.outbox.read < self.regions.log.extent.end {
+        let hasNews = far.outbox.updates != self.regions.log.updates || far.outbox.read < self.regions.log.extent.end
+        if hasNews, now >= far.outbox.pageAt {
+            // Fewer and larger batches cost clients less.
+            far.outbox.pageAt = now.advanced(by: .milliseconds(25))
             self.readPage(for: far)
         }
         self.regions.hasWork = true
