@@ -82,6 +82,12 @@ def cut():
         delay.send_signal(signal.SIGCONT)
 
 
+def peak_memory():
+    """The most memory that a node has had, in MiB."""
+    texts = [Path(f"/proc/{node.process.pid}/status").read_text() for node in eu + us]
+    return max(int(text.split("VmHWM:")[1].split()[0]) for text in texts) >> 10
+
+
 def run_all(node, commands):
     client, commands, replies = node.client(), list(commands), []
     for first in range(0, len(commands), 100):
@@ -190,7 +196,7 @@ def a_cut_with_a_new_node_and_a_lost_disk():
         assert run_all(nodes[-1], (["GET", f"k{n}"] for n in range(2 * tenth))) == [f"{9:0100}"] * tenth + [None] * tenth
         until(lambda nodes=nodes: nodes[0].json("status")["deleted"]["tombstones"] == 0, "the space is back", 300)
     sent = eu[0].link()["sent_bytes"] - before
-    peak = max(int(Path(f"/proc/{node.process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) for node in eu + us) >> 10
+    peak = peak_memory()
     print(
         f"  {2 * tenth} of {KEYS} keys changed by {11 * tenth} commands: eu sent {sent / 2 / tenth:.0f} bytes for each; {peak} MiB at most"
     )
@@ -253,6 +259,7 @@ def both_change_one_large_sorted_set():
     assert members == there("ZRANGE", "board", 0, -1) and set(members) >= added | {f"m{n}" for n in range(count)}
     print(f"  {len(added)} of {len(results)} added to {count}; {rate:.2f} MiB/s, lag {link['lag_s']} s;", end=" ")
     print(f"other keys came after {sorted(waits)[len(waits) // 2]:.2f} s, {max(waits):.2f} at most")
+    print(f"  {peak_memory()} MiB at most; errors: { {str(reply)[:40] for _, reply in results if reply != 1} }")
     assert added and rate < 3
 
 
@@ -316,8 +323,8 @@ TESTS = [
     a_seed_of_another_region_is_refused,
     scripts_and_messages_cross,
     a_home_moves_under_load,
-    both_change_one_large_sorted_set,
     a_cut_with_a_new_node_and_a_lost_disk,
+    both_change_one_large_sorted_set,
     regions_restart_in_turn_under_a_feed,
     certificates_and_a_revoked_grant,
     a_removed_region_stays_out,
