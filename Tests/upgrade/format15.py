@@ -5,6 +5,7 @@ format15.py check NEW    serves a copy as a region, and finds all of it in a sec
 """
 
 import json
+import os
 import subprocess
 import sys
 import tempfile
@@ -23,6 +24,7 @@ with tempfile.TemporaryDirectory(prefix="gyre-store-") as home:
         pack(home, ARCHIVE)
         sys.exit()
     subprocess.run(["tar", "--extract", "--file", ARCHIVE, "--directory", home], check=True)
+    os.mkdir(f"{home}/us")
     with (
         serving(PROGRAM, f"{home}/n1", "n1", *FLAGS, "--region=eu") as (_, eu),
         serving(PROGRAM, f"{home}/us/n1", "n1", *FLAGS, "--region=us") as (_, us),
