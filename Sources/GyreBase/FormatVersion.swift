@@ -45,11 +45,15 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
     package static let quickLocks = Self.segments
     /// Regions are linked, and changes logged. A program that does not know that would drop tombstones which other regions need.
     package static let regions = Self(rawValue: 16)
+    /// Messages that guard against data loss from wrong clocks, full disks and refused hints. Nothing changes on disk.
+    package static let safeguards = Self(rawValue: 17)
     /// What this program reads, and writes where all members read it.
-    package static let newest = Self.regions
+    package static let newest = Self.safeguards
 
     /// Whether a form of this version stays on disks: once one was written, a program that does not read it must not open them.
-    package var staysOnDisks: Bool { self == .access || self == .valueFiles || self >= .transactions }
+    package var staysOnDisks: Bool {
+        self == .access || self == .valueFiles || (self >= .transactions && self != .safeguards)
+    }
 
     /// The first version of Gyre that reads this format, as in the table of docs/upgrade.md; nil for a format newer than this program.
     package var firstRelease: String? {
@@ -64,6 +68,7 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
         case 14: "0.8.0"
         case 15: "0.9.0"
         case 16: "0.10.0"
+        case 17: "0.11.0"
         default: nil
         }
     }
