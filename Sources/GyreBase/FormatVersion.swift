@@ -45,7 +45,7 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
     package static let quickLocks = Self.segments
     /// Regions are linked, and changes logged. A program that does not know that would drop tombstones which other regions need.
     package static let regions = Self(rawValue: 16)
-    /// Messages that guard against data loss from wrong clocks, full disks and refused hints. Nothing changes on disk.
+    /// Messages that guard against data loss from wrong clocks, full disks and refused hints. Older programs still open the disk.
     package static let safeguards = Self(rawValue: 17)
     /// What this program reads, and writes where all members read it.
     package static let newest = Self.safeguards

@@ -85,6 +85,12 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
             self.init(
                 .unavailable, "the disks that the key belongs on are full; nothing was changed",
                 try: "make room or add a node; deletes still work", needed: 0, got: 0)
+        case .clocksDisagree:
+            self.init(
+                .unavailable,
+                "the request depends on the time, and the clocks of the nodes disagree; nothing was changed",
+                try: "set the clocks of the nodes, or start the nodes that are down",
+                command: "set the clocks that 'gyre status' names, or start the nodes that are down")
         case .unavailable(let needed, let got):
             self.init(
                 .unavailable, "needed \(needed) replicas, reached \(got); nothing was changed",

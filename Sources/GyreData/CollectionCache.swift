@@ -143,11 +143,13 @@ final class CollectionCache {
         then: @escaping (Result<[WriteRequest], KeyError>) -> Void
     ) {
         let rules = keys.map { self.store.mergesByRules($0.name) }
+        let removalTime = self.store.removalTime.milliseconds
         @Sendable func encode(upTo most: Int) -> Result<[WriteRequest], KeyError> {
             Result { () throws(KeyError) in
                 var writes: [WriteRequest] = []
                 for (key, byRules) in zip(keys, rules) {
-                    let request = try key.request(id, mayAppend: mayAppend, byRules: byRules, wholeBytesMax: most)
+                    let request = try key.request(
+                        id, mayAppend: mayAppend, byRules: byRules, wholeBytesMax: most, removalTime: removalTime)
                     if case .write(let write) = request { writes.append(write) }
                 }
                 return writes

@@ -389,7 +389,12 @@ package final class Execution {
     // MARK: - Committing
 
     /// All writes leave through here.
-    private func commit() { if !self.preparesLists(then: self.write) { self.write() } }
+    private func commit() {
+        if self.executor.store.isTimeDisputed, self.transaction.keys.contains(where: \.dependsOnTime) {
+            return self.end(.failed(.clocksDisagree))
+        }
+        if !self.preparesLists(then: self.write) { self.write() }
+    }
 
     private func write() {
         switch self.way {

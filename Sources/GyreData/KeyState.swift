@@ -64,6 +64,8 @@ package struct KeyState: Sendable {
     var isSegment = false
     /// Whether it is written for the write's sake.
     private var isTouched = false
+    /// Whether a command has compared a new expiry with the time. One in the past deletes, and so leaves no other trace.
+    private var hasJudgedExpiry = false
     /// That of a string which was put.
     private var metadata = VersionMetadata.none
 
@@ -257,9 +259,20 @@ package struct KeyState: Sendable {
 
     /// Gives a key that exists another expiry; nil for none. One in the past deletes it.
     package mutating func expire(at expiry: UInt64?) {
-        if let expiry, expiry <= self.now { return self.remove() }
+        if let expiry, self.isPast(expiry) { return self.remove() }
         (self.expiry, self.changedAt, self.hasNewLife) = (expiry, self.access, true)
         if case .none = self.edit { self.edit = .expiry }
+    }
+
+    /// Whether an expiry that a command wants to set has already passed. From then on the key `dependsOnTime`.
+    package mutating func isPast(_ expiry: UInt64) -> Bool {
+        self.hasJudgedExpiry = true
+        return expiry <= self.now
+    }
+
+    /// Whether another time could have led to another result of what was done with the key.
+    var dependsOnTime: Bool {
+        self.hasJudgedExpiry || self.expiry != nil || self.members?.hasExpiringMembers ?? false
     }
 
     /// Deletes the key, if it exists.
@@ -317,9 +330,10 @@ package struct KeyState: Sendable {
 
     /// The write that stores what was changed; nil where nothing was. Without `mayAppend` a collection is written whole. `byRules`
     /// only within a node that merges the bucket so. A collection above `wholeBytesMax` is `deferred` rather than written whole.
+    /// Fields of a hash are removed only if they have expired by `removalTime` too.
     package func request(
         _ id: RequestID, writes: QuorumSize = .standard, primaryWrites: QuorumSize = .standard, mayAppend: Bool = false,
-        byRules: Bool = false, wholeBytesMax: Int = .max
+        byRules: Bool = false, wholeBytesMax: Int = .max, removalTime: UInt64 = .max
     ) throws(KeyError) -> ClientRequest? {
         guard self.needsWrite else { return nil }
         guard !self.isTooLarge() else { throw .collectionTooLarge }
@@ -375,7 +389,9 @@ package struct KeyState: Sendable {
         case .none, .sum, .hyperLogLog, .members: break
         }
         if let kind = self.kind {
-            try self.encode(kind, into: &put, &intent, mayAppend: mayAppend, byRules: byRules, wholeBytesMax)
+            try self.encode(
+                kind, into: &put, &intent, mayAppend: mayAppend, byRules: byRules, wholeBytesMax,
+                removalTime: min(self.now, removalTime))
         }
         guard byRules else { return .put(put) }
         intent.set(.replaces, if: self.isReplaced || self.stored == nil && self.kind != nil)
@@ -387,7 +403,7 @@ package struct KeyState: Sendable {
 
     private func encode(
         _ kind: Collection.Kind, into put: inout PutRequest, _ intent: inout Intent, mayAppend: Bool, byRules: Bool,
-        _ wholeBytesMax: Int
+        _ wholeBytesMax: Int, removalTime: UInt64
     ) throws(KeyError) {
         guard var members = self.members ?? self.stored.flatMap({ Collection($0.version) }) else { throw .corrupt }
         members.see(self.context)
@@ -397,7 +413,7 @@ package struct KeyState: Sendable {
             return
         }
         guard members.bytes <= wholeBytesMax else { throw .deferred }
-        if !self.isHollow { members.removeEnded(by: self.now - min(self.now, Self.expiredMargin)) }
+        if !self.isHollow { members.removeEnded(by: removalTime - min(removalTime, Self.expiredMargin)) }
         if byRules, self.isReplaced, let old = self.stored?.journal?.all, old.kind == kind {
             members.hideNumbers(of: old)
         }

@@ -12,6 +12,10 @@ package protocol Store: AnyObject {
     var instant: Instant { get }
     /// What the cluster's clocks show, by which keys expire.
     var clusterTime: WallTime { get }
+    /// The time by which expired data may be removed from disk. It is zero while the time is not confirmed.
+    var removalTime: WallTime { get }
+    /// Whether the clocks disagree, so that commands which depend on the time must be refused.
+    var isTimeDisputed: Bool { get }
     /// The format of the node's disk: no node of the cluster runs a program that does not read it.
     var diskFormat: FormatVersion { get }
     /// Whether there is another region.

@@ -72,6 +72,12 @@ package struct StatusReport: Hashable, Sendable {
     package static let clockAhead = "clock_ahead_ms"
     /// See `clockAhead`.
     package static let clockBehind = "clock_behind_ms"
+    /// The counter that is 1 while no majority of the members' clocks has confirmed the node's time.
+    package static let clockUnconfirmed = "clock_unconfirmed"
+    /// The counter that says how far the reachable clocks are apart, in milliseconds, while the node refuses requests for that reason.
+    package static let clockDispute = "clock_dispute_ms"
+    /// Followed by a NodeID, the counter of partitions in which that member has missed writes that no hint covers.
+    package static let missedPartitions = "missed_partitions_"
     /// The counter that says what the cluster's clocks show, in milliseconds since 1970: what values are dated and live by.
     package static let clusterClock = "cluster_clock_ms"
     /// The counters of what is left on the disk of the answering node, and of its size.

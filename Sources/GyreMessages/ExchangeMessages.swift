@@ -156,6 +156,9 @@ package enum RepairMessage: Hashable, Sendable {
     case counts(id: UInt64, RepairCounts, isOver: Bool)
     /// Stop.
     case cancel(id: UInt64)
+    /// `owner` has missed a write in a partition that the sender does not own, and no hint covers it. The receiver is to compare
+    /// the partition with `owner`. Not answered; since `FormatVersion.safeguards`.
+    case missed(owner: NodeID, partition: UInt32)
 }
 
 /// What one node knows about one object, for `gyre explain`.

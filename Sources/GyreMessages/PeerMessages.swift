@@ -57,7 +57,8 @@ package enum PeerMessage: Hashable, Sendable {
     /// About a transaction over several objects.
     indirect case transaction(TransactionID, TransactionMessage)
     /// What the sender's clocks show: the first message of a connection, and again from time to time.
-    case clocks(wall: WallTime, hybrid: HybridTime)
+    /// `others` are the clocks of other members, since `FormatVersion.safeguards`.
+    case clocks(wall: WallTime, hybrid: HybridTime, others: [ClockReading] = [])
     /// About collecting what is left of deleted objects.
     indirect case tombstones(TombstoneMessage)
     /// About regions and the change feed.

@@ -150,6 +150,7 @@ package struct Node: ~Copyable {
             life: StableHash.xxh3(life, seed: me.node.rawValue), format: me.format, at: now.instant)
         self.recoverTrees(recovered)
         self.recoverTransactions(open)
+        self.recoverMissedWrites(recovered.missedWrites)
     }
 
     /// Whether puts can be coordinated: dots are leased. The ring may still be unknown to a node that is joining.
@@ -298,7 +299,8 @@ package struct Node: ~Copyable {
         case .inspected(let tag, let inspection): self.onInspected(from: node, tag, inspection)
         case .lock(let message): self.onLockMessage(from: node, message)
         case .transaction(let id, let message): self.onTransaction(from: node, id, message)
-        case .clocks(let wall, let hybrid): self.onClocks(of: node, wall: wall, hybrid: hybrid)
+        case .clocks(let wall, let hybrid, let others):
+            self.onClocks(of: node, wall: wall, hybrid: hybrid, others: others)
         case .tombstones(let message): self.onTombstones(from: node, message)
         case .membership(let message):
             if self.isBanned { self.noteWitness(node, message) }
@@ -350,11 +352,13 @@ package struct Node: ~Copyable {
         self.clocks.lastTick = self.now.instant
         self.clocks.watch.look(at: self.now)
         self.tellClocks()
+        self.reportTimeDispute()
         self.trees.burstUntil = self.now.instant.advanced(by: self.options.tickInterval / 2)
         self.continueScan()
         self.continueRounds(random: &random)
         self.continueRebuild()
         self.continueRepairs()
+        self.compareMissedWrites()
         self.gossipBuckets(random: &random)
         self.gossipAccess(random: &random)
         self.continueAccess()
@@ -381,9 +385,6 @@ package struct Node: ~Copyable {
         self.withMembership { membership, _, out in mayWrite = membership.mayWrite(format, into: &out) }
         return mayWrite
     }
-
-    /// What the cluster's clocks show when this node's own ones show `now`.
-    package mutating func clusterTime(at now: Now) -> WallTime { self.clocks.cluster.corrected(now).wall }
 
     /// Says something to a peer.
     @inline(__always)

@@ -117,6 +117,8 @@ package enum NodeEvent: Hashable, Sendable {
     case drained
     /// A member's clock differs from the others' by more than a second, so far ahead, or behind where negative; nil when it agrees again.
     case clock(NodeID, name: String, aheadMilliseconds: Int64?)
+    /// The node refuses requests that depend on the time, because it cannot tell which clock is right; or it accepts them again.
+    case clocksDisagree(Bool)
     /// The cluster's mode of access is another one.
     case accessMode(AccessMode)
     /// What a user may do, or how it is recognised has changed: who is connected as this user must be looked at again.

@@ -19,4 +19,15 @@ extension StatusSummary {
             return nil
         }
     }
+
+    /// Nodes that refuse requests because they cannot tell which clock is right.
+    static func disputedClocks(_ rows: [Row]) -> [String] {
+        rows.compactMap { row in
+            let spread = row.report?.counters.first { $0.name == StatusReport.clockDispute }?.value ?? 0
+            guard spread > 0 else { return nil }
+            return
+                "\(row.record.name) refuses requests that depend on the time, because the clocks that it reaches are "
+                + "\(spread / 1_000) s apart and no majority agrees: set the clocks, or start the nodes that are down"
+        }
+    }
 }

@@ -20,6 +20,8 @@ package struct StatusSummary: Sendable {
         package let report: StatusReport?
         /// What all nodes that answered keep for it.
         package let backlog: Backlog
+        /// Comparisons that remain until it has the writes that it missed and that no hint covers.
+        let catchUpComparisons: UInt64
         /// Whether it may still run.
         let verdict: Reachability.Verdict
         /// The members and seeds that it does not reach.
@@ -101,6 +103,7 @@ package struct StatusSummary: Sendable {
             return Row(
                 record: record, state: state, share: Double(owned) / max(1, slots),
                 report: status.report(of: record.node), backlog: Backlog(of: record.node, in: status.reports),
+                catchUpComparisons: Self.catchUpComparisons(of: record.node, in: status.reports),
                 verdict: verdict, faults: reach.faults[record.node] ?? [], silence: status.silences[record.node]?.reason
             )
         }
@@ -160,9 +163,11 @@ package struct StatusSummary: Sendable {
         }
         problems += Self.openTransactions(rows)
         problems += Self.wrongClocks(rows)
+        problems += Self.disputedClocks(rows)
         problems += Self.scantDisks(rows)
         problems += Self.largeCollections(rows)
         problems += Self.endingCertificates(rows)
+        problems += Self.nodesCatchingUp(rows)
         problems += Self.waitingHints(rows, status.reports)
         if !status.agreesOnRing { problems.append("the nodes do not agree on the ring") }
         return problems
@@ -227,6 +232,7 @@ package struct StatusSummary: Sendable {
             ("disk_free_bytes", row.room.map { .unsigned($0.freeBytes) } ?? .null),
             ("hints_pending", .unsigned(row.backlog.count)),
             ("hint_bytes", .unsigned(row.backlog.bytes)), ("lag_s", .unsigned(row.backlog.lagSeconds)),
+            ("catch_up_comparisons", .unsigned(row.catchUpComparisons)),
             ("transfers", .unsigned(row.transfer?.partitionsLeft ?? 0)),
             ("transfer_bytes_per_s", .unsigned(row.transfer?.bytesPerSecond ?? 0)),
             ("transfer_estimate_s", row.transfer?.estimateSeconds.map { .unsigned($0) } ?? .null),

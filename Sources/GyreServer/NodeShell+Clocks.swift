@@ -13,4 +13,12 @@ extension NodeShell {
             "clock of a member is wrong: set it, for instance with chronyc makestep",
             metadata: ["member": "\(name)", "seconds_\(milliseconds > 0 ? "ahead" : "behind")": "\(seconds)"])
     }
+
+    /// The node has begun or ceased to refuse requests that depend on the time.
+    func noteClockDispute(_ isRefusing: Bool) {
+        guard isRefusing else { return self.log.notice("requests that depend on the time are accepted again") }
+        self.log.error(
+            "clocks disagree without a majority, so requests that depend on the time are refused: set the clocks, or start the nodes that are down"
+        )
+    }
 }

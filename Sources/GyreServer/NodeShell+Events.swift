@@ -42,6 +42,7 @@ extension NodeShell {
         case .drained:
             self.noteDrained()
         case .clock(_, let name, let ahead): self.noteClock(of: name, ahead: ahead)
+        case .clocksDisagree(let isRefusing): self.noteClockDispute(isRefusing)
         case .accessMode(let mode):
             self.log.notice("access mode changed", metadata: ["mode": "\(mode.text)"])
             self.refreshAccess()

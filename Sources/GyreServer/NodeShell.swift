@@ -230,6 +230,8 @@ final class NodeShell {
 
     /// What the cluster's clocks show: what values live by.
     var clusterTime: WallTime { self.node.clusterTime(at: self.now) }
+    var removalTime: WallTime { self.node.removalTime(at: self.now) }
+    var isTimeDisputed: Bool { self.node.isTimeDisputed }
 
     /// Whether the node is about to end: a stop was asked for, or it takes the last step out of its cluster.
     var isStopping: Bool { self.stop != nil || self.departingSince != nil }

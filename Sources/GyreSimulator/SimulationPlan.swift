@@ -88,6 +88,8 @@ struct SimulationPlan: Sendable {
     var network = 0
     /// Whether partitions are compared without a cause.
     var comparesInRounds = true
+    /// Whether a refused hint leads to a comparison.
+    var comparesMissedWrites = true
     /// How many dots a node leases at once: few, so that leases are renewed within a run.
     var leaseBlock: UInt64 = 64
 
@@ -205,6 +207,7 @@ struct SimulationPlan: Sendable {
         // Hints and exchanges would mend what a wrong rule leaves before anybody reads it.
         guard random.chance(1, in: 3) || options.plantedBug != nil, !self.isGentle else { return }
         (self.isSloppy, self.hintBytesMax, self.exchangeInterval) = (false, 0, .seconds(30))
+        self.comparesMissedWrites = false
         self.keyCount = 24
     }
 
@@ -237,6 +240,7 @@ struct SimulationPlan: Sendable {
         case .collectUnasked:
             // Without hints, an owner misses a delete until an exchange tells it.
             self.hintBytesMax = 0
+            self.comparesMissedWrites = false
             self.exchangeInterval = .seconds(30)
         default: break
         }

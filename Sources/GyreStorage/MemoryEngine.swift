@@ -22,6 +22,7 @@ package struct MemoryEngine: Sendable {
     private var usage: ByteBuffer?
     private var transactions: [ByteBuffer: ByteBuffer] = [:]
     private var regions: ByteBuffer?
+    private var missedWrites: ByteBuffer?
     private var log = ChangeLog(LogExtent())
     private var logEntries: [UInt64: ByteBuffer] = [:]
     private var totals = StoreTotals()
@@ -52,6 +53,7 @@ package struct MemoryEngine: Sendable {
         var usage: ByteBuffer?
         var transactions: [(key: ByteBuffer, value: ByteBuffer?)] = []
         var regions: ByteBuffer?
+        var missedWrites: ByteBuffer?
         var logEntries: [(position: UInt64, value: ByteBuffer?)] = []
         var writes: UInt64 = 0
     }
@@ -119,6 +121,7 @@ package struct MemoryEngine: Sendable {
         state.bucketLeaves = self.bucketLeaves
         state.access = self.access
         state.usage = self.usage
+        state.missedWrites = self.missedWrites
         (state.regions, state.changes) = (self.regions, self.totals.log)
         state.transactions = self.transactions.sorted {
             $0.key.readableBytesView.lexicographicallyPrecedes($1.key.readableBytesView)
@@ -231,6 +234,7 @@ package struct MemoryEngine: Sendable {
             case .access: changes.access = body
             case .usage: changes.usage = body
             case .regions: changes.regions = body
+            case .missedWrites: changes.missedWrites = body
             }
             changes.writes += 1
             return .kept
@@ -412,6 +416,7 @@ package struct MemoryEngine: Sendable {
             if let usage = batch.usage { self.usage = usage }
             for (key, value) in batch.transactions { self.transactions[key] = value }
             if let regions = batch.regions { self.regions = regions }
+            if let missedWrites = batch.missedWrites { self.missedWrites = missedWrites }
             for (position, value) in batch.logEntries { self.logEntries[position] = value }
             self.totals = batch.totalsAfter
             self.figures.committedWrites += batch.writes

@@ -135,6 +135,8 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case usage = 0x1A
     /// The document `regions`.
     case regions = 0x1B
+    /// The document `missedWrites`. Programs before `FormatVersion.safeguards` ignore it.
+    case missedWrites = 0x1C
 
     /// Where a document is kept.
     package init(_ document: StorageRequest.Document) {
@@ -150,6 +152,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
         case .access: self = .access
         case .usage: self = .usage
         case .regions: self = .regions
+        case .missedWrites: self = .missedWrites
         }
     }
 

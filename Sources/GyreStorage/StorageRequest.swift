@@ -116,6 +116,8 @@ package enum StorageRequest: Sendable {
         case usage = 10
         /// The linked regions and how far each has the change log, as the node encodes them.
         case regions = 11
+        /// The owners that have missed writes which no hint covers, as the node encodes them.
+        case missedWrites = 12
     }
 
     /// The request's number.
@@ -340,6 +342,8 @@ package struct RecoveredState: Sendable {
     package var access: ByteBuffer?
     /// The document `regions`, if there is one.
     package var regions: ByteBuffer?
+    /// The document `missedWrites`, if there is one.
+    package var missedWrites: ByteBuffer?
     /// The change log.
     package var changes = LogExtent()
     /// Whether the last life may have sent writes to other nodes that this disk does not have.

@@ -44,6 +44,21 @@ import Testing
 
     @Test(
         arguments: [
+            (StatusReport.clockDispute, 7_200_000, "n1 refuses requests that depend on the time"),
+            (StatusReport.missedPartitions + NodeID(rawValue: 1).description, 12, "n1 is catching up"),
+        ] as [(String, UInt64, String)])
+    func disputedClocksAndMissedWritesAreNotHealthy(counter: String, value: UInt64, beginning: String) {
+        let record = MemberRecord(
+            node: NodeID(rawValue: 1), name: "n1", address: PeerAddress(host: "10.0.0.1", port: 7_400), state: .normal)
+        let report = StatusReport(
+            me: record.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 64)],
+            partitionCount: 64, replicas: 1, ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0,
+            counters: [StatusReport.Counter(name: counter, value: value)])
+        #expect(StatusSummary(ClusterStatus(reports: [report])).problems.map { $0.hasPrefix(beginning) } == [true])
+    }
+
+    @Test(
+        arguments: [
             (StatusReport.clockBehind, 30_049, ["the clock of n1 is 30.0 s behind the others'"]),
             (StatusReport.clockAhead, 1_500, ["the clock of n1 is 1.5 s ahead of the others'"]),
             (StatusReport.clockAhead, 1_000, []),

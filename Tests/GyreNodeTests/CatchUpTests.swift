@@ -52,6 +52,24 @@ struct CatchUpTests {
         for case .replicate(_, _, let record) in cluster.sent.map(\.message) { #expect(record.readableBytes < 1_000) }
     }
 
+    @Test mutating func aRestartOfTheCoordinatorDoesNotLoseWhatIsOwed() throws {
+        let cluster = try TestCluster(count: 3)
+        let name = try cluster.name("set")
+        try self.add(cluster)
+        cluster.advance(.seconds(5))
+        try self.add(cluster)
+        cluster.silent = [cluster.ids[2]]
+        for other in 0..<2 { cluster.deliver(other, .peerDown(cluster.ids[2])) }
+        try self.add(cluster)
+        cluster.advance(.milliseconds(10))
+        try cluster.restart(0, connects: false)
+        #expect(cluster.nodes[2].disk.siblings(name) != cluster.nodes[0].disk.siblings(name))
+        cluster.silent = []
+        cluster.connect()
+        cluster.advance(.seconds(3))
+        #expect(cluster.nodes[2].disk.siblings(name) == cluster.nodes[0].disk.siblings(name))
+    }
+
     @Test mutating func statusCountsACollectionAmongTheHintsUntilTheOwnerHasIt() throws {
         let cluster = try TestCluster(count: 3)
         let name = try cluster.name("set")

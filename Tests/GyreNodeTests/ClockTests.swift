@@ -47,6 +47,26 @@ import Testing
         }
     }
 
+    /// A read of one replica needs no peer, so nothing else keeps the node from judging the TTL by its own clock.
+    @Test(arguments: [true, false])
+    func aStartingNodeWaitsBrieflyForTheClocksOfItsPeers(doPeersAnswer: Bool) throws {
+        let cluster = try TestCluster(count: 3)
+        cluster.clocksBehind = [0: 7_200_000, 1: 7_200_000, 2: 7_200_000]
+        cluster.advance(.seconds(6))
+        cluster.ask(0, try self.put("session", 1, lives: 600_000))
+        cluster.clocksBehind[2] = 0
+        cluster.silent = [cluster.ids[0], cluster.ids[1]]
+        try cluster.restart(2, connects: false)
+        #expect(cluster.ask(2, .get(GetRequest(name: try self.name(), reads: .one)), timeout: .seconds(3)) == nil)
+        if doPeersAnswer {
+            cluster.silent = []
+            cluster.connect()
+        }
+        cluster.advance(doPeersAnswer ? .milliseconds(20) : .milliseconds(1_020))
+        #expect(cluster.latestAnswer(2) != nil)
+        #expect(values(cluster.latestAnswer(2)) == (doPeersAnswer ? ["session"] : []))
+    }
+
     @Test func itsOperatorIsToldOnceByEveryNode() throws {
         let cluster = try TestCluster(count: 3)
         cluster.clocksBehind[1] = 30_000

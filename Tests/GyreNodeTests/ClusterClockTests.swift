@@ -1,5 +1,6 @@
 import GyreBase
 import GyreCausality
+import GyreMessages
 import GyreNode
 import Testing
 
@@ -92,13 +93,68 @@ import Testing
         #expect(clock.ownDifference == 0)
     }
 
+    /// Seconds that each known clock is off, the number of voters, and what the first node concludes.
+    @Test(
+        arguments: [
+            ([0], 1, .confirmed), ([0], 2, .unconfirmed), ([0, 5], 2, .confirmed),
+            ([0, 60], 2, .disputed(milliseconds: 60_000)),
+            ([7_200], 3, .unconfirmed), ([0, 0], 3, .confirmed), ([7_200, 0], 3, .disputed(milliseconds: 7_200_000)),
+            ([7_200, 0, 0], 3, .confirmed), ([7_200, 0, -7_200], 3, .confirmed),
+            ([7_200, 0, 0, 0], 4, .confirmed), ([60, 60, 0, 0], 4, .disputed(milliseconds: 60_000)),
+            ([0, 0], 5, .unconfirmed), ([0, 0, 0], 5, .confirmed), ([0, 0, 60], 5, .disputed(milliseconds: 60_000)),
+            ([60, 0, 0, 0], 5, .confirmed),
+        ] as [([Int64], Int, ClusterClock.Agreement)])
+    func onlyAMajorityConfirmsTheTime(offs: [Int64], voters: Int, agreement: ClusterClock.Agreement) {
+        var clock = self.clock(offs)
+        clock.setVoters((0..<voters).map(self.node))
+        #expect(clock.agreement == agreement)
+    }
+
+    @Test func nodesThatAreNotVotersCannotOutvoteTheRing() {
+        var clock = self.clock([0, 7_200, 7_200])
+        clock.setVoters([self.node(0)])
+        #expect(clock.agreement == .confirmed)
+        #expect(clock.read(self.now(0)).wall == self.now(0).wall)
+    }
+
+    @Test func aDisputeEndsWhenTheOtherClockIsNoLongerReachable() {
+        var clock = self.clock([0, 60])
+        clock.setVoters((0..<2).map(self.node))
+        clock.disconnect(self.node(1))
+        #expect(clock.agreement == .unconfirmed)
+    }
+
+    @Test func aReadingThatTwoNodesPassBackAndForthDoesNotDrift() {
+        var first = self.clock([0, 0, 30])
+        var second = ClusterClock(of: self.node(1), at: self.now(0))
+        first.setVoters((0..<3).map(self.node))
+        second.setVoters((0..<3).map(self.node))
+        first.disconnect(self.node(2))
+        func pass(from sender: ClusterClock, _ number: Int, to receiver: inout ClusterClock, after seconds: Int64) {
+            let others = sender.readings(onlyDisconnected: true, at: self.now(0, after: seconds))
+            let arrival = self.now(0, after: seconds + 1)
+            receiver.hear(of: self.node(number), wall: arrival.wall, hybrid: .zero, others: others, at: arrival)
+        }
+        for round: Int64 in 2...100 {
+            pass(from: first, 0, to: &second, after: round * 5)
+            pass(from: second, 1, to: &first, after: round * 5 + 2)
+        }
+        let end = self.now(0, after: 600)
+        #expect(first.readings(onlyDisconnected: true, at: end).map(\.wall) == [self.now(30, after: 600).wall])
+        #expect(second.readings(onlyDisconnected: true, at: end).map(\.wall) == [self.now(29, after: 600).wall])
+    }
+
     @Test(arguments: [0, 1, UInt64.max, 1 << 48, 1 << 63])
     func nothingThatAPeerSaysTraps(wall: UInt64) {
         var clock = self.clock([0])
         for number in 1...3 {
             let now = clock.read(self.now(0))
+            let other = ClockReading(node: self.node(4), wall: WallTime(milliseconds: wall), ageMilliseconds: wall)
+            clock.setVoters((0...4).map(self.node))
             clock.hear(
-                of: self.node(number), wall: WallTime(milliseconds: wall), hybrid: HybridTime(rawValue: wall), at: now)
+                of: self.node(number), wall: WallTime(milliseconds: wall), hybrid: HybridTime(rawValue: wall),
+                others: [other], at: now)
+            _ = clock.readings(onlyDisconnected: false, at: now)
             _ = clock.date(at: clock.read(self.now(0, after: 11)))
             _ = clock.newDifferences()
         }

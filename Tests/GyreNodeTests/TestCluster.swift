@@ -9,10 +9,12 @@ import NIOCore
 
 /// A disk that answers when told to.
 struct TestDisk {
-    private(set) var engine = MemoryEngine()
+    private(set) var engine: MemoryEngine
     private(set) var kept: Set<StorageRequest.Document> = []
     /// Objects that listings have looked at.
     private(set) var objectsListed = 0
+
+    init(hintBytesMax: UInt64 = 1 << 30) { self.engine = MemoryEngine(hintBytesMax: hintBytesMax) }
 
     mutating func answer(_ request: StorageRequest) -> StorageReply {
         if case .keep(_, let document, _) = request { self.kept.insert(document) }
@@ -131,7 +133,7 @@ final class TestCluster {
 
     /// Ends a node of a cluster that has formed, and starts it from its disk. The others hear of its new connections only, as where it is
     /// dialled at another address before the old ones are known to be gone.
-    func restart(_ index: Int, lacksEndings: Bool = false) throws {
+    func restart(_ index: Int, lacksEndings: Bool = false, connects: Bool = true) throws {
         var recovered = self.nodes[index].disk.engine.recovered
         recovered.hasEndings = !lacksEndings
         if recovered.ring == nil { recovered.ring = self.nodes[index].node.ringState.document }
@@ -140,7 +142,7 @@ final class TestCluster {
             known: self.records.filter { $0.node != self.ids[index] }, recovered: recovered, now: self.now)
         self.run(index) { node, now, effects in node.start(at: now, into: &effects) }
         self.flush(index)
-        for other in self.nodes.indices where other != index {
+        for other in self.nodes.indices where other != index && connects {
             self.deliver(other, .peerUp(self.ids[index], self.records[index].address))
             self.deliver(index, .peerUp(self.ids[other], self.records[other].address))
         }

@@ -36,6 +36,15 @@ struct HintTests {
     }
 
     @Test(arguments: EngineKind.allCases)
+    func theDocumentOfMissedWritesIsKept(_ kind: EngineKind) throws {
+        let store = try Store(kind)
+        let document = ByteBuffer(integer: UInt64(7))
+        _ = try store.commit([.keep(store.tag(), document: .missedWrites, document)])
+        try store.reopen()
+        #expect(store.recovered.missedWrites == document)
+    }
+
+    @Test(arguments: EngineKind.allCases)
     func areListedByTargetInStorageOrderAndCounted(_ kind: EngineKind) throws {
         let store = try Store(kind)
         for number in 1...5 {

@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import GyreStorage
 
 /// A repair finds exactly what differs, mends it, and sends in proportion to it.
 ///
@@ -40,6 +41,10 @@ struct Damage {
         _ = try await self.cluster.load(keys: size, except: [Self.victim])
         let before = try await self.stopAndScan()
         try demand(before.differing == size, "\(size) keys were to differ: \(before.line)")
+        // Otherwise the nodes would compare with the victim as soon as it is back, and leave nothing to the repair.
+        for index in self.cluster.addresses.indices {
+            try StoppedStore.open(self.cluster.data(index)) { try $0.remove(key: NodeRecord.missedWrites.key) }
+        }
         try await self.cluster.startAll()
 
         try await self.dryRun(size)

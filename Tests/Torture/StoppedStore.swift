@@ -62,12 +62,15 @@ struct StoppedStore {
     }
 
     /// Takes the record away.
-    func remove(_ name: ObjectName) throws {
+    func remove(_ name: ObjectName) throws { try self.remove(key: StorageKey.bytes(of: name)) }
+
+    /// Takes away whatever is stored under a storage key.
+    func remove(key: ByteBuffer) throws {
         let options = leveldb_writeoptions_create()
         defer { leveldb_writeoptions_destroy(options) }
         leveldb_writeoptions_set_sync(options, 1)
         var error: UnsafeMutablePointer<CChar>?
-        StorageKey.bytes(of: name).withUnsafeReadableBytes { key in
+        key.withUnsafeReadableBytes { key in
             leveldb_delete(
                 self.database, options, key.baseAddress?.assumingMemoryBound(to: CChar.self), key.count, &error)
         }

@@ -337,7 +337,10 @@ def owners_that_differ_are_merged() -> None:
     pair.start(1)
     answers = alone(("INCRBY", "counter", "3"), ("HINCRBY", "hash", "field", "3"), ("SADD", "set", "new"))
     assert answers == [103, 103, 1], answers
-    pair.start(0)
+    pair.halt(1)
+    for place in (0, 1):
+        pair.forget_missed_writes(place)
+    pair.start(0, 1)
     receipts = [pair.report("backup", store) for _ in range(2)]
     check("an owner that missed a delete brings no key into the backup", [one["keys"] for one in receipts] == [3, 3], receipts)
     pair.stop()

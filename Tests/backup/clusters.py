@@ -1,5 +1,6 @@
 """What the tests of backups share: clusters on loopback, the command line, and the count of checks."""
 
+import ctypes
 import json
 import os
 import shutil
@@ -95,6 +96,21 @@ class Cluster:
             process.terminate()
         for process in processes:
             process.wait(30)
+
+    def forget_missed_writes(self, place: int) -> None:
+        """Deletes the record by which a stopped node knows that it has to compare with another, so that their data stays different."""
+        leveldb, error = ctypes.CDLL("libleveldb.so"), ctypes.c_char_p()
+
+        def call(name: str, *arguments: object) -> ctypes.c_void_p:
+            function = getattr(leveldb, f"leveldb_{name}")
+            function.restype = ctypes.c_void_p
+            result = ctypes.c_void_p(function(*arguments))
+            assert error.value is None, error.value
+            return result
+
+        store = call("open", call("options_create"), bytes(HOME / f"{self.name}{place + 1}" / "store"), ctypes.byref(error))
+        call("delete", store, call("writeoptions_create"), b"\x00\x1c", ctypes.c_size_t(2), ctypes.byref(error))
+        call("close", store)
 
     def run(self, *words: str, place: int = 0) -> subprocess.CompletedProcess[str]:
         return offline(*words, "--timeout", "10s", "--node", f"127.0.0.1:{self.nodes[place]}", *self.client)

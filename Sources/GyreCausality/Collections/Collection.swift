@@ -279,6 +279,9 @@ package struct Collection: Equatable, Sendable {
         self.hideMembers(of: old)
     }
 
+    /// Whether any member has an expiry, past or future.
+    package var hasExpiringMembers: Bool { self.ending > 0 }
+
     /// Removes the members that had ended by then.
     package mutating func removeEnded(by moment: UInt64) {
         guard self.ending > 0 else { return }

@@ -373,6 +373,7 @@ package final class LevelDBEngine: Sendable {
         state.buckets = try self.body(.buckets, database, "the bucket properties")
         state.access = try self.body(.access, database, "the users")
         state.regions = try self.body(.regions, database, "the regions")
+        state.missedWrites = try self.body(.missedWrites, database, "the missed writes")
         if let body = try self.body(.changes, database, "the change log") {
             state.changes = try LogExtent(decoding: body)
         }

@@ -6,7 +6,7 @@ import GyreStorage
 /// Taking out what has expired: what is left is a tombstone or a retired version, which a round collects.
 ///
 /// Each owner does so for itself, and all come to the same record. A clock that jumped, or that nobody has watched for an hour, says
-/// nothing about what was written before (`ClockWatch`).
+/// nothing about what was written before (`ClockWatch`). Nothing is removed before it has expired by `removalTime`.
 extension Node {
     /// Looks for objects with expired values, soonest first, as long as there are any.
     mutating func collectExpired() {
@@ -14,7 +14,7 @@ extension Node {
         guard self.tombstones.expiring == 0, self.now.instant >= self.tombstones.expiryAt else { return }
         self.noteClockWatch()
         let moment = self.collectedBefore(self.now)
-        guard self.tombstones.expirySince.map({ $0 < moment }) ?? true else { return }
+        guard self.tombstones.expirySince ?? .ended < moment else { return }
         self.tombstones.expiring = 1
         self.tombstones.expiryMoment = moment
         self.tombstones.expiryBegan = self.now.instant
@@ -108,6 +108,7 @@ extension Node {
     /// What expired before this is removed, where the clock can be believed.
     func collectedBefore(_ now: Now) -> WallTime {
         let delay = UInt64(max(0, self.options.deletion.expiryDelay.wholeMilliseconds))
-        return WallTime(milliseconds: now.wall.milliseconds - min(now.wall.milliseconds, delay))
+        let time = self.removalTime(inCluster: now).milliseconds
+        return WallTime(milliseconds: time - min(time, delay))
     }
 }

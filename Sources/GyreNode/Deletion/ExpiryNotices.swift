@@ -43,7 +43,7 @@ extension Node {
 
     /// Looks for what has ended since the last time.
     mutating func noticeExpired() {
-        guard self.now.instant < self.notices.until, self.notices.moment == nil,
+        guard self.now.instant < self.notices.until, self.notices.moment == nil, !self.isTimeDisputed,
             self.now.instant >= self.notices.lookAt
         else { return }
         self.notices.moment = self.now.wall

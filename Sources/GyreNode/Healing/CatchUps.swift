@@ -6,7 +6,7 @@ import NIOCore
 
 /// Owners that have missed entries of journals. A value inside the node.
 ///
-/// A hint would be the whole journal at each write. So only the name is kept, in memory; what is forgotten here, anti-entropy finds.
+/// A hint would be the whole journal at each write. So only the name is kept, in memory; `MissedWrites` covers an overflow and a restart.
 struct CatchUps {
     struct Lag: Hashable {
         let node: NodeID
@@ -67,9 +67,10 @@ extension Node {
 
     /// Notes that an owner has missed the tail of a journal.
     mutating func owe(_ name: ObjectName, to node: NodeID) {
-        guard self.catchUps.owed.count < CatchUps.owedMax,
-            self.catchUps.owed.insert(CatchUps.Lag(node: node, name: name)).inserted
-        else { return }
+        let lag = CatchUps.Lag(node: node, name: name)
+        guard !self.catchUps.owed.contains(lag) else { return }
+        guard self.catchUps.owed.count < CatchUps.owedMax else { return self.noteMissedWrite(name, by: node) }
+        self.catchUps.owed.insert(lag)
         let line = self.catchUps.lines.firstIndex { $0.node == node } ?? self.catchUps.lines.count
         if line == self.catchUps.lines.count { self.catchUps.lines.append((node, CircularBuffer())) }
         self.catchUps.lines[line].names.append((name, self.now.instant.advanced(by: CatchUps.delay)))

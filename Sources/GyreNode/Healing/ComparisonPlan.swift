@@ -7,6 +7,8 @@ enum ExchangePurpose: Hashable {
     case round
     /// An operator wants it.
     case repair(RepairRequest)
+    /// The peer has missed writes that no hint covers.
+    case missedWrites
     /// The disk of this node was lost and is filled again.
     case rebuild
     /// A change of the ring gives this node partitions; by the number of the plan, as a later plan needs comparisons of its own.
@@ -23,7 +25,7 @@ enum ExchangePurpose: Hashable {
     var isVital: Bool {
         switch self {
         case .rebuild, .ringChange: true
-        case .round, .repair, .handover, .region: false
+        case .round, .repair, .missedWrites, .handover, .region: false
         }
     }
 

@@ -7,6 +7,8 @@ import NIOCore
 package struct ExchangeOptions: Sendable {
     /// Whether partitions are compared all the time, besides when somebody asks.
     package var hasRounds = true
+    /// Whether a refused hint leads to a comparison. Only simulations turn this off, to test other mechanisms by themselves.
+    package var comparesMissedWrites = true
     /// Each partition is compared with each other owner about this often.
     package var interval = TimeSpan.seconds(600)
     /// Exchanges that this node leads at once by itself.
@@ -52,7 +54,7 @@ struct ExchangeOperation {
     let peer: NodeID
     let partition: Int
     let purpose: ExchangePurpose
-    /// Whether something that was fetched could not be merged here.
+    /// Whether something that was fetched could not be merged here; for `missedWrites`, also something that was sent.
     var hasLeftOut = false
     var machine: ExchangeMachine
     let began: Instant

@@ -177,6 +177,9 @@ extension Node {
                 let next = self.healing.exchanges[index].machine.onFailure(.noAnswer)
                 return self.follow(index, next)
             }
+            if case .mergedInPart = answer, self.healing.exchanges[index].purpose == .missedWrites {
+                self.healing.exchanges[index].hasLeftOut = true
+            }
             self.settle(index)
         case .overloaded:
             let next = self.healing.exchanges[index].machine.onFailure(.noAnswer)

@@ -24,6 +24,9 @@ struct Healing: ~Copyable {
     /// Whether the disk of an earlier identity is to be made up for, and how far that is.
     var mustRebuild: Bool
     var rebuild: Rebuild?
+    /// Partitions in which other owners lack writes that no hint covers, and the owners that the disk names as such.
+    var missedWrites = MissedWrites()
+    var keptMissedWrites: [NodeID] = []
     /// Corrupt records.
     var heals: SlotTable<HealOperation>
 

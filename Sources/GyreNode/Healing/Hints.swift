@@ -40,7 +40,7 @@ extension Node {
 
     /// Keeps a hint of this node's own.
     mutating func keepHint(for target: NodeID, _ name: ObjectName, _ record: ByteBuffer) {
-        let tag = self.diskTag(.hint(.own(target: target)))
+        let tag = self.diskTag(.hint(.own(target: target, name)))
         let hint = HintRequest.keep(target: target, name, record: record, at: self.now.wall)
         self.store(.hint(tag, hint))
     }
@@ -80,8 +80,10 @@ extension Node {
     /// The disk has answered about hints.
     mutating func onHintWork(_ work: HintWork, _ outcome: StorageOutcome) {
         switch work {
-        case .own(let target):
-            if case .merged = outcome { self.noteHint(for: target) } else { self.counters.hintsRefused += 1 }
+        case .own(let target, let name):
+            if case .merged = outcome { return self.noteHint(for: target) }
+            self.counters.hintsRefused += 1
+            self.noteMissedWrite(name, by: target)
         case .kept(let node, let tag, let target, let bytes):
             self.writes.recordBytes -= bytes
             self.send(node, .replicated(tag: tag, self.keptOutcome(outcome, target)))
@@ -163,8 +165,9 @@ extension Node {
             if let digest = entry.digest {
                 self.deliver(entry.name, entry.record, digest, of: target)
             } else {
-                // Nobody can read it any more; anti-entropy brings its target what it lacks.
+                // The hint is unreadable, so a comparison has to bring its target what it lacks.
                 self.counters.corruptRecords += 1
+                self.noteMissedWrite(entry.name, by: target)
                 self.drop(entry.name, nil, of: target)
             }
         }

@@ -178,7 +178,8 @@ extension Node {
         if let chore = self.locks[index].chore { return self.finish(chore, index) }
         guard case .put(var put) = self.locks[index].put else { return self.answer(target, response) }
         guard case .notFound(let context) = response else {
-            return self.endLock(index, response == .failed(.corrupt) ? response : .failed(.exists))
+            let isUndecided = response == .failed(.corrupt) || response == .failed(.clocksDisagree)
+            return self.endLock(index, isUndecided ? response : .failed(.exists))
         }
         put.ifAbsent = false
         put.seen = .given(context)

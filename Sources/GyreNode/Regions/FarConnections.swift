@@ -194,6 +194,7 @@ extension Node {
             self.tell(hello.node, .pong(sent: sent, wall: self.now.wall.milliseconds))
             if table != self.regions.table.hash { self.tellTable(to: hello.node) }
         case .pong(let sent, let wall):
+            far.noteClock(origin: ClusterClock.origin(of: WallTime(milliseconds: wall), at: self.now), of: hello.node)
             let trip = max(0, self.now.instant.nanoseconds - Int64(clamping: sent)) / 1_000_000
             let ahead = Int64(min(wall, HybridTime.millisecondsMax)) - Int64(clamping: self.now.wall.milliseconds)
             // The other clock was read at some moment of the trip.

@@ -51,6 +51,8 @@ final class FarConnection {
     /// Once both have accepted each other.
     var hello: LinkHello?
     var view: RegionView?
+    /// The remote node's cluster time, as an origin of `ClusterClock`; nil before its first pong.
+    var clockOrigin: Int64?
     /// Records that are read and not sent, and by tag those that are not answered.
     var batch = Batch()
     var sent: [UInt64: Batch] = [:]
@@ -72,6 +74,9 @@ final class FarRegion {
     var outbox = Outbox()
     var comparison = RegionComparison()
     var figures: LinkFigures
+    /// The earliest time that any connected node of the region reported, as an origin of `ClusterClock`. It is kept during an
+    /// outage, and is nil until the region has answered once since this node started.
+    private(set) var clockOrigin: Int64?
     /// Since when a node of it cannot be reached, and what was free on the own disk then.
     var outage: (since: Instant, freeBytes: UInt64)?
 
@@ -83,6 +88,12 @@ final class FarRegion {
     var members: [FarMember] { self.note.nodes.map(\.member) }
 
     func connection(to node: NodeID) -> FarConnection? { self.connections.first { $0.hello?.node == node } }
+
+    /// Notes the time that a node of the region has reported.
+    func noteClock(origin: Int64, of node: NodeID) {
+        for connection in self.connections where connection.hello?.node == node { connection.clockOrigin = origin }
+        self.clockOrigin = self.connections.compactMap(\.clockOrigin).min()
+    }
 
     /// A connection to an owner of a token, preferably the one of that rank.
     func route(_ token: Token, rank: Int) -> FarConnection? {

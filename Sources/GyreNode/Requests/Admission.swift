@@ -85,6 +85,7 @@ extension Node {
             self.counters.unavailable += 1
             return self.answer(target, .failed((all.isEnough ? primaries : all).failure))
         }
+        if self.waitsForTime(request, target, deadline: deadline) { return }
         switch request {
         case .get(let get):
             self.beginGet(
@@ -316,6 +317,7 @@ extension Node {
         if let failure = self.refusal(ofWritesTo: write.name.bucket) {
             guard case .delete = write, write.seen == .blind else { return failure }
         }
+        if self.isTimeDisputed, self.setsExpiry(write) { return .clocksDisagree }
         if case .put = write {
             if request.valueBytes > self.options.valueBytesMax, case .put(let put) = write {
                 guard Collection.Kind(put.metadata) != nil, self.mayWrite(.journals) else {

@@ -94,6 +94,8 @@ extension Node {
     private var refusalToClear: Failure? {
         mutating get {
             if self.isNoMember { return .notMember }
+            // A flush skips keys that seem to have expired, and they would be back when the clock is set right.
+            if self.isTimeDisputed { return .clocksDisagree }
             guard self.mayWrite(.collection) else {
                 return .badRequest(
                     "a member runs an older program, which cannot clear buckets; upgrade all nodes first")

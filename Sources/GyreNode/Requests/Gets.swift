@@ -181,6 +181,7 @@ extension Node {
     ) -> ClientResponse {
         guard record.readableBytes > 0 else { return .notFound(context: VersionVector()) }
         guard let summary = try? Siblings.peek(record) else { return .failed(.corrupt) }
+        if summary.hasExpiry, self.isTimeDisputed, Self.dependsOnTime(record) { return .failed(.clocksDisagree) }
         if !wish.knowsJournals, !wish.headOnly, summary.hasJournal,
             let siblings = try? Siblings(encoded: record),
             siblings.versions.contains(where: { $0.collectionKind == .list }),

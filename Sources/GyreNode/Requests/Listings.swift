@@ -29,6 +29,7 @@ extension Node {
 
     private mutating func refusal(of request: ListRequest) -> Failure? {
         if self.isNoMember { return .notMember }
+        if self.isTimeDisputed { return .clocksDisagree }
         if self.lists.count >= ListOperation.countMax || self.inFlight >= self.options.inFlightMax {
             return .overloaded
         }

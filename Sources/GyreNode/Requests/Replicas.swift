@@ -135,6 +135,7 @@ extension Node {
             counters.append(StatusReport.Counter(name: figure.name, value: figure.value))
         }
         counters += self.transactionFigures + self.transferPace.counters
+        counters += self.timeCounters + self.healing.missedWrites.counters
         counters.sort { $0.name < $1.name }
         let members = self.membership.members.map { record in
             MemberView(record: self.shown(record), ownedSlots: UInt64(self.ring.share(of: record.node).owned))

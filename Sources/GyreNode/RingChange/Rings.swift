@@ -110,6 +110,7 @@ extension Node {
         let isNews = reads != self.ring
         self.ring = reads
         self.otherRing = other
+        self.clocks.cluster.setVoters(reads.members.map(\.node))
         self.ringChange.generation += 1
         self.ringChange.cleanCount = 0
         if isNews, self.otherRing != nil { self.visit(.readsMoved) }

@@ -14,7 +14,8 @@ extension Node {
     mutating func greetWithClocks(_ node: NodeID) {
         if !self.peers.unheard.contains(node) { self.peers.unheard.append(node) }
         let (wall, hybrid) = self.clocks.cluster.told(at: self.now)
-        self.send(node, .clocks(wall: wall, hybrid: hybrid))
+        let others = self.clocks.cluster.readings(onlyDisconnected: false, at: self.now)
+        self.send(node, .clocks(wall: wall, hybrid: hybrid, others: others))
     }
 
     /// A new peer has said something: its clocks, or, where it speaks an older version of the protocol, anything else.
@@ -25,8 +26,8 @@ extension Node {
     }
 
     /// A peer has said what its clocks show.
-    mutating func onClocks(of node: NodeID, wall: WallTime, hybrid: HybridTime) {
-        self.clocks.cluster.hear(of: node, wall: wall, hybrid: hybrid, at: self.now)
+    mutating func onClocks(of node: NodeID, wall: WallTime, hybrid: HybridTime, others: [ClockReading]) {
+        self.clocks.cluster.hear(of: node, wall: wall, hybrid: hybrid, others: others, at: self.now)
     }
 
     /// A record came from another node: what is written here from now on is dated later.
@@ -38,8 +39,9 @@ extension Node {
     mutating func tellClocks() {
         guard self.now.instant >= self.clocks.tellAt || self.clocks.cluster.wasSet else { return }
         let (wall, hybrid) = self.clocks.cluster.told(at: self.now)
+        let others = self.clocks.cluster.readings(onlyDisconnected: true, at: self.now)
         for node in self.peers.connected where node != self.me {
-            self.send(node, .clocks(wall: wall, hybrid: hybrid))
+            self.send(node, .clocks(wall: wall, hybrid: hybrid, others: others))
         }
         guard self.now.instant >= self.clocks.tellAt else { return }
         // The first round comes when peers have had the time to speak.

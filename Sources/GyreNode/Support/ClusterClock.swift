@@ -1,17 +1,35 @@
 package import GyreBase
 package import GyreCausality
+package import GyreMessages
 
 /// What time it is in the cluster, whatever the clock of one machine shows.
 ///
 /// Nodes tell each other what their wall clocks show. What lies in the middle is the time by which values expire; and by which versions
 /// are dated, on top of it by a hybrid clock, so that no date is earlier than one that this node has heard of. Of two clocks in the middle
 /// the later one dates, on all nodes alike. What was heard of a node stays known while that is down. A value inside the node.
+///
+/// The voters are the members of the ring. The time is confirmed only when a majority of their clocks vouches for it (`Agreement`).
 package struct ClusterClock: Sendable {
+    /// How far the cluster's time can be trusted.
+    package enum Agreement: Hashable, Sendable {
+        /// The median of all voters' clocks is known to within `tolerance`, whatever the unknown clocks show.
+        case confirmed
+        /// Too few clocks are known, but those of connected nodes agree.
+        case unconfirmed
+        /// The time is not confirmed, and the clocks of connected nodes are this far apart.
+        case disputed(milliseconds: Int64)
+    }
+
     /// What is known of one machine's wall clock.
     private struct Reading {
         let node: NodeID
         /// What it showed when this node's monotonic clock was at its start, in milliseconds: the same until somebody sets it.
         var origin: Int64
+        /// When the machine last reported its clock, to this node or to the peer that passed the reading on. It is counted in
+        /// milliseconds of this node's monotonic clock, and is negative for a report from before this node started.
+        var reportedAt: Int64 = 0
+        /// Whether the machine has reported its clock over a connection that is still open.
+        var isConnected = true
         /// Whether it differs from the others by so much that the operator was told.
         var isOff = false
     }
@@ -35,6 +53,13 @@ package struct ClusterClock: Sendable {
     /// This node's clock was set when it is off by this much at once; a clock that is only read seems to jump by a millisecond.
     private static let jumpLeast: Int64 = 20
 
+    /// Clocks that are at most this far apart agree, in milliseconds. It is twice the interval between reports, so that a node
+    /// which was paused does not mistake a report that waited in its socket for a wrong clock.
+    package static let tolerance: Int64 = 10_000
+
+    /// Whether a majority vouches for the time.
+    package private(set) var agreement = Agreement.unconfirmed
+    private var voters: [NodeID] = []
     /// This node's own reading comes first.
     private var readings: [Reading]
     /// What the cluster's clocks showed when this node's monotonic clock was at its start: the one that values live by, and the one that
@@ -53,12 +78,16 @@ package struct ClusterClock: Sendable {
         self.dating = origin
     }
 
-    private static func origin(of wall: WallTime, at now: Now) -> Int64 {
-        Int64(min(wall.milliseconds, HybridTime.millisecondsMax)) - now.instant.since(.start).wholeMilliseconds
+    private static func uptime(at now: Now) -> Int64 { now.instant.since(.start).wholeMilliseconds }
+
+    /// What a clock that shows `wall` now showed when this node's monotonic clock was at its start.
+    static func origin(of wall: WallTime, at now: Now) -> Int64 {
+        Int64(min(wall.milliseconds, HybridTime.millisecondsMax)) - Self.uptime(at: now)
     }
 
-    private static func wall(_ origin: Int64, at now: Now) -> WallTime {
-        WallTime(milliseconds: UInt64(max(0, origin + now.instant.since(.start).wholeMilliseconds)))
+    /// What the clock with that origin shows now.
+    static func wall(_ origin: Int64, at now: Now) -> WallTime {
+        WallTime(milliseconds: UInt64(max(0, origin + Self.uptime(at: now))))
     }
 
     /// Both clocks as the node goes by them: its own monotonic one, and the cluster's time in the place of its own wall clock.
@@ -106,19 +135,63 @@ package struct ClusterClock: Sendable {
         return (Self.wall(self.readings[0].origin, at: now), self.hybrid.last)
     }
 
-    /// A peer has said what its wall clock shows, and the latest date it knows.
-    package mutating func hear(of node: NodeID, wall: WallTime, hybrid: HybridTime, at now: Now) {
+    /// The readings of other voters, to be passed on to a peer. With `onlyDisconnected`, those that report to this node
+    /// are left out, since they normally report to the peer too.
+    package func readings(onlyDisconnected: Bool, at now: Now) -> [ClockReading] {
+        self.readings.dropFirst()
+            .filter { !(onlyDisconnected && $0.isConnected) && self.voters.contains($0.node) }
+            .map { reading in
+                ClockReading(
+                    node: reading.node, wall: Self.wall(reading.origin, at: now),
+                    ageMilliseconds: UInt64(clamping: Self.uptime(at: now) - reading.reportedAt))
+            }
+    }
+
+    /// A peer has said what its wall clock shows, the latest date it knows, and what it knows of `others`.
+    package mutating func hear(
+        of node: NodeID, wall: WallTime, hybrid: HybridTime, others: [ClockReading] = [], at now: Now
+    ) {
         let origin = Self.origin(of: wall, at: now)
         if let index = self.readings.firstIndex(where: { $0.node == node }) {
             guard index > 0 else { return }
             let known = self.readings[index].origin
             // What seems a little earlier was longer on its way. It counts for a millisecond, as clocks do not go quite alike.
             self.readings[index].origin = (1..<Self.differenceMax).contains(known - origin) ? known - 1 : origin
+            self.readings[index].reportedAt = Self.uptime(at: now)
+            self.readings[index].isConnected = true
         } else {
-            self.readings.append(Reading(node: node, origin: origin))
+            self.readings.append(Reading(node: node, origin: origin, reportedAt: Self.uptime(at: now)))
         }
+        for other in others where self.voters.contains(other.node) { self.adopt(other, at: now) }
         self.settle()
         self.observe(hybrid, at: now)
+    }
+
+    /// Takes over a reading that a peer has passed on, unless this node has one that is about as recent. Without that margin,
+    /// two nodes would pass one reading back and forth, and it would fall behind by the network latency each time.
+    private mutating func adopt(_ other: ClockReading, at now: Now) {
+        let origin = Self.origin(of: other.wall, at: now)
+        let reportedAt = Self.uptime(at: now) - Int64(min(other.ageMilliseconds, HybridTime.millisecondsMax))
+        guard let index = self.readings.firstIndex(where: { $0.node == other.node }) else {
+            self.readings.append(Reading(node: other.node, origin: origin, reportedAt: reportedAt, isConnected: false))
+            return
+        }
+        guard index > 0, reportedAt > self.readings[index].reportedAt + Self.tolerance else { return }
+        self.readings[index].origin = origin
+        self.readings[index].reportedAt = reportedAt
+    }
+
+    /// The connection to a peer was lost. Its reading still counts toward a majority.
+    package mutating func disconnect(_ node: NodeID) {
+        guard let index = self.readings.firstIndex(where: { $0.node == node }), index > 0 else { return }
+        self.readings[index].isConnected = false
+        self.settle()
+    }
+
+    /// Sets the nodes of which a majority has to confirm the time.
+    package mutating func setVoters(_ nodes: [NodeID]) {
+        self.voters = nodes
+        self.settle()
     }
 
     /// Forgets nodes that do not belong to the cluster any more.
@@ -134,6 +207,24 @@ package struct ClusterClock: Sendable {
         // Where nobody can say which of two is right, each goes by its own, as it would alone. Dates must not depend on whom one asks.
         self.shared = min(max(self.readings[0].origin, low), high)
         self.dating = high
+        if let median = self.boundsOfMedian, median.upperBound - median.lowerBound <= Self.tolerance {
+            self.shared = min(max(self.shared, median.lowerBound), median.upperBound)
+            self.agreement = .confirmed
+            return
+        }
+        let connected = self.readings.filter(\.isConnected).map(\.origin).sorted()
+        precondition(!connected.isEmpty, "a node is always connected to its own clock")
+        let spread = connected[connected.count - 1] - connected[0]
+        self.agreement = spread > Self.tolerance ? .disputed(milliseconds: spread) : .unconfirmed
+    }
+
+    /// A majority of the voters' clocks shows at least the lower bound, and a majority at most the upper bound.
+    /// Nil while fewer than a majority are known.
+    private var boundsOfMedian: ClosedRange<Int64>? {
+        let sorted = self.readings.filter { self.voters.contains($0.node) }.map(\.origin).sorted()
+        let majority = self.voters.count / 2 + 1
+        guard sorted.count >= majority else { return nil }
+        return sorted[sorted.count - majority]...sorted[majority - 1]
     }
 
     // MARK: - Operators

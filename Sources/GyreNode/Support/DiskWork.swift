@@ -43,7 +43,7 @@ enum DiskWork {
 /// Hints.
 enum HintWork {
     /// Keeping one about a write that an owner missed and this node coordinated.
-    case own(target: NodeID)
+    case own(target: NodeID, ObjectName)
     /// Keeping one for another coordinator.
     case kept(from: NodeID, tag: UInt64, target: NodeID, bytes: Int)
     /// Reading one for another coordinator.

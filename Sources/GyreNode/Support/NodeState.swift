@@ -23,10 +23,15 @@ struct Clocks {
     var tellAt = Instant.start
     var watch: ClockWatch
     var lastTick = Instant.start
+    /// Until then, requests that depend on the time wait for the clocks of peers.
+    let learnsUntil: Instant
+    /// Whether the operator was last told that the clocks disagree.
+    var isDisputeReported = false
 
     init(of node: NodeID, at now: Now, expiryDelay: TimeSpan) {
         self.cluster = ClusterClock(of: node, at: now)
         self.watch = ClockWatch(at: now, delay: expiryDelay)
+        self.learnsUntil = now.instant.advanced(by: Node.clockLearningPeriod)
     }
 }
 

@@ -26,6 +26,7 @@ extension Node {
     mutating func onPeerDown(_ node: NodeID, random: inout SeededRandom) {
         self.peers.connected.removeAll { $0 == node }
         self.peers.unheard.removeAll { $0 == node }
+        self.clocks.cluster.disconnect(node)
         self.ringChange.witnesses[node] = nil
         self.ringChange.versions[node] = nil
         self.withMembership { membership, now, out in

@@ -132,16 +132,17 @@ enum Hashes {
         in transaction: inout Transaction
     ) throws -> Reply {
         let now = transaction.key.now
+        let isPast = transaction.key.isPast(expiry)
         let replies = try transaction.key.change(.hash, byName: true) { hash in
             fields.map { field -> Reply in
                 guard hash.value(of: field, at: now) != nil else { return .integer(-2) }
                 guard condition?.allows(expiry, insteadOf: hash.end(of: field)) ?? true else { return .integer(0) }
-                if expiry > now { hash.expire(field, at: expiry, now: now) } else { hash.remove(field, at: now) }
-                return .integer(expiry > now ? 1 : 2)
+                if isPast { hash.remove(field, at: now) } else { hash.expire(field, at: expiry, now: now) }
+                return .integer(isPast ? 2 : 1)
             }
         }
         if replies.contains(.integer(1)) { transaction.fieldExpiries.append((transaction.key.name, expiry)) }
-        transaction.notify(.hash, expiry > now ? "hexpire" : "hdel", isRemoval: true)
+        transaction.notify(.hash, isPast ? "hdel" : "hexpire", isRemoval: true)
         return .array(replies)
     }
 

@@ -174,7 +174,7 @@ enum Strings {
 extension Transaction {
     /// What `SET` does. An expiry in the past deletes the key.
     fileprivate mutating func store(_ value: ByteBuffer, expiry: UInt64? = nil, key: Int = 0) throws {
-        if let expiry, expiry <= self.time.milliseconds { return self.delete(key: key) }
+        if let expiry, self[key].isPast(expiry) { return self.delete(key: key) }
         try self[key].put(value, expiry: expiry)
         self.notify(.string, "set", key: key)
         if expiry != nil { self.notify(.generic, "expire", key: key) }

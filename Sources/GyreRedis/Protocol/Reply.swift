@@ -236,6 +236,8 @@ extension Reply {
         switch failure {
         // The code that clients know for a store without room.
         case .diskFull: "OOM the disk is full: make room or add a node; deletes still work"
+        case .clocksDisagree:
+            "UNAVAILABLE the command depends on the time, and the clocks of the nodes disagree; nothing was changed, see gyre status"
         case .unavailable(let needed, let got): "UNAVAILABLE needed \(needed) got \(got)"
         case .unknown(let needed, let got): "UNKNOWN needed \(needed) got \(got); the write may yet take effect"
         case .overloaded: "OVERLOADED a limit of the node was reached; try again later"

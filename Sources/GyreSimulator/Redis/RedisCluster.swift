@@ -191,6 +191,11 @@ package final class RedisCluster {
         for node in self.world.nodes { node.wallOffset += span.wholeMilliseconds }
     }
 
+    /// Lets the wall clock of one node jump.
+    package func moveClock(of node: Int, by span: TimeSpan) {
+        self.world.nodes[node].wallOffset += span.wholeMilliseconds
+    }
+
     /// Starts it again.
     package func start(_ node: Int) throws {
         try self.world.start(node)

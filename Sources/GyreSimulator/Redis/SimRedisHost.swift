@@ -61,6 +61,8 @@ final class SimRedisHost: RedisHost {
     var instant: Instant { self.clocks.instant }
     var lastFlush: Instant? { self.machine.life?.node.lastFlush }
     var clusterTime: WallTime { self.machine.life?.node.clusterTime(at: self.clocks) ?? self.clocks.wall }
+    var removalTime: WallTime { self.machine.life?.node.removalTime(at: self.clocks) ?? WallTime(milliseconds: 0) }
+    var isTimeDisputed: Bool { self.machine.life?.node.isTimeDisputed ?? false }
 
     var isTurnOver: Bool { self.turnOdds > 0 && self.turns.below(self.turnOdds) == 0 }
     func goOnLater(_ body: @escaping () -> Void) { self.later(.milliseconds(1), body) }

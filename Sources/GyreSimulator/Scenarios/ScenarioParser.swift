@@ -102,10 +102,11 @@ private struct ScenarioHead {
         case ("exchange", nil): self.plan.exchangeInterval = try ScenarioWords.span(text, line)
         case ("collect", nil): self.plan.collect(every: try ScenarioWords.span(text, line))
         case ("sloppy", nil) where text == "on" || text == "off": self.plan.isSloppy = text == "on"
+        case ("catch-up", nil) where text == "on" || text == "off": self.plan.comparesMissedWrites = text == "on"
         default:
             throw ScenarioError(
                 line,
-                "'\(name)=\(text)' is none of n=, r=, w= (1 to 7), seed=, bucket=redis, hint-bytes=, exchange=10s, collect=1s, sloppy=off"
+                "'\(name)=\(text)' is none of n=, r=, w= (1 to 7), seed=, bucket=redis, hint-bytes=, exchange=10s, collect=1s, sloppy=off, catch-up=off"
             )
         }
     }

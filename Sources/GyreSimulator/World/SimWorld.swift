@@ -303,6 +303,7 @@ final class SimWorld {
             options.isSloppy = self.plan.isSloppy
             options.exchange.interval = self.plan.exchangeInterval
             (options.regions, options.exchange.hasRounds) = (self.plan.regions, self.plan.comparesInRounds)
+            options.exchange.comparesMissedWrites = self.plan.comparesMissedWrites
             options.wholeBytesMax = 128
             options.exchange.batchMax = 4
             options.trees.scanCountMax = 4
@@ -457,7 +458,7 @@ final class SimWorld {
         case .expired(let names): self.nodes[index].life?.redis?.service.onExpired(names)
         case .published(let channel, let text):
             self.nodes[index].life?.redis?.service.publishInRegion(text, on: channel)
-        case .region, .member, .normal, .left, .drained, .slow, .diskFull, .accessMode, .user: break
+        case .region, .member, .normal, .left, .drained, .slow, .clocksDisagree, .diskFull, .accessMode, .user: break
         }
     }
 }

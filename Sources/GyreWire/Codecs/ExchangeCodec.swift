@@ -155,6 +155,7 @@ extension RepairMessage {
         static let start: UInt8 = 1
         static let counts: UInt8 = 2
         static let cancel: UInt8 = 3
+        static let missed: UInt8 = 4
     }
 
     /// Appends the kind, then what belongs to it.
@@ -171,6 +172,10 @@ extension RepairMessage {
         case .cancel(let id):
             buffer.writeInteger(Kind.cancel)
             buffer.writeInteger(id)
+        case .missed(let owner, let partition):
+            buffer.writeInteger(Kind.missed)
+            try buffer.writeNode(owner)
+            buffer.writeInteger(partition)
         }
     }
 
@@ -183,6 +188,9 @@ extension RepairMessage {
             let counts = try RepairCounts(decoding: &buffer)
             self = .counts(id: id, counts, isOver: try buffer.readFlag())
         case Kind.cancel: self = .cancel(id: try buffer.readFixed(as: UInt64.self))
+        case Kind.missed:
+            let owner = try buffer.readNode()
+            self = .missed(owner: owner, partition: try buffer.readFixed())
         default: throw .invalid(field: "repair message")
         }
     }

@@ -98,9 +98,10 @@ extension PeerMessage {
             id.encode(into: &buffer)
             message.encode(into: &buffer)
         case .tombstones(let message): try message.encode(into: &buffer)
-        case .clocks(let wall, let hybrid):
+        case .clocks(let wall, let hybrid, let others):
             buffer.writeInteger(wall.milliseconds)
             buffer.writeInteger(hybrid.rawValue)
+            try ClockReading.encode(others, into: &buffer)
         case .traced(let trace, let message): try Self.encode(message, trace, into: &buffer)
         }
     }
@@ -146,7 +147,8 @@ extension PeerMessage {
         case .tombstones: self = .tombstones(try TombstoneMessage(decoding: &buffer))
         case .clocks:
             let wall = WallTime(milliseconds: try buffer.readFixed())
-            self = .clocks(wall: wall, hybrid: HybridTime(rawValue: try buffer.readFixed()))
+            let hybrid = HybridTime(rawValue: try buffer.readFixed())
+            self = .clocks(wall: wall, hybrid: hybrid, others: try ClockReading.list(decoding: &buffer))
         case .traced:
             let trace = try TraceContext(decoding: &buffer)
             guard let inner = FrameKind(rawValue: try buffer.readFixed()), inner.mayBeTraced else {

@@ -15,6 +15,9 @@ extension PeerMessage {
             return .fetch(tag: tag, name: name, whole: false)
         case .lock where version < WireLimits.lockVersion, .clocks where version < WireLimits.lockVersion:
             return nil
+        case .clocks(let wall, let hybrid, _) where version < FormatVersion.safeguards.rawValue:
+            return .clocks(wall: wall, hybrid: hybrid)
+        case .repair(.missed) where version < FormatVersion.safeguards.rawValue: return nil
         case .forward(let tag, let milliseconds, .admin(.relay(_, let request)))
         where version < FormatVersion.inquiries.rawValue:
             if case .inquire = request { return nil }

@@ -1,0 +1,25 @@
+package import GyreBase
+
+/// What one node knows of another node's wall clock. A node that has just started learns from these what the clocks of
+/// unreachable members show. Pure value.
+package struct ClockReading: Hashable, Sendable {
+    /// The node that has the clock.
+    package let node: NodeID
+    /// What the clock shows now, if it has not been set since it was last read.
+    package let wall: WallTime
+    /// How long ago that node last reported its clock.
+    package let ageMilliseconds: UInt64
+
+    /// Creates a reading.
+    package init(node: NodeID, wall: WallTime, ageMilliseconds: UInt64) {
+        self.node = node
+        self.wall = wall
+        self.ageMilliseconds = ageMilliseconds
+    }
+}
+
+extension Failure {
+    /// The result of the request depends on the time, and the node cannot tell which of the clocks that it reaches is right.
+    /// Nothing was changed. Older programs report it as too few replicas, which is also a temporary failure.
+    package static let clocksDisagree = Failure.unavailable(needed: .max, got: .max)
+}

@@ -1,0 +1,83 @@
+package import GyreBase
+import GyreCausality
+import GyreMessages
+import NIOCore
+
+/// What a node may do with the cluster's time, depending on how many clocks vouch for it (docs/internals/causality.md).
+///
+/// An expired value is hidden from reads, and the next write replaces it. So a wrong clock destroys data as soon as it judges a TTL.
+extension Node {
+    /// How long after its start a node holds back requests that depend on the time while it waits for the clocks of its peers.
+    static let clockLearningPeriod = TimeSpan.seconds(1)
+
+    /// What the cluster's clocks show when this node's own ones show `now`.
+    package mutating func clusterTime(at now: Now) -> WallTime { self.clocks.cluster.corrected(now).wall }
+
+    /// The time by which expired data may be removed from disk, when this node's own clocks show `now`.
+    package mutating func removalTime(at now: Now) -> WallTime {
+        self.removalTime(inCluster: self.clocks.cluster.corrected(now))
+    }
+
+    /// The earliest time of this cluster and all linked regions. It is zero, which removes nothing, while any of them is unknown.
+    func removalTime(inCluster now: Now) -> WallTime {
+        guard self.clocks.cluster.agreement == .confirmed else { return WallTime(milliseconds: 0) }
+        var earliest = now.wall
+        for region in self.regions.far {
+            guard let origin = region.clockOrigin else { return WallTime(milliseconds: 0) }
+            earliest = min(earliest, ClusterClock.wall(origin, at: now))
+        }
+        return earliest
+    }
+
+    /// Whether requests that depend on the time are refused.
+    package var isTimeDisputed: Bool {
+        if case .disputed = self.clocks.cluster.agreement { true } else { false }
+    }
+
+    /// Whether the node has only just started, and its peers have yet to confirm the time.
+    func isLearningTime(at instant: Instant) -> Bool {
+        instant < self.clocks.learnsUntil && self.clocks.cluster.agreement == .unconfirmed
+    }
+
+    /// Holds a request back until the time is learned, and returns whether it did. Only requests with a small quorum get here,
+    /// since a peer does not count toward a quorum before it has reported its clock.
+    mutating func waitsForTime(_ request: ClientRequest, _ target: ReplyTarget, deadline: Instant) -> Bool {
+        guard self.isLearningTime(at: self.now.instant), self.early.count < EarlyRequest.countMax else { return false }
+        if case .write(let write) = request, !self.setsExpiry(write) { return false }
+        self.early.append(
+            EarlyRequest(target: target, request: request, trace: self.traces.incoming, deadline: deadline))
+        return true
+    }
+
+    /// Whether the value that a write stores expires, by its own TTL or by that of its bucket.
+    mutating func setsExpiry(_ write: WriteRequest) -> Bool {
+        guard case .put(let put) = write, !put.metadata.isEnding else { return false }
+        let standard = self.buckets.table.properties(of: put.name.bucket)?.timeToLiveMilliseconds
+        return (put.timeToLiveMilliseconds ?? standard ?? PutRequest.forever) != PutRequest.forever
+    }
+
+    /// Whether the time decides what a record shows. End marks and retired versions are over by any clock.
+    static func dependsOnTime(_ record: ByteBuffer) -> Bool {
+        // A record that cannot be decoded is reported as corrupt by the caller.
+        guard let siblings = try? Siblings(encoded: record) else { return false }
+        return siblings.versions.contains { $0.expiry != nil && !$0.isEnded }
+    }
+
+    /// Tells the operator when the node begins or ceases to refuse requests because of the clocks.
+    mutating func reportTimeDispute() {
+        guard self.isTimeDisputed != self.clocks.isDisputeReported else { return }
+        self.clocks.isDisputeReported.toggle()
+        self.event(.clocksDisagree(self.clocks.isDisputeReported))
+    }
+
+    /// What `gyre status` is told about the agreement of the clocks.
+    var timeCounters: [StatusReport.Counter] {
+        var dispute: UInt64 = 0
+        if case .disputed(let milliseconds) = self.clocks.cluster.agreement { dispute = UInt64(milliseconds) }
+        let isConfirmed = self.clocks.cluster.agreement == .confirmed
+        return [
+            StatusReport.Counter(name: StatusReport.clockUnconfirmed, value: isConfirmed ? 0 : 1),
+            StatusReport.Counter(name: StatusReport.clockDispute, value: dispute),
+        ]
+    }
+}

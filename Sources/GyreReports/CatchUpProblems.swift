@@ -1,0 +1,20 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+
+extension StatusSummary {
+    /// How many comparisons the nodes that answered still have to make with `node` because it missed writes.
+    static func catchUpComparisons(of node: NodeID, in reports: [StatusReport]) -> UInt64 {
+        let name = StatusReport.missedPartitions + node.description
+        return reports.flatMap(\.counters).filter { $0.name == name }.reduce(0) { $0 &+ $1.value }
+    }
+
+    /// Nodes that are up, but lack writes that no hint covers. A node that is down is reported as down.
+    static func nodesCatchingUp(_ rows: [Row]) -> [String] {
+        rows.filter { $0.isUp && $0.catchUpComparisons > 0 }.map { row in
+            let count = row.catchUpComparisons
+            return "\(row.record.name) is catching up on writes that it missed "
+                + "(\(count) \(count == 1 ? "comparison" : "comparisons") left): wait before you stop another node"
+        }
+    }
+}
