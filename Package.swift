@@ -102,6 +102,7 @@ let package = Package(
                 + [.unsafeFlags(["-Xlinker", "--wrap=luaS_newlstr", "-Xlinker", "--wrap=luaH_set"])]
         ),
         .systemLibrary(name: "CYAML", providers: [.apt(["libyaml-dev"])]),
+        .systemLibrary(name: "CZlib", providers: [.apt(["zlib1g-dev"])]),
         // Archives and not the shared libraries, as libyaml below: a bare Debian runs the program as it is.
         .target(
             name: "CLevelLog", publicHeadersPath: "include",
@@ -196,16 +197,20 @@ let package = Package(
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreServer", "GyreClient",
                 "GyreReports", "GyreMetrics", "GyreTracing", "GyreHTTP", "GyreSimulator", "GyreBackup", "GyreSecurity",
                 "GyreTLS", "GyreInquiries", "GyreData", "GyreRedis",
-                "CArguments", "CYAML", "GyreFiles", "GyreTables", arguments, configuration, histogram, lifecycle,
+                "CArguments", "CYAML", "CZlib", "GyreFiles", "GyreTables", arguments, configuration, histogram,
+                lifecycle,
                 logging,
                 coreMetrics, nioCore,
                 nioPosix,
             ],
             swiftSettings: settings,
-            // The archive and not the shared library, which few machines have. libyaml reads the settings instead of
+            // The archives and not the shared libraries, which a machine may lack. libyaml reads the settings instead of
             // Yams, which imports all of Foundation: the stripped binary would more than double. Release builds also
             // pass `--static-swift-stdlib`, so that one file runs without Swift's libraries, and faster than with them.
-            linkerSettings: [.linkedLibrary(":libyaml.a"), .unsafeFlags(["-Xlinker", "-zrelro", "-Xlinker", "-znow"])]
+            linkerSettings: [
+                .linkedLibrary(":libyaml.a"), .linkedLibrary(":libz.a"),
+                .unsafeFlags(["-Xlinker", "-zrelro", "-Xlinker", "-znow"]),
+            ]
         ),
 
         // A target and not a nested package: `package` access ends at a package's border, and what is measured is not public.

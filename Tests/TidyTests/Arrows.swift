@@ -56,7 +56,7 @@ enum Arrows {
         ),
         "gyre": words(
             "GyreBase GyreCausality GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics GyreHTTP"
-                + " GyreTracing GyreSimulator GyreTables GyreBackup GyreSecurity GyreTLS GyreInquiries GyreData GyreRedis CArguments CYAML GyreFiles ArgumentParser Configuration Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
+                + " GyreTracing GyreSimulator GyreTables GyreBackup GyreSecurity GyreTLS GyreInquiries GyreData GyreRedis CArguments CYAML CZlib GyreFiles ArgumentParser Configuration Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
         ).union(platform),
     ]
 

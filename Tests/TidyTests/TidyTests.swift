@@ -25,7 +25,7 @@ import Testing
     @Test func theLibrariesInCHaveOneRoomEach() {
         for (library, room) in [
             ("CXXHash", "GyreBase"), ("CLevelDB", "GyreLevelDB"), ("CYAML", "gyre"), ("CArguments", "gyre"),
-            ("CAllocator", "GyreServer"),
+            ("CAllocator", "GyreServer"), ("CZlib", "gyre"),
         ] {
             #expect(Arrows.allowed.filter { $0.value.contains(library) }.map(\.key) == [room])
         }
