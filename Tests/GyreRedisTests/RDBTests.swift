@@ -104,7 +104,7 @@ struct RDBTests {
     ])
     func aReplicationStreamNamesTheKeysThatMayHaveChanged(commands: String, keys: String) throws {
         let bytes = ByteBuffer(string: commands.replacing(" | ", with: "\r\n") + "\r\n*1")
-        var changes = ChangedKeys(offset: 100)
+        var changes = ChangedKeys(offset: 100, database: 0)
         try changes.append(bytes)
         let round = changes.take()
         let named = round.keys?.map { "\($0.database)\(String(buffer: $0.key))" } ?? ["all"]

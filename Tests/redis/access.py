@@ -402,8 +402,21 @@ def files_need_grants_on_their_bucket(node):
     assert [node.gyre("import", *words, user=user)[0] for user in ("saver", "loader")] == [64, 0]
 
 
+def an_import_names_the_keys_that_it_may_not_use_and_copies_the_rest(node):
+    ops, path = node.login("ops"), f"{node.home}/rules.rdb"
+    keys = [*(f"mine:{n}" for n in range(20)), "hidden", "readable"]
+    node.user("mover", "~mine:* %R~readable +@all")
+    assert ops.pipeline([["SELECT", 9], *(["SET", key, 1] for key in keys)]) == ["OK"] * 23
+    assert node.gyre("export", path, "--database=9", user="ops")[0] == 0
+    assert ops("FLUSHDB") == "OK"
+    code, text = node.gyre("import", path, user="mover")
+    assert code == 64 and all(f"failed: '{key}' in database 9 (denied" in text for key in keys[20:]), text
+    assert sorted(ops("KEYS", "*")) == sorted(keys[:20])
+
+
 TESTS = [
     files_need_grants_on_their_bucket,
+    an_import_names_the_keys_that_it_may_not_use_and_copies_the_rest,
     only_who_may_change_all_keys_changes_functions,
     a_monitor_may_see_everything,
     stored_scripts_are_everybodys,

@@ -43,8 +43,8 @@ def free_port():
 
 
 @contextlib.contextmanager
-def redis_server(program, *flags, loads=None, port=None):
-    """A client of a new server, with its `port`, `url` and `dump` file."""
+def redis_server(program, *flags, loads=None, port=None, logs="Ready to accept"):
+    """A client of a new server, with its `port`, `url`, `process` and `dump` file, as soon as its log has the text `logs`."""
     port = port or free_port()
     with tempfile.TemporaryDirectory() as home:
         dump, log = Path(home, "dump.rdb"), Path(home, "log")
@@ -54,10 +54,11 @@ def redis_server(program, *flags, loads=None, port=None):
         settings = f"--bind 127.0.0.1 --port {port} --dir {home} --logfile {log} --repl-diskless-sync-delay 0 --sanitize-dump-payload yes"
         with subprocess.Popen([program, *settings.split(), "--save", "", *map(str, flags)]) as process:
             try:
-                until(lambda: "Ready to accept" in log.read_text() or process.poll() is not None, "the server runs")
+                until(lambda: logs in log.read_text() or process.poll() is not None, "the server runs")
                 assert process.poll() is None, log.read_text()[-400:]
                 client = BinaryClient(port)
                 client.port, client.url, client.dump = port, f"redis://127.0.0.1:{port}", dump
+                client.process = process
                 yield client
             finally:
                 process.kill()

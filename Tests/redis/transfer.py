@@ -45,21 +45,35 @@ def emptied(nodes):
 
 
 @contextlib.contextmanager
-def following(nodes, *words, code=0):
-    """An import that follows, and what it has said; at the end it gets Ctrl-C."""
+def running(nodes, *words, code=0):
+    """A command in the background, with what it has `said`; at the end it must exit with this code."""
     with (
         tempfile.NamedTemporaryFile() as log,
-        subprocess.Popen(line(nodes, "import", "--follow", *words), stdout=log, stderr=log) as process,
+        subprocess.Popen(line(nodes, *words), stdout=log, stderr=log) as process,
     ):
         process.said = Path(log.name).read_text
         try:
-            until(lambda: "following" in process.said() or process.poll() is not None, "it follows")
-            assert process.poll() is None, process.said()
             yield process
-            process.send_signal(signal.SIGINT)
-            assert process.wait(120) == code, process.said()[-450:]
+            assert process.wait(120) == code, (process.returncode, process.said()[-450:])
         finally:
             process.kill()
+
+
+@contextlib.contextmanager
+def following(nodes, *words, code=0):
+    """An import that follows; at the end it gets Ctrl-C."""
+    with running(nodes, "import", "--follow", *words, code=code) as process:
+        until(lambda: "following" in process.said() or process.poll() is not None, "it follows")
+        assert process.poll() is None, process.said()
+        yield process
+        process.send_signal(signal.SIGINT)
+
+
+def says(process, text):
+    """Waits until the process prints this text from now on."""
+    start = len(process.said())
+    until(lambda: text in process.said()[start:] or process.poll() is not None, f"it says '{text}'")
+    assert text in process.said()[start:], process.said()[-450:]
 
 
 def a_file_goes_in_and_comes_out(nodes):

@@ -16,12 +16,17 @@ package struct ChangedKeys {
     private static let keptBytesMax = 128 << 20
 
     private var parser: CommandParser
-    private var database = 0
+    private let scope: SourceScope
+    /// The database that the stream's commands apply to; nil while that is not known.
+    private var database: Int?
     private var round: Round
     private var noted = (keys: Set<SourceKey>(), bytes: 0)
 
-    /// For a stream that begins behind that offset.
-    package init(offset: Int64, hasGap: Bool = false) {
+    /// For a stream that begins after that offset, in that database. A primary starts with `SELECT`, but a replica passes its primary's
+    /// stream on as it is, so only the snapshot names the database.
+    package init(offset: Int64, database: Int?, scope: SourceScope = SourceScope(), hasGap: Bool = false) {
+        self.database = database
+        self.scope = scope
         var limits = ParserLimits()
         (limits.argumentsMax, limits.bulkBytesMax, limits.commandBytesMax) = (16 << 20, 512 << 20, 1 << 30)
         (self.parser, self.round) = (CommandParser(limits: limits), Round(keys: hasGap ? nil : [], offset: offset))
@@ -42,6 +47,9 @@ package struct ChangedKeys {
         self.round.offset = self.received &- Int64(self.parser.bytesHeld)
     }
 
+    /// The offset of the last complete command.
+    package var offset: Int64 { self.round.offset }
+
     /// Hands over what has come, and begins anew.
     package mutating func take() -> Round {
         defer { (self.round.keys, self.noted) = ([], ([], 0)) }
@@ -49,26 +57,40 @@ package struct ChangedKeys {
     }
 
     private mutating func note(_ arguments: Arguments) {
-        func database(_ index: Int) -> Int? { index < arguments.count ? try? Int(arguments.integer(index)) : nil }
         let name = Keyword(arguments[0])
         switch name {
         case "PING", "MULTI", "EXEC", "REPLCONF", "PUBLISH", "SPUBLISH", "SCRIPT", "FUNCTION": break
-        case "SELECT": self.database = database(1) ?? self.database
+        case "SELECT": self.database = arguments.count > 1 ? try? Int(arguments.integer(1)) : nil
         // Before Redis 7 a script may be sent in place of its writes.
         case "FLUSHDB", "FLUSHALL", "SWAPDB", "SFLUSH", "TRIMSLOTS", "EVAL", "EVALSHA": self.round.keys = nil
-        case "MOVE", "COPY":
-            for database in [self.database] + (2...5).compactMap(database) where database >= 0 {
-                for key in arguments.from(1).prefix(2) { self.note(key, in: database) }
-            }
-        default:
-            // Any argument of a command that is not known here may be a key. One that is none costs a look.
-            let keys = CommandTable.find(name)?.keys(in: arguments) ?? []
-            for key in keys.isEmpty ? arguments.from(1) : keys { self.note(key, in: self.database) }
+        default: self.note(keysOf: name, arguments)
         }
     }
 
+    private mutating func note(keysOf name: Keyword, _ arguments: Arguments) {
+        guard let selected = self.database else {
+            self.round.keys = nil
+            return
+        }
+        if name == "MOVE" || name == "COPY" {
+            // An argument that is not a number does not name a database.
+            let named = (2...5).filter { $0 < arguments.count }.compactMap { try? Int(arguments.integer($0)) }
+            for database in [selected] + named where database >= 0 {
+                for key in arguments.from(1).prefix(2) { self.note(key, in: database) }
+            }
+            return
+        }
+        var keys = CommandTable.find(name)?.keys(in: arguments) ?? []
+        if keys.isEmpty {
+            // Any argument of a command that is not known here may be a key. One that is not only costs a lookup.
+            let words = Array(arguments.from(1))
+            keys = words.prefix(1) + words.dropFirst().filter { $0.readableBytes <= ObjectName.keyBytesMax }
+        }
+        for key in keys { self.note(key, in: selected) }
+    }
+
     private mutating func note(_ key: ByteBuffer, in database: Int) {
-        guard self.round.keys != nil, key.readableBytes <= ObjectName.keyBytesMax,
+        guard self.round.keys != nil, self.scope.contains(database: database),
             !self.noted.keys.contains(SourceKey(database, key))
         else { return }
         // A slice would keep all that was received with it.

@@ -13,9 +13,16 @@ package struct SourceKey: Hashable, Sendable {
 
 /// A key with what a file or a server has under it. Pure value.
 package struct SourceEntry: Sendable {
+    /// Why a key's value is not at hand.
+    package enum Problem: Error, Sendable {
+        case unsupported(Unsupported)
+        /// The server did not hand it over intact, for this reason.
+        case unreadable(String)
+    }
+
     package let key: SourceKey
     /// Nil where the key does not exist.
-    package let value: Result<RedisValue?, Unsupported>
+    package let value: Result<RedisValue?, Problem>
     /// In milliseconds since 1970.
     package let expiry: UInt64?
 
@@ -28,7 +35,14 @@ package struct SourceEntry: Sendable {
             if key.database >= Database.count { result = .failure(.database) }
             if !(1...ObjectName.keyBytesMax).contains(key.key.readableBytes) { result = .failure(.key) }
         }
-        self.value = result
+        self.value = result.mapError(Problem.unsupported)
+    }
+
+    /// A key that could not be read.
+    package init(_ key: SourceKey, unreadable reason: String) {
+        self.key = key
+        self.value = .failure(.unreadable(reason))
+        self.expiry = nil
     }
 }
 
@@ -43,7 +57,13 @@ package struct RDBFileReader {
 
     /// Keys and libraries that are longer are not even read for their names.
     private static let textBytesMax = 16 << 20
+    /// Longer properties are of no interest.
+    private static let propertyBytesMax = 256
+    /// A server that streams a snapshot ends it with this many hexadecimal digits, and `redis-cli --rdb -` passes them on.
+    private static let endMarkBytes = 40
 
+    /// What has been learned so far; complete at the end of the file.
+    package private(set) var origin = RDBOrigin()
     private var decoder: RDBDecoder
     private var version: Int { self.decoder.version }
     private var database = 0
@@ -73,14 +93,18 @@ package struct RDBFileReader {
             let byte = try self.decoder.input.byte()
             switch RDBOpcode(rawValue: byte) {
             case .end: try self.finish()
-            case .database: self.database = Int(clamping: try self.decoder.input.number())
+            case .database:
+                self.database = Int(clamping: try self.decoder.input.number())
+                self.origin.note(database: self.database)
             case .expiry: expiry = try self.decoder.input.time()
             case .expirySeconds: expiry = UInt64(try self.decoder.input.fixed(UInt32.self)) * 1_000
             case .idleTime: try self.decoder.input.skip(numbers: 1)
             case .tableSizes: try self.decoder.input.skip(numbers: 2)
-            case .slotSizes: try self.decoder.input.skip(numbers: 3)
+            case .slotSizes:
+                try self.decoder.input.skip(numbers: 3)
+                self.origin.noteSlot()
             case .frequency: try self.decoder.input.skip(1)
-            case .property: for _ in 0..<2 { try self.decoder.input.skipString() }
+            case .property: try self.property()
             case .moduleData: _ = try self.decoder.skipModule()
             case .library: return .library(try self.text())
             case .keyMetadata where self.version >= RDBVersion.valkey:
@@ -95,15 +119,31 @@ package struct RDBFileReader {
                 guard let type = self.decoder.type(byte) else {
                     throw RDBError("type \(byte) of RDB version \(self.version) is unknown: damaged, or too new")
                 }
-                let entry = try SourceEntry(SourceKey(self.database, try self.text()), expiry: expiry) {
-                    let value = try self.decoder.value(type)
-                    guard !hasMetadata else { throw Unsupported.type("metadata of modules") }
-                    return value
-                }
-                return .entry(entry)
+                return .entry(try self.entry(type, expiry: expiry, hasMetadata: hasMetadata))
             }
         }
         return nil
+    }
+
+    private mutating func entry(_ type: RDBType, expiry: UInt64?, hasMetadata: Bool) throws -> SourceEntry {
+        let key = try self.text()
+        do {
+            return try SourceEntry(SourceKey(self.database, key), expiry: expiry) {
+                let value = try self.decoder.value(type)
+                guard !hasMetadata else { throw Unsupported.type("metadata of modules") }
+                return value
+            }
+        } catch let error as RDBError {
+            let name = String(decoding: key.readableBytesView.prefix(200), as: UTF8.self)
+            throw RDBError("\(error), in the key \(name.debugDescription) of database \(self.database)")
+        }
+    }
+
+    private mutating func property() throws {
+        let name = try self.decoder.input.string(bytesMax: Self.propertyBytesMax) ?? ByteBuffer()
+        let value = try self.decoder.input.string(bytesMax: Self.propertyBytesMax) ?? ByteBuffer()
+        self.origin.note(property: String(buffer: name), value: String(buffer: value))
+        if self.origin.isAppendOnlyBase { throw RDBError.appendOnly }
     }
 
     private mutating func text() throws -> ByteBuffer {
@@ -114,7 +154,17 @@ package struct RDBFileReader {
         let sum = self.decoder.input.checksum.value
         // With `rdbchecksum no` it is zero, and before version 5 there is none.
         if self.version >= 5, ![0, sum].contains(try self.decoder.input.fixed(UInt64.self)) { throw RDBError.checksum }
-        guard try !self.decoder.input.has(1) else { throw RDBError("bytes follow the end, as in an append-only file") }
+        if try self.decoder.input.has(1), try !self.readEndMark() {
+            throw RDBError("bytes follow the end, as in an append-only file")
+        }
         self.isOver = true
+    }
+
+    /// Whether the rest of the file is an end mark and nothing else.
+    private mutating func readEndMark() throws -> Bool {
+        guard try self.decoder.input.has(Self.endMarkBytes) else { return false }
+        let mark = try self.decoder.input.bytes(Self.endMarkBytes)
+        guard mark.readableBytesView.allSatisfy({ "0123456789abcdef".utf8.contains($0) }) else { return false }
+        return try !self.decoder.input.has(1)
     }
 }

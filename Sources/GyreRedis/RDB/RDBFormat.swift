@@ -45,6 +45,10 @@ package struct RDBError: Error, Equatable, Sendable, CustomStringConvertible {
 
     static let truncated = RDBError("the data is cut off")
     static let checksum = RDBError("the checksum is wrong")
+    /// The file is only the first part of an append-only file.
+    package static let appendOnly = RDBError(
+        "it is the base of an append-only file and lacks all later writes; import from the running server, or from a file made with 'redis-cli --rdb'"
+    )
     static func damaged(_ part: String) -> RDBError { RDBError("\(part) is damaged") }
 }
 

@@ -34,12 +34,14 @@ final class WorkMeter: BackupMeter {
         }
     }
 
-    /// Shows the line for so many seconds since the start, unless the last one is too young.
-    func show(_ line: (Double) -> String) {
+    /// Shows the line for so many seconds since the start, unless the last one is too young and this one is not urgent.
+    func show(isUrgent: Bool = false, _ line: (Double) -> String) {
         guard !self.isQuiet else { return }
         self.state.withLock { state in
             let now = ContinuousClock.now
-            guard now - state.lastLine >= (self.isTerminal ? .milliseconds(100) : .seconds(1)) else { return }
+            guard isUrgent || now - state.lastLine >= (self.isTerminal ? .milliseconds(100) : .seconds(1)) else {
+                return
+            }
             state.lastLine = now
             let text = line((now - state.start) / .seconds(1))
             if self.isTerminal {

@@ -59,13 +59,9 @@ struct TableImport {
     )
         async throws -> [String]
     {
-        var (offset, batch, bytes) = (0, [[TableRow]](), 0)
+        var (batch, bytes) = ([[TableRow]](), 0)
         do {
-            var reader = try TableReader(style) {
-                let piece = try file.piece(at: offset)
-                offset += piece.readableBytes
-                return piece
-            }
+            var reader = try TableReader(style, more: try file.contents())
             while let rows = try reader.next() {
                 guard rows.count == 1 || self.bucket.conflicts == .siblings else {
                     throw TableError(

@@ -6,7 +6,7 @@ import NIOCore
 struct ImportTally {
     /// Under their names in JSON. In a pass that only compares, the first two say what a writing one would do.
     enum Outcome: String, CaseIterable {
-        case written, deleted, equal, expired, different, conflict, unsupported
+        case written, deleted, equal, expired, different, conflict, unsupported, failed
         case changedHere = "changed_in_gyre"
         case onlyHere = "only_in_gyre"
 
@@ -20,10 +20,10 @@ struct ImportTally {
         }
     }
 
-    private typealias Example = (key: SourceKey, reason: Unsupported?)
+    private typealias Example = (key: SourceKey, reason: String?)
 
     /// Those that a person has to look at.
-    private static let listed: [Outcome] = [.different, .conflict, .unsupported, .changedHere, .onlyHere]
+    private static let listed: [Outcome] = [.different, .conflict, .unsupported, .failed, .changedHere, .onlyHere]
     /// How many keys of each outcome are named in JSON, and in text.
     private static let (examplesMax, linesMax) = (1_000, 20)
 
@@ -34,7 +34,7 @@ struct ImportTally {
 
     subscript(outcomes: Outcome...) -> Int { outcomes.reduce(0) { $0 + (self.all[$1]?.count ?? 0) } }
 
-    mutating func add(_ key: SourceKey, _ outcome: Outcome, reason: Unsupported? = nil) {
+    mutating func add(_ key: SourceKey, _ outcome: Outcome, reason: String? = nil) {
         self.total += 1
         self.all[outcome, default: (0, [])].count += 1
         guard outcome != .equal, self.all[outcome]?.count ?? 0 <= Self.examplesMax else { return }
@@ -73,7 +73,7 @@ struct ImportTally {
             (self.all[outcome]?.examples ?? []).map { key, reason in
                 JSONText.object([
                     ("database", self.hasDatabases ? .integer(Int64(key.database)) : .null), KeyText(key.key).field,
-                    ("outcome", .text(outcome.rawValue)), ("reason", reason.map { .text("\($0)") } ?? .null),
+                    ("outcome", .text(outcome.rawValue)), ("reason", reason.map { .text($0) } ?? .null),
                 ])
             }
         }

@@ -19,6 +19,34 @@ final class KeyCopier {
         let expiry: UInt64?
         var copied: Fingerprint?
         var outcome: ImportTally.Outcome?
+        /// Why the cluster could not read or write the key.
+        var failure: KeyFailure?
+    }
+
+    /// A write that a batch needs.
+    private struct Change {
+        let place: Int
+        /// Nil for a delete.
+        let wanted: Fingerprint?
+        let context: VersionVector
+    }
+
+    private struct KeyFailure {
+        let reason: String
+        let isDenied: Bool
+
+        /// Nil for an error that would stop other keys as well.
+        init?(_ error: any Error) {
+            switch error {
+            case let error as GyreError where error.concernsOneKey:
+                self.reason = "\(error.name): \(error.message)"
+                self.isDenied = error.isDenied
+            case let error as CommandFailure:
+                self.reason = error.message
+                self.isDenied = false
+            default: return nil
+            }
+        }
     }
 
     /// Batches that are under way while the next is read.
@@ -29,12 +57,20 @@ final class KeyCopier {
     var empty = Set<Int>()
     /// Those in which the source has had keys, or the one that was named.
     private(set) var databases = Set<Int>()
-    private let only: Int?
+    private(set) var outstanding = OutstandingKeys()
+    /// Whether the cluster has refused a key for lack of a permission.
+    private(set) var wasDenied = false
+    private let scope: SourceScope
+    private let skipsUnsupported: Bool
     private let cluster: RedisDatabases
     private var notes: [UInt128: Note] = [:]
     private var passes = 0
 
-    init(_ cluster: RedisDatabases, only database: Int?) { (self.cluster, self.only) = (cluster, database) }
+    init(_ cluster: RedisDatabases, scope: SourceScope, skipsUnsupported: Bool) {
+        self.cluster = cluster
+        self.scope = scope
+        self.skipsUnsupported = skipsUnsupported
+    }
 
     func use(_ database: Int) async throws {
         if self.databases.insert(database).inserted { try await self.cluster.checkBucket(of: database) }
@@ -58,6 +94,9 @@ final class KeyCopier {
                     return true
                 }
             }
+            // An outstanding key that the source has deleted is in neither listing.
+            let unseen = self.outstanding.keys.filter { self.notes[$0.digest]?.pass != self.passes }
+            try await (source as? SourceServer)?.read(unseen, take)
         }
     }
 
@@ -71,11 +110,7 @@ final class KeyCopier {
         var (tally, running) = (ImportTally(), [Task<[Item], any Error>]())
         func collect(leaving count: Int) async throws {
             while running.count > count {
-                for item in try await running.removeFirst().value {
-                    let isGone = item.value == nil && item.copied == nil
-                    self.notes[item.key.digest] = isGone ? nil : Note(copied: item.copied, pass: self.passes)
-                    if let outcome = item.outcome { tally.add(item.key, outcome) }
-                }
+                for item in try await running.removeFirst().value { self.record(item, writes: writes, in: &tally) }
                 progress(tally)
             }
         }
@@ -92,16 +127,48 @@ final class KeyCopier {
         return tally
     }
 
+    private func record(_ item: Item, writes: Bool, in tally: inout ImportTally) {
+        let isGone = item.value == nil && item.copied == nil
+        self.notes[item.key.digest] = isGone ? nil : Note(copied: item.copied, pass: self.passes)
+        if item.failure?.isDenied == true { self.wasDenied = true }
+        var failure = item.failure?.reason
+        // A comparison names the cause of a difference that an earlier write has left.
+        if !writes, item.outcome == .written || item.outcome == .deleted,
+            case .failed(let reason) = self.outstanding[item.key]
+        {
+            failure = reason
+        }
+        if let failure {
+            self.outstanding[item.key] = .failed(failure)
+            tally.add(item.key, .failed, reason: failure)
+            return
+        }
+        if item.outcome == .conflict {
+            self.outstanding[item.key] = item.copied == nil ? .conflict : .superseded
+        } else if !self.outstanding.isEmpty {
+            self.outstanding[item.key] = nil
+        }
+        if let outcome = item.outcome { tally.add(item.key, outcome) }
+    }
+
     private func admit(_ entries: [SourceEntry], _ tally: inout ImportTally) async throws -> [Item] {
         var items: [Item] = []
-        for entry in entries where self.only ?? entry.key.database == entry.key.database {
+        for entry in entries where self.scope.contains(entry.key) {
             let (key, digest) = (entry.key, entry.key.digest)
             let note = self.notes[digest]
             guard note?.pass != self.passes else { continue }
             switch entry.value {
-            case .failure(let reason):
-                tally.add(key, note?.copied == nil ? .unsupported : .different, reason: reason)
-            case .success(nil) where !self.databases.contains(key.database) || key.key.readableBytes == 0: continue
+            case .failure(.unsupported(let reason)):
+                // An earlier copy is now outdated, which skipping does not excuse.
+                let wasCopied = note?.copied != nil
+                tally.add(key, wasCopied ? .different : .unsupported, reason: reason.description)
+                self.outstanding[key] = wasCopied || !self.skipsUnsupported ? .unsupported : nil
+            case .failure(.unreadable(let reason)):
+                tally.add(key, .failed, reason: reason)
+                self.outstanding[key] = .failed(reason)
+            case .success(nil) where !self.mayBeInCluster(key):
+                self.outstanding[key] = nil
+                continue
             case .success(let value):
                 if !self.databases.contains(key.database) { try await self.use(key.database) }
                 items.append(Item(key: key, value: value, expiry: entry.expiry, copied: note?.copied))
@@ -111,14 +178,19 @@ final class KeyCopier {
         return items
     }
 
+    private func mayBeInCluster(_ key: SourceKey) -> Bool {
+        self.databases.contains(key.database) && (1...ObjectName.keyBytesMax).contains(key.key.readableBytes)
+    }
+
+    /// Compares a batch with the cluster and writes what is outdated. A key that fails does not stop the others.
     private static func settle(
         _ batch: [Item], in cluster: RedisDatabases, by rule: ImportRule, isBlind: Bool, writes: Bool
     )
         async throws -> [Item]
     {
-        var (items, requests) = (batch, [ClientRequest]())
-        var long: [(item: Item, list: Collection, context: VersionVector)] = []
-        func judge(_ place: Int, _ found: RedisDatabases.Found) throws {
+        var items = batch
+        var changes: [Change] = []
+        func judge(_ place: Int, _ found: RedisDatabases.Found) {
             let (item, now) = (items[place], found.time)
             let wanted = Fingerprint(item.value, expiry: item.expiry, at: now)
             let held = Fingerprint(found.value, expiry: found.expiry, at: now)
@@ -128,14 +200,7 @@ final class KeyCopier {
                 items[place].outcome = wanted != nil ? .equal : item.value != nil ? .expired : nil
             case .outdated:
                 items[place].outcome = wanted == nil ? .deleted : .written
-                guard writes else { return }
-                items[place].copied = wanted
-                if wanted != nil, case .collection(let list) = item.value, SealingRule().isDue(list) {
-                    return long.append((item, list, found.context))
-                }
-                requests.append(
-                    try cluster.write(
-                        item.key, wanted == nil ? nil : item.value, expiry: item.expiry, over: found.context))
+                if writes { changes.append(Change(place: place, wanted: wanted, context: found.context)) }
             case .conflict: items[place].outcome = .conflict
             case .changedHere: items[place].outcome = .changedHere
             case .onlyHere: items[place].outcome = .onlyHere
@@ -143,20 +208,69 @@ final class KeyCopier {
         }
         if isBlind {
             let nothing = RedisDatabases.Found(time: cluster.now)
-            for place in items.indices { try judge(place, nothing) }
+            for place in items.indices { judge(place, nothing) }
         } else {
-            try await cluster.read(items.map(\.key), judge)
+            do {
+                try await cluster.read(items.map(\.key), judge)
+            } catch {
+                guard let failure = KeyFailure(error) else { throw error }
+                if items.count == 1 {
+                    items[0].failure = failure
+                    return items
+                }
+                // Nothing has been written yet, so halving the batch finds the keys that cannot be read.
+                let halves = [batch[..<(batch.count / 2)], batch[(batch.count / 2)...]]
+                items = []
+                for half in halves {
+                    items += try await Self.settle(Array(half), in: cluster, by: rule, isBlind: false, writes: writes)
+                }
+                return items
+            }
         }
-        do { _ = try await cluster.call(requests) } catch let error as GyreError
-            where isBlind && error.name == "tooLarge"
-        {
-            // A deleted or expired key has left a record, and siblings have a lower limit than one collection. A write that has read replaces it.
-            return try await Self.settle(batch, in: cluster, by: rule, isBlind: false, writes: writes)
-        }
-        for (item, list, context) in long {
-            try await cluster.store(long: list, item.key, expiry: item.expiry, over: context)
+        let errors = try await Self.write(changes, of: batch, to: cluster)
+        for change in changes {
+            let place = change.place
+            guard let error = errors[place] else {
+                items[place].copied = change.wanted
+                continue
+            }
+            if isBlind, (error as? GyreError)?.code == .tooLarge {
+                // A deleted or expired key has left a record, and siblings have a lower limit than one collection. A write that has read replaces it.
+                items[place] = try await Self.settle(
+                    [batch[place]], in: cluster, by: rule, isBlind: false, writes: true)[0]
+            } else {
+                guard let failure = KeyFailure(error) else { throw error }
+                items[place].failure = failure
+            }
         }
         return items
+    }
+
+    /// Returns the errors of single keys, by their places in the batch.
+    private static func write(_ changes: [Change], of batch: [Item], to cluster: RedisDatabases) async throws
+        -> [Int: any Error]
+    {
+        var errors: [Int: any Error] = [:]
+        var requests: [ClientRequest] = []
+        var places: [Int] = []
+        for change in changes {
+            let item = batch[change.place]
+            let value = change.wanted == nil ? nil : item.value
+            guard case .collection(let list) = value, SealingRule().isDue(list) else {
+                requests.append(try cluster.write(item.key, value, expiry: item.expiry, over: change.context))
+                places.append(change.place)
+                continue
+            }
+            do {
+                try await cluster.store(long: list, item.key, expiry: item.expiry, over: change.context)
+            } catch let error where KeyFailure(error) != nil {
+                errors[change.place] = error
+            }
+        }
+        for (place, result) in zip(places, try await cluster.results(of: requests)) {
+            if case .failure(let error) = result { errors[place] = error }
+        }
+        return errors
     }
 }
 

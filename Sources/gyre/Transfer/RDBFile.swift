@@ -25,6 +25,8 @@ final class RDBFile: KeySource {
     private(set) var length = 0
     /// Off where changes are followed, which come by `DUMP`.
     var takesLongLists = true
+    /// What the last complete `read` has learned about the file.
+    private(set) var origin = RDBOrigin()
 
     private init(_ descriptor: Int32, name: String) throws(InputError) {
         guard descriptor >= 0 else { throw Self.failure("open", name) }
@@ -74,6 +76,21 @@ final class RDBFile: KeySource {
         return piece
     }
 
+    /// Returns a function that reads the file from its start, piece by piece, and decompresses it if it is in gzip format.
+    func contents() throws -> () throws -> ByteBuffer {
+        var offset = 0
+        let next: () throws -> ByteBuffer = {
+            let piece = try self.piece(at: offset)
+            offset += piece.readableBytes
+            return piece
+        }
+        let start = try self.piece(at: 0).readableBytesView
+        // A compressed file that was cut off before its magic number must not pass for an empty table.
+        let isStump = start.count < GzipReader.magic.count && self.name.lowercased().hasSuffix(".gz")
+        guard isStump || start.starts(with: GzipReader.magic) else { return next }
+        return try GzipReader(name: self.name, readCompressed: next).next
+    }
+
     /// Appends, unless an offset is given.
     func write(_ bytes: ByteBuffer, at offset: Int? = nil) throws {
         var (rest, offset) = (bytes, offset ?? self.length)
@@ -89,14 +106,10 @@ final class RDBFile: KeySource {
     func sync() throws { guard fsync(self.descriptor) == 0 else { throw Self.failure("write", self.name) } }
 
     func read(_ body: ([SourceEntry]) async throws -> Void) async throws -> [ByteBuffer] {
-        var (offset, libraries, libraryBytes) = (0, [ByteBuffer](), 0)
+        var (libraries, libraryBytes) = ([ByteBuffer](), 0)
         var (batch, bytes) = ([SourceEntry](), 0)
         do {
-            var reader = try RDBFileReader(takesLongLists: self.takesLongLists) {
-                let piece = try self.piece(at: offset)
-                offset += piece.readableBytes
-                return piece
-            }
+            var reader = try RDBFileReader(takesLongLists: self.takesLongLists, more: try self.contents())
             while let item = try reader.next() {
                 switch item {
                 case .library(let code):
@@ -113,6 +126,7 @@ final class RDBFile: KeySource {
                 try await body(batch)
                 (batch, bytes) = ([], 0)
             }
+            self.origin = reader.origin
         } catch let error as RDBError { throw InputError("cannot read \(self.name): \(error)") }
         try await body(batch)
         return libraries

@@ -11,6 +11,9 @@ struct RedisImportOptions: ParsableArguments {
     @Flag(help: "Read the server with SCAN and DUMP, and do not ask for a snapshot.") var scan = false
     @Flag(help: "Leave out keys that Gyre cannot hold, instead of writing nothing.") var skipUnsupported = false
     @Flag(help: "Delete keys that the source lacks, in the databases in which it has any.") var prune = false
+    @Flag(help: "For --prune: confirm that the RDB file is not from a node of a Redis Cluster.") var standalone = false
+    @Option(help: "How long to wait for a server that is temporarily unavailable.")
+    var sourceTimeout = TimeText(seconds: 30)
     @Option(help: "The authorities of a rediss:// server. Default: those of the system.", completion: .file())
     var sourceCa: String?
     @Option(help: "The client certificate for a rediss:// server.", completion: .file()) var sourceCert: String?
@@ -27,20 +30,31 @@ final class RedisImport {
     private let server: SourceServer?
     private let copier: KeyCopier
     private let meter: WorkMeter
-    private let started = ContinuousClock.now
     private var replica: Replica?
     private var listener: Task<Void, Never>?
     private var report: [(String, JSONText)] = []
     /// How many keys the source had at the start.
     private var planned = 0
+    /// Why `--prune` is not applied; nil if the source proves that it covers the keys that it lacks.
+    private var pruneObjection: String?
 
     init(_ command: ImportCommand, _ client: GyreClient) async throws {
         let address = command.isServer ? try SourceAddress(command.source, tls: command.redis.tls) : nil
-        (self.command, self.meter) = (command, WorkMeter(isQuiet: command.cluster.json))
+        let meter = WorkMeter(isQuiet: command.cluster.json)
+        defer { meter.end() }
+        self.command = command
+        self.meter = meter
         self.cluster = try await RedisDatabases(client)
         try await self.cluster.checkNodes()
-        if let address { self.server = try await SourceServer(address) } else { self.server = nil }
-        self.copier = KeyCopier(self.cluster, only: address?.database)
+        if let address {
+            self.server = try await SourceServer(address, timeout: command.redis.sourceTimeout.duration) { reason in
+                meter.show { _ in "waiting: \(reason)" }
+            }
+        } else {
+            self.server = nil
+        }
+        self.copier = KeyCopier(
+            self.cluster, scope: self.server?.scope ?? SourceScope(), skipsUnsupported: command.redis.skipUnsupported)
         self.copier.rule.hasVagueExpiries = self.server?.tellsExpiries == false
     }
 
@@ -49,70 +63,127 @@ final class RedisImport {
             self.listener?.cancel()
             self.meter.end()
         }
-        let source = try await self.open()
+        let status = try await self.server?.currentStatus()
+        let started = ContinuousClock.now
+        let source: any KeySource
+        if let server = self.server, let status {
+            source = try await self.open(server, status)
+        } else {
+            source = try self.openFile()
+        }
+        // This also fails if the server's data or slots have changed while it made the snapshot.
+        let statusAfterSnapshot = try await self.server?.status()
+        if self.command.redis.follow { self.server?.timeout = { nil } }
         self.name(try await self.check(source))
-        (self.copier.rule.overwrites, self.copier.rule.prunes) = (self.command.overwrite, self.command.redis.prune)
+        if self.server == nil, let file = source as? RDBFile { self.judge(file.origin) }
+        self.copier.rule.overwrites = self.command.overwrite
+        self.copier.rule.prunes = self.command.redis.prune && self.pruneObjection == nil
         let copied = try await self.pass(
             self.command.dryRun ? "comparing" : "copying", source, writes: !self.command.dryRun)
         // From here on, what this run has not written is a client's.
         (self.copier.rule.overwrites, self.copier.rule.prunes) = (false, false)
         guard !self.command.dryRun else { return try self.conclude("dry_run", copied) }
         self.tell("copied", copied)
-        guard self.command.redis.follow, let server = self.server else {
-            return try self.conclude("compared", try await self.pass("comparing", source, writes: false).asComparison)
+        if self.command.redis.follow, let server = self.server {
+            for line in copied.lines([.conflict, .failed, .onlyHere]) { self.meter.warn(line) }
+            return try self.conclude("compared", try await self.follow(server, copiedUpTo: started).asComparison)
         }
-        for line in copied.lines([.conflict, .onlyHere]) { self.meter.warn(line) }
-        try await self.follow(server)
-        self.name(try await server.libraries())
-        var last = try await self.pass("copying the last changes", server, writes: true)
-        if last[.written, .deleted] > 0 { last = try await self.pass("comparing", server, writes: false) }
-        try self.conclude("compared", last.asComparison)
+        let compared = try await self.pass("comparing", source, writes: false)
+        if source is RDBFile, let statusAfterSnapshot { await self.warnOfWrites(since: statusAfterSnapshot) }
+        try self.conclude("compared", compared.asComparison)
     }
 
-    private func open() async throws -> any KeySource {
-        guard let server = self.server else { return try RDBFile.open(self.command.source) }
-        if server.info["cluster_enabled"] == "1" {
-            guard !self.command.redis.prune else {
-                throw CommandFailure(.usage, "--prune would delete the keys of the other shards of this Redis Cluster")
+    private func openFile() throws -> RDBFile {
+        // A replica may reuse its primary's snapshot as the base, and then only the name shows what the file is.
+        guard !self.command.uncompressedName.hasSuffix(".base.rdb") else {
+            throw InputError("cannot read \(self.command.source): \(RDBError.appendOnly)")
+        }
+        return try RDBFile.open(self.command.source)
+    }
+
+    /// Decides whether a file may have only one shard's part of the keys.
+    private func judge(_ origin: RDBOrigin) {
+        let name = self.command.source
+        if origin.isShard {
+            self.meter.warn("\(name) is from one node of a Redis Cluster; import the file of each shard")
+            self.pruneObjection =
+                "\(name) has only one shard of a Redis Cluster; prune from each shard's running primary"
+        } else if !origin.hasWholeDatabases, !self.command.redis.standalone {
+            self.pruneObjection =
+                "\(name) does not show whether it is from one shard of a Redis Cluster; if it is not, add --standalone"
+        }
+    }
+
+    /// Returns a snapshot of the server, or the server itself where it is scanned.
+    private func open(_ server: SourceServer, _ status: SourceStatus) async throws -> any KeySource {
+        if let shard = status.shard {
+            self.meter.warn(
+                "\(server.address) has \(shard.servedCount) of the \(ClusterShard.slotCount) hash slots of a Redis Cluster; import the primary of each shard"
+            )
+            if status.isReplica {
+                self.pruneObjection =
+                    "a replica in a Redis Cluster does not see slot migrations; import from its primary"
             }
-            self.meter.warn("\(server.address) is one node of a Redis Cluster; import each of its masters")
         }
         guard !self.command.redis.scan else { return server }
-        let (replica, file) = (Replica(of: server), try RDBFile.temporary(for: "the snapshot"))
-        // Handed to the listener below, and not used here again.
-        nonisolated(unsafe) let connection = try await SourceConnection(server.address)
+        if status.isWritableReplica, self.command.redis.follow {
+            self.meter.warn("\(server.address) is a writable replica and does not stream its own writes; using SCAN")
+            return server
+        }
+        let replica = Replica(of: server.address, runID: status.runID)
         self.meter.say("waiting for a snapshot of \(server.address)")
         do {
-            try await replica.attach(connection) { piece in
-                try file.write(piece)
-                self.meter.show { _ in "receiving the snapshot: \(file.length >> 20) MiB" }
-            }
+            return try await server.retrying { try await self.snapshot(from: replica) }
         } catch let refusal as Replica.Refusal {
             self.meter.warn("\(refusal); reading it with SCAN and DUMP, which is no snapshot of one moment")
             return server
         }
+    }
+
+    private func snapshot(from replica: Replica) async throws -> RDBFile {
+        let file = try RDBFile.temporary(for: "the snapshot")
+        // Handed to the listener below, and not used here again.
+        nonisolated(unsafe) let connection = try await replica.attach { piece in
+            try file.write(piece)
+            self.meter.show { _ in "receiving the snapshot: \(file.length >> 20) MiB" }
+        }
         if self.command.redis.follow {
             file.takesLongLists = false
-            (self.replica, self.listener) = (replica, Task { await replica.listen(on: connection) })
+            self.replica = replica
+            self.listener = Task { await replica.listen(on: connection) }
         }
         return file
     }
 
+    private func warnOfWrites(since snapshot: SourceStatus) async {
+        guard let server = self.server else { return }
+        server.timeout = { .zero }
+        // The import of the snapshot is complete, whatever has become of the server since.
+        guard let status = try? await server.status(), status.hasChanged(since: snapshot) == true else { return }
+        self.meter.warn(
+            "\(server.address) has taken writes since the snapshot, which are not copied; to switch over, use --follow")
+    }
+
     /// Reads the whole source before anything is written, and returns its function libraries.
     private func check(_ source: any KeySource) async throws -> [ByteBuffer] {
-        let only = self.server?.address.database
+        let scope = self.server?.scope ?? SourceScope()
         var (refused, databases) = (ImportTally(), Set<Int>())
         let libraries = try await source.read { entries in
-            for entry in entries where only ?? entry.key.database == entry.key.database {
+            for entry in entries where scope.contains(database: entry.key.database) {
+                try self.server?.checkOwnership(of: entry.key)
                 self.planned += 1
                 switch entry.value {
-                case .failure(let reason): refused.add(entry.key, .unsupported, reason: reason)
+                case .failure(.unsupported(let reason)):
+                    refused.add(entry.key, .unsupported, reason: reason.description)
+                case .failure(.unreadable): break
                 case .success(let value): if value != nil { databases.insert(entry.key.database) }
                 }
             }
             self.meter.show { _ in "checking: \(self.planned) keys" }
         }
-        if refused.total > 0, !self.command.dryRun {
+        // An export may be the only copy that is left of a cluster, and its keys cannot be changed to make them fit.
+        let isExport = (source as? RDBFile)?.origin.isGyreExport == true
+        if refused.total > 0, !self.command.dryRun, !isExport {
             for line in refused.lines() { self.meter.warn(line) }
             guard self.command.redis.skipUnsupported else {
                 throw CommandFailure(
@@ -148,46 +219,16 @@ final class RedisImport {
         }
     }
 
-    /// Copies what changes, round by round, until a signal comes. Without a replication stream each round goes through all keys.
-    private func follow(_ server: SourceServer) async throws {
-        let isStopped = Atomic(false)
-        let signals = await StopSignals { _ in isStopped.store(true, ordering: .relaxed) }
-        defer { withExtendedLifetime(signals) {} }
-        self.meter.warn("following; to switch over, stop the writers, wait for 'in sync', and press Ctrl-C")
-        var (copiedUpTo, count, warned) = (self.started, 0, Set<String>())
-        var wasInSync = false
-        while !isStopped.load(ordering: .relaxed) {
-            let (began, round) = (ContinuousClock.now, try self.replica?.take())
-            func showLag(_ tally: ImportTally) {
-                // Else each pass over an idle server would take the turn of the line that says "in sync".
-                guard !wasInSync || tally[.written, .deleted] > 0 else { return }
-                self.meter.show { _ in
-                    "following: lag \(Int((.now - copiedUpTo) / .milliseconds(1))) ms, \(count) keys copied"
-                }
-            }
-            let tally: ImportTally
-            if let keys = round?.keys {
-                tally = try await self.copier.pass(writes: true, progress: showLag) { try await server.read(keys, $0) }
-            } else {
-                tally = try await self.copier.pass(over: server, writes: true, progress: showLag)
-            }
-            for line in self.doubts + tally.lines([.different, .conflict, .unsupported])
-            where warned.count < 1_000 && warned.insert(line).inserted { self.meter.warn(line) }
-            count += tally[.written, .deleted]
-            if let round { self.replica?.acknowledge(round) }
-            if self.replica?.isAttached ?? true { copiedUpTo = began }
-            wasInSync = copiedUpTo == began && tally[.written, .deleted] == 0
-            if wasInSync {
-                self.meter.show { _ in "following: in sync, \(count) keys copied" }
-            } else {
-                showLag(tally)
-            }
-            // Changes of one key add up meanwhile, and the server has time for its clients.
-            try await Task.sleep(for: .milliseconds(round == nil ? 1_000 : 100))
+    /// Copies what changes until a signal comes, and returns the last pass over all keys.
+    private func follow(_ server: SourceServer, copiedUpTo: ContinuousClock.Instant) async throws -> ImportTally {
+        let follower = try await Follower(
+            server, replica: self.replica, copier: self.copier, meter: self.meter, copiedUpTo: copiedUpTo)
+        try await follower.follow(timeout: self.command.redis.sourceTimeout.duration) { self.doubts }
+        self.report.append(("followed", .integer(Int64(follower.copiedCount))))
+        self.name(try await server.libraries())
+        return try await follower.finish { writes in
+            try await self.pass(writes ? "copying the last changes" : "comparing", server, writes: writes)
         }
-        _ = try self.replica?.take()
-        self.listener?.cancel()
-        self.report.append(("followed", .integer(Int64(count))))
     }
 
     /// Only a key that is written again with another value can suffer from a write that comes back.
@@ -222,6 +263,11 @@ final class RedisImport {
                 tally[.different],
                 "keys differ; stop the writers of the source, and import again with --overwrite unless clients write to Gyre already"
             ),
+            (tally[.failed], "keys could not be read, written or compared; remove the cause, and import again"),
+            (
+                options.prune && self.pruneObjection != nil ? tally[.onlyHere] : 0,
+                "--prune has deleted nothing: \(self.pruneObjection ?? "")"
+            ),
             (options.skipUnsupported ? 0 : tally[.unsupported], "--skip-unsupported leaves out what Gyre cannot hold"),
             (
                 options.follow && self.doubts.isEmpty ? 0 : tally[.changedHere],
@@ -230,6 +276,7 @@ final class RedisImport {
         ]
         for line in self.doubts { self.meter.warn(line) }
         for problem in problems where problem.count > 0 { StandardStreams.writeError("gyre: \(problem.hint)") }
-        if problems.contains(where: { $0.count > 0 }) { throw ExitCode.different }
+        guard problems.contains(where: { $0.count > 0 }) else { return }
+        throw tally[.failed] > 0 && self.copier.wasDenied ? ExitCode.usage : ExitCode.different
     }
 }

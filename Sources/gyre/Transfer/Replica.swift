@@ -12,20 +12,32 @@ final class Replica: Sendable {
     private struct State {
         var history = "?"
         /// From this offset, `PSYNC` asks for -1: for everything.
-        var changes = ChangedKeys(offset: -2)
+        var changes = ChangedKeys(offset: -2, database: nil)
         var copied: Int64 = 0
         var isAttached = true
         var failure: (any Error)?
     }
 
+    /// The properties of a snapshot are within its first bytes.
+    private static let headBytes = 4 << 10
+    /// How long `take` waits for changes that are in flight.
+    private static let deliveryTime = Duration.milliseconds(100)
+
     private let address: SourceAddress
-    private let run: Substring?
+    private let runID: Substring?
     private let state = Mutex(State())
 
-    init(of server: SourceServer) { (self.address, self.run) = (server.address, server.info["run_id"]) }
+    init(of address: SourceAddress, runID: Substring?) {
+        self.address = address
+        self.runID = runID
+    }
 
-    /// Asks to go on where it was. Where the server sends a snapshot instead, that goes to `save`.
-    func attach(_ connection: SourceConnection, save: (ByteBuffer) throws -> Void) async throws {
+    /// Connects, and asks to go on where it was. Where the server sends a snapshot instead, that goes to `save`.
+    func attach(save: (ByteBuffer) throws -> Void) async throws -> SourceConnection {
+        let connection = try await SourceConnection(self.address)
+        guard try await connection.status().runID == self.runID else {
+            throw InputError("\(self.address) \(SourceStatus.Discontinuity.restarted)")
+        }
         let (history, offset) = self.state.withLock { ($0.history, $0.changes.received) }
         let reply: Reply
         do {
@@ -33,20 +45,30 @@ final class Replica: Sendable {
             // Valkey 9 breaks a snapshot off at the first TTL of a field, unless the replica reads its format. Redis refuses the option.
             _ = try await connection.ask("REPLCONF version 9.0.0")
             reply = try await connection.ask("PSYNC \(history) \(offset &+ 1)")
-        } catch is SourceLost where history == "?" { reply = .error("it has closed the connection") }
+        } catch let error as SourceUnavailable where error.cause == .connectionLost && history == "?" {
+            reply = .error("it has closed the connection")
+        }
         if case .error(let text) = reply {
             throw Refusal(description: "\(self.address) refuses PSYNC (\(text.prefix(100)))")
         }
         let words =
             if case .bulk(let line) = reply { String(buffer: line).split(separator: " ") } else { [Substring]() }
-        if words.first == "CONTINUE" { return }
+        if words.first == "CONTINUE" { return connection }
         guard words.count == 3, let start = Int64(words[2]) else {
             throw Refusal(description: "\(self.address) has an unexpected reply to PSYNC")
         }
-        try await self.download(connection, save)
-        self.state.withLock {
-            ($0.history, $0.changes) = (String(words[1]), ChangedKeys(offset: start, hasGap: history != "?"))
+        var head = ByteBuffer()
+        try await self.download(connection) { piece in
+            head.writeBytes(piece.readableBytesView.prefix(Self.headBytes - head.readableBytes))
+            try save(piece)
         }
+        let database = RDBOrigin(head: head).streamDatabase
+        let scope = SourceScope(database: self.address.database)
+        self.state.withLock { state in
+            state.history = String(words[1])
+            state.changes = ChangedKeys(offset: start, database: database, scope: scope, hasGap: history != "?")
+        }
+        return connection
     }
 
     private func download(_ connection: SourceConnection, _ save: (ByteBuffer) throws -> Void) async throws {
@@ -81,10 +103,11 @@ final class Replica: Sendable {
             while true {
                 do {
                     if let connection = connection.take() { try await self.receive(on: connection) }
-                } catch is SourceLost {}
-                let next = try await SourceServer.reconnect(to: self.address, run: self.run)
-                try await self.attach(next) { _ in }
-                connection = next
+                    connection = try await self.attach { _ in }
+                } catch is SourceUnavailable {
+                    // The import's other connection reports the outage, and decides how long it may last.
+                    try await Task.sleep(for: .milliseconds(200))
+                }
             }
         } catch {
             let failure = error is ParseError ? InputError("cannot follow \(self.address): \(error)") : error
@@ -114,12 +137,16 @@ final class Replica: Sendable {
         }
     }
 
-    /// Whether changes would be heard of now.
+    /// Whether changes are being received.
     var isAttached: Bool { self.state.withLock { $0.isAttached } }
 
-    /// What has changed since the last call.
-    func take() throws -> ChangedKeys.Round {
-        try self.state.withLock { state in
+    /// What has changed since the last call. The result's offset is below `offset` if the stream lags or is interrupted.
+    func take(upTo offset: Int64) async throws -> ChangedKeys.Round {
+        let deadline = ContinuousClock.now + Self.deliveryTime
+        while self.state.withLock({ $0.changes.offset < offset }), .now < deadline {
+            try await Task.sleep(for: .milliseconds(5))
+        }
+        return try self.state.withLock { state in
             if let failure = state.failure { throw failure }
             return state.changes.take()
         }

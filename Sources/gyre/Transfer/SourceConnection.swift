@@ -5,21 +5,16 @@ import GyreRedis
 import NIOCore
 import NIOPosix
 
-/// The connection to a Redis server has failed; another one may work.
-struct SourceLost: InputOutputError {
-    let description: String
-}
-
 /// One connection to a Redis server. It reads only when it is asked to, so what is not used yet stays with the server. One owner.
 final class SourceConnection {
     let channel: any Channel
     private let receiver: NIOLoopBound<Receiver>
-    private let name: String
+    private let source: SourceAddress
     private var parser = ReplyParser()
 
     /// Connects and logs in.
     init(_ source: SourceAddress) async throws {
-        self.name = source.description
+        self.source = source
         do {
             self.channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .channelOption(.autoRead, value: false)
@@ -40,10 +35,12 @@ final class SourceConnection {
                     (failure.error as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(failure.error)"
                 } ?? "no such host"
             }
-            throw SourceLost(description: "cannot connect to \(source): \(cause ?? "\(error)")")
+            throw SourceUnavailable(.connectionLost, "cannot connect to \(source): \(cause ?? "\(error)")")
         }
         let greeting = source.login.isEmpty ? Self.words("PING") : Self.words("AUTH") + source.login
-        if case .error(let text) = try await self.ask([greeting])[0], !text.hasPrefix("NOPERM") {
+        let reply = try await self.exchange([greeting])[0]
+        try SourceUnavailable.check(reply, from: source)
+        if case .error(let text) = reply, !text.hasPrefix("NOPERM") {
             // An error about an unknown command repeats its arguments.
             let shown = text.split(separator: ", with args", maxSplits: 1).first ?? ""
             throw InputError("\(source) refuses the login: \(shown)")
@@ -68,15 +65,39 @@ final class SourceConnection {
         return bytes
     }
 
-    /// Sends a pipeline, and returns its replies.
-    func ask(_ commands: [[ByteBuffer]]) async throws -> [Reply] {
+    /// Sends a pipeline, and returns its replies as they are.
+    func exchange(_ commands: [[ByteBuffer]]) async throws -> [Reply] {
         self.channel.writeAndFlush(Self.encoded(commands), promise: nil)
         var replies: [Reply] = []
         for _ in commands { replies.append(try await self.parse { try $0.next() }) }
         return replies
     }
 
-    func ask(_ line: String) async throws -> Reply { try await self.ask([Self.words(line)])[0] }
+    /// Sends one command, and throws if the reply is a temporary error.
+    func ask(_ line: String) async throws -> Reply {
+        let reply = try await self.exchange([Self.words(line)])[0]
+        try SourceUnavailable.check(reply, from: self.source)
+        return reply
+    }
+
+    /// What `INFO` says.
+    func status() async throws -> SourceStatus {
+        SourceStatus(info: try self.text(of: try await self.ask("INFO"), to: "INFO"))
+    }
+
+    /// The reply to a command that must answer with text.
+    func text(of reply: Reply, to command: String) throws -> String {
+        try SourceUnavailable.check(reply, from: self.source)
+        guard case .bulk(let text) = reply else { throw Self.refusal(of: command, reply, by: self.source) }
+        return String(buffer: text)
+    }
+
+    static func refusal(of command: String, _ reply: Reply, by source: SourceAddress) -> InputError {
+        guard case .error(let text) = reply else {
+            return InputError("\(source) has an unexpected reply to \(command)")
+        }
+        return InputError("\(source) refuses \(command): \(text.prefix(200))")
+    }
 
     func line() async throws -> String { String(buffer: try await self.parse { try $0.line() }) }
 
@@ -88,13 +109,13 @@ final class SourceConnection {
     private func parse<Part>(_ read: (inout ReplyParser) throws -> Part?) async throws -> Part {
         while true {
             do { if let part = try read(&self.parser) { return part } } catch {
-                throw InputError("\(self.name): \(error)")
+                throw InputError("\(self.source): \(error)")
             }
             let (channel, receiver) = (self.channel, self.receiver)
             do {
                 self.parser.append(try await channel.eventLoop.flatSubmit { receiver.value.next(channel) }.get())
             } catch {
-                throw SourceLost(description: "the connection to \(self.name) is lost: \(error)")
+                throw SourceUnavailable(.connectionLost, "the connection to \(self.source) is lost: \(error)")
             }
         }
     }

@@ -2,89 +2,166 @@ import GyreRedis
 import NIOCore
 
 /// Reads keys from a running Redis with `SCAN` and `DUMP`. It changes nothing there. One owner.
+///
+/// Every pipeline ends by asking for the server's status, and its replies are used only if that status shows complete data.
 final class SourceServer: KeySource {
+    private static let retryPause = Duration.milliseconds(200)
+
     let address: SourceAddress
-    /// The fields of `INFO` at the start.
-    let info: [Substring: Substring]
     /// Whether it has `PEXPIRETIME`, which came with Redis 7.
-    let tellsExpiries: Bool
-    private var connection: SourceConnection
+    private(set) var tellsExpiries = false
+    /// How long the server may be unavailable; nil for no limit.
+    var timeout: () -> Duration?
+    /// Called before each retry, with the reason.
+    var onWait: (SourceUnavailable) -> Void
+    /// Nil after it has failed.
+    private var connection: SourceConnection?
+    private var isClusterNode = false
+    /// The last status without an obstacle.
+    private var verified: SourceStatus?
 
-    init(_ address: SourceAddress) async throws {
-        let connection = try await SourceConnection(address)
-        self.info = try await Self.info(connection, address)
-        self.tellsExpiries = try await connection.ask("PEXPIRETIME gyre").code == nil
-        (self.address, self.connection) = (address, connection)
-    }
-
-    private static func info(_ connection: SourceConnection, _ address: SourceAddress) async throws -> [Substring:
-        Substring]
-    {
-        let reply = try await connection.ask("INFO")
-        guard case .bulk(let text) = reply else { throw Self.refusal("INFO", reply, address) }
-        let lines = String(buffer: text).split(whereSeparator: \.isNewline).map {
-            $0.split(separator: ":", maxSplits: 1)
+    /// Waits until the server can be read. One that does not accept the first connection is not waited for.
+    init(_ address: SourceAddress, timeout: Duration, onWait: @escaping (SourceUnavailable) -> Void) async throws {
+        self.address = address
+        self.timeout = { timeout }
+        self.onWait = onWait
+        do {
+            _ = try await self.connect()
+        } catch let error as SourceUnavailable where error.cause != .connectionLost {
+            onWait(error)
         }
-        return Dictionary(lines.filter { $0.count == 2 }.map { ($0[0], $0[1]) }) { $1 }
+        // A redirection to another shard also shows that the command exists.
+        let reply = try await self.retrying { try await self.exchange([SourceConnection.words("PEXPIRETIME gyre")]) }
+        self.tellsExpiries = !["ERR", "NOPERM"].contains(reply.replies[0].code)
     }
 
-    private static func refusal(_ command: String, _ reply: Reply, _ address: SourceAddress) -> InputError {
-        guard case .error(let text) = reply else {
-            return InputError("\(address) has an unexpected reply to \(command)")
+    var scope: SourceScope { SourceScope(database: self.address.database, shard: self.verified?.shard) }
+
+    /// Waits until the server reports no obstacle.
+    func status() async throws -> SourceStatus { try await self.retrying { try await self.exchange([]).status } }
+
+    /// Waits until the server also proves that it has all writes up to now.
+    func currentStatus() async throws -> SourceStatus {
+        let earlier = try await self.status()
+        return try await self.retrying {
+            let status = try await self.exchange([]).status
+            guard status.isCurrent(after: earlier) else {
+                throw SourceUnavailable(
+                    .temporary, "\(self.address) is a replica, and no ping from its primary has confirmed its data yet")
+            }
+            return status
         }
-        return InputError("\(address) refuses \(command): \(text.prefix(200))")
     }
 
-    /// Another connection to the same process. One that was restarted may have lost keys, and following it would delete their copies.
-    static func reconnect(to address: SourceAddress, run: Substring?) async throws -> SourceConnection {
-        let end = ContinuousClock.now + .seconds(30)
+    /// Runs `body` again while the server is unavailable.
+    func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
+        var outageStart: ContinuousClock.Instant?
         while true {
-            try await Task.sleep(for: .milliseconds(200))
             do {
-                let connection = try await SourceConnection(address)
-                guard let run, try await Self.info(connection, address)["run_id"] == run else {
-                    throw InputError("\(address) was restarted or replaced; check its data, and import again")
+                // This is cheaper than `body`, and notices a restart first.
+                if outageStart != nil { _ = try await self.exchange([]) }
+                return try await body()
+            } catch let error as SourceUnavailable {
+                // Loading takes as long as the data needs, and ends by itself.
+                let start = error.cause == .loading ? .now : outageStart ?? .now
+                outageStart = start
+                if let timeout = self.timeout(), .now - start >= timeout {
+                    throw InputError("\(error) (gave up after \(timeout.components.seconds) s; see --source-timeout)")
                 }
-                return connection
-            } catch is SourceLost where .now < end {}
-        }
-    }
-
-    private func using<Value>(_ body: (SourceConnection) async throws -> Value) async throws -> Value {
-        for _ in 0..<3 {
-            do { return try await body(self.connection) } catch is SourceLost {
-                self.connection = try await Self.reconnect(to: self.address, run: self.info["run_id"])
+                self.onWait(error)
+                try await Task.sleep(for: Self.retryPause)
             }
         }
-        return try await body(self.connection)
+    }
+
+    private func connect() async throws -> SourceConnection {
+        if let connection = self.connection { return connection }
+        let connection = try await SourceConnection(self.address)
+        let status = try await connection.status()
+        if let verified = self.verified, verified.runID == nil || verified.runID != status.runID {
+            throw InputError("\(self.address) \(SourceStatus.Discontinuity.restarted)")
+        }
+        if status.isClusterNode {
+            // Without it, a node that is a replica, or becomes one in a failover, redirects all reads. A primary does not need it.
+            _ = try await connection.ask("READONLY")
+        }
+        self.isClusterNode = status.isClusterNode
+        self.connection = connection
+        return connection
+    }
+
+    /// Sends a pipeline once, and checks the status that the server has after it.
+    private func exchange(_ commands: [[ByteBuffer]]) async throws -> (replies: [Reply], status: SourceStatus) {
+        let connection = try await self.connect()
+        let questions = self.isClusterNode ? ["INFO", "CLUSTER INFO", "CLUSTER NODES"] : ["INFO"]
+        let replies: [Reply]
+        do {
+            replies = try await connection.exchange(commands + questions.map(SourceConnection.words))
+        } catch {
+            self.connection = nil
+            throw error
+        }
+        let texts = try zip(questions, replies.dropFirst(commands.count)).map { try connection.text(of: $1, to: $0) }
+        var status = SourceStatus(info: texts[0])
+        if self.isClusterNode {
+            guard let shard = ClusterShard(nodes: texts[2]) else { throw self.refusal("CLUSTER NODES", .null) }
+            status.add(clusterInfo: texts[1], shard: shard)
+        }
+        if let discontinuity = self.verified.flatMap({ status.discontinuity(since: $0) }) {
+            throw InputError("\(self.address) \(discontinuity)")
+        }
+        if let obstacle = status.obstacle {
+            throw SourceUnavailable(obstacle == .loading ? .loading : .temporary, "\(self.address) \(obstacle)")
+        }
+        self.verified = status
+        return (Array(replies.prefix(commands.count)), status)
+    }
+
+    private func refusal(_ command: String, _ reply: Reply) -> InputError {
+        SourceConnection.refusal(of: command, reply, by: self.address)
+    }
+
+    /// Repeats the pipeline until none of its replies is a temporary error.
+    private func ask(_ commands: [[ByteBuffer]]) async throws -> [Reply] {
+        try await self.retrying {
+            let replies = try await self.exchange(commands).replies
+            for reply in replies { try SourceUnavailable.check(reply, from: self.address) }
+            return replies
+        }
     }
 
     /// Nil where the server has no such database.
     private func ask(_ commands: [[ByteBuffer]], in database: Int) async throws -> [Reply]? {
-        let replies = try await self.using {
-            try await $0.ask([SourceConnection.words("SELECT \(database)")] + commands)
-        }
+        let replies = try await self.ask([SourceConnection.words("SELECT \(database)")] + commands)
         // A server with one database may refuse every `SELECT`.
         guard case .error(let text) = replies[0], database > 0 || !["ERR", "NOPERM"].contains(replies[0].code) else {
             return Array(replies.dropFirst())
         }
-        guard text.contains("out of range") else { throw Self.refusal("SELECT", replies[0], self.address) }
+        guard text.contains("out of range") else { throw self.refusal("SELECT", replies[0]) }
         return nil
     }
 
+    /// A node that holds keys of another shard is receiving them in a migration, which a replica does not report.
+    func checkOwnership(of key: SourceKey) throws {
+        guard self.verified?.shard?.serves(key.key) == false else { return }
+        throw InputError(
+            "\(self.address) has \(key.text) but does not serve its hash slot; let the resharding finish, and import again"
+        )
+    }
+
     func read(_ body: ([SourceEntry]) async throws -> Void) async throws -> [ByteBuffer] {
-        let fields = try await self.using { try await Self.info($0, self.address) }.keys
-        let used = Set(
-            [0] + fields.filter { $0.hasPrefix("db") }.compactMap { UInt32($0.dropFirst(2)).map { Int($0) } })
-        for database in self.address.database.map({ [$0] }) ?? used.sorted() {
+        let used = try await self.status().databases
+        for database in self.address.database.map({ [$0] }) ?? used {
             var cursor = "0"
             repeat {
                 let scan = SourceConnection.words("SCAN \(cursor) COUNT \(BatchLimit.keys)")
                 let reply = try await self.ask([scan], in: database)?[0] ?? .error("there is no database \(database)")
                 guard case .array(let page) = reply, page.count == 2, case .bulk(let next) = page[0] else {
-                    throw Self.refusal("SCAN", reply, self.address)
+                    throw self.refusal("SCAN", reply)
                 }
-                try await self.read(page[1].strings.map { SourceKey(database, $0) }, body)
+                let keys = page[1].strings.map { SourceKey(database, $0) }
+                for key in keys { try self.checkOwnership(of: key) }
+                try await self.read(keys, body)
                 cursor = String(buffer: next)
             } while cursor != "0"
         }
@@ -93,17 +170,16 @@ final class SourceServer: KeySource {
 
     /// The texts of its function libraries.
     func libraries() async throws -> [ByteBuffer] {
-        guard case .array(let libraries) = try await self.using({ try await $0.ask("FUNCTION LIST WITHCODE") }) else {
-            return []
-        }
+        let reply = try await self.ask([SourceConnection.words("FUNCTION LIST WITHCODE")])[0]
+        guard case .array(let libraries) = reply else { return [] }
         return libraries.compactMap(\.strings.last)
     }
 
-    /// What these keys hold now.
+    /// What these keys hold now. Keys outside of `scope` are skipped.
     func read(_ keys: [SourceKey], _ body: ([SourceEntry]) async throws -> Void) async throws {
         let usage = SourceConnection.words("MEMORY USAGE")
-        for (database, all) in Dictionary(grouping: keys, by: \.database)
-        where self.address.database ?? database == database {
+        let scope = self.scope
+        for (database, all) in Dictionary(grouping: keys.filter { scope.contains($0) }, by: \.database) {
             for start in stride(from: 0, to: all.count, by: BatchLimit.keys) {
                 // The server holds the replies of a pipeline in memory, so large keys are asked for few at a time.
                 let keys = all[start...].prefix(BatchLimit.keys)
@@ -125,28 +201,30 @@ final class SourceServer: KeySource {
         let names = SourceConnection.words(self.tellsExpiries ? "DUMP PEXPIRETIME" : "DUMP PTTL TIME")
         let commands = keys.flatMap { key in names.enumerated().map { $0 < 2 ? [$1, key.key] : [$1] } }
         guard let replies = try await self.ask(commands, in: database) else { return [] }
-        return try keys.enumerated().compactMap { place, key -> SourceEntry? in
+        return keys.enumerated().map { place, key in
             let own = Array(replies[(place * names.count)...].prefix(names.count))
-            func refusal(_ index: Int) -> InputError {
-                Self.refusal(String(buffer: names[index]), own[index], self.address)
+            do {
+                return try self.entry(key, replies: own, to: names)
+            } catch {
+                return SourceEntry(key, unreadable: "\(error)")
             }
-            // The key belongs to another shard, which says nothing about whether it exists.
-            if own[0].code == "MOVED" || own[0] == .error("CLUSTERDOWN Hash slot not served") { return nil }
-            guard case .integer(let time) = own[1] else { throw refusal(1) }
-            var expiry = UInt64(exactly: time)
-            if !self.tellsExpiries, let left = expiry {
-                let clock = own[2].strings.compactMap { UInt32(String(buffer: $0)) }
-                guard clock.count == 2 else { throw refusal(2) }
-                expiry = left + UInt64(clock[0]) * 1_000 + UInt64(clock[1] / 1_000)
-            }
-            return try SourceEntry(key, expiry: expiry) {
-                if own[0] == .null || time == -2 { return nil }
-                if own[0] == ReplyParser.tooLarge { throw Unsupported.tooLarge }
-                guard case .bulk(let payload) = own[0] else { throw refusal(0) }
-                do { return try RedisValue(payload: payload) } catch let error as RDBError {
-                    throw InputError("cannot read \(key.text) of \(self.address): \(error)")
-                }
-            }
+        }
+    }
+
+    private func entry(_ key: SourceKey, replies: [Reply], to names: [ByteBuffer]) throws -> SourceEntry {
+        func refusal(_ index: Int) -> InputError { self.refusal(String(buffer: names[index]), replies[index]) }
+        guard case .integer(let time) = replies[1] else { throw refusal(1) }
+        var expiry = UInt64(exactly: time)
+        if !self.tellsExpiries, let left = expiry {
+            let clock = replies[2].strings.compactMap { UInt32(String(buffer: $0)) }
+            guard clock.count == 2 else { throw refusal(2) }
+            expiry = left + UInt64(clock[0]) * 1_000 + UInt64(clock[1] / 1_000)
+        }
+        return try SourceEntry(key, expiry: expiry) {
+            if replies[0] == .null || time == -2 { return nil }
+            if replies[0] == ReplyParser.tooLarge { throw Unsupported.tooLarge }
+            guard case .bulk(let payload) = replies[0] else { throw refusal(0) }
+            return try RedisValue(payload: payload)
         }
     }
 }

@@ -1,0 +1,21 @@
+/// The keys that the source of an import is responsible for. Its lack of any other key means nothing. Pure value.
+package struct SourceScope: Sendable {
+    /// Nil for all databases.
+    package let database: Int?
+    /// Nil unless the source is a running node of a Redis Cluster.
+    package let shard: ClusterShard?
+
+    /// All keys, unless one of the two is given.
+    package init(database: Int? = nil, shard: ClusterShard? = nil) {
+        self.database = database
+        self.shard = shard
+    }
+
+    /// Whether the database is imported.
+    package func contains(database: Int) -> Bool { self.database == nil || self.database == database }
+
+    /// Whether the key is imported.
+    package func contains(_ key: SourceKey) -> Bool {
+        self.contains(database: key.database) && self.shard?.serves(key.key) != false
+    }
+}

@@ -1,0 +1,125 @@
+/// What a Redis server says about itself at one moment, and whether an import can trust its data then. Pure value.
+package struct SourceStatus: Sendable {
+    /// A temporary reason why the server's data may be incomplete or stale.
+    package enum Obstacle: Sendable, CustomStringConvertible {
+        case loading
+        case primaryLost
+        case clusterDown
+        case noSlots
+        case slotsMigrating
+
+        /// Follows the address of the server in a sentence.
+        package var description: String {
+            switch self {
+            case .loading: "is loading its data"
+            case .primaryLost:
+                "is a replica that is not connected to its primary, so it may lack writes; repair the link, or import from the primary"
+            case .clusterDown: "reports that its Redis Cluster is down"
+            case .noSlots: "serves no hash slots of its Redis Cluster"
+            case .slotsMigrating: "is migrating hash slots; let the resharding finish"
+            }
+        }
+    }
+
+    /// A change after which the server may lack keys that it had, so that following it would delete their copies.
+    package enum Discontinuity: Sendable, CustomStringConvertible {
+        case restarted
+        case promoted
+        case dataReplaced
+        case slotsChanged
+
+        /// Follows the address of the server in a sentence.
+        package var description: String {
+            switch self {
+            case .restarted: "was restarted or replaced; check its data, and import again"
+            case .promoted:
+                "was a replica and is now a primary; import again from the server that the applications write to"
+            case .dataReplaced:
+                "has replaced its data with that of another primary; check that primary's data, and import again from it"
+            case .slotsChanged:
+                "is gaining or losing hash slots; import all shards again when the resharding has finished"
+            }
+        }
+    }
+
+    private var isClusterUp = true
+    /// Nil outside of a Redis Cluster.
+    package private(set) var shard: ClusterShard?
+    private let fields: [Substring: Substring]
+
+    /// Reads the reply of `INFO`.
+    package init(info: String) { self.fields = Self.fields(of: info) }
+
+    /// Adds what a node of a Redis Cluster replies to `CLUSTER INFO` and `CLUSTER NODES`.
+    package mutating func add(clusterInfo: String, shard: ClusterShard) {
+        self.isClusterUp = Self.fields(of: clusterInfo)["cluster_state"] == "ok"
+        self.shard = shard
+    }
+
+    private static func fields(of text: String) -> [Substring: Substring] {
+        let lines = text.split(whereSeparator: \.isNewline).map { $0.split(separator: ":", maxSplits: 1) }
+        return Dictionary(lines.filter { $0.count == 2 }.map { ($0[0], $0[1]) }) { $1 }
+    }
+
+    /// Identifies the server's process; nil if the server does not say.
+    package var runID: Substring? { self.fields["run_id"] }
+    /// Whether the server runs in cluster mode.
+    package var isClusterNode: Bool { self.fields["cluster_enabled"] == "1" }
+    /// Whether the server replicates another one.
+    package var isReplica: Bool { self.fields["master_link_status"] != nil }
+    /// Such a replica does not pass the writes of its own clients on to its replicas.
+    package var isWritableReplica: Bool { self.fields["slave_read_only"] == "0" }
+    /// The end of the server's replication stream.
+    package var offset: Int64 { self.fields["master_repl_offset"].flatMap { Int64($0) } ?? 0 }
+
+    /// Database 0 and all others that have keys, in order.
+    package var databases: [Int] {
+        let used = self.fields.keys.filter { $0.hasPrefix("db") }.compactMap { UInt32($0.dropFirst(2)) }
+        return Set([0] + used.map { Int($0) }).sorted()
+    }
+
+    /// Nil if the server's keys can be read now.
+    package var obstacle: Obstacle? {
+        if self.fields["loading"] == "1" || self.fields["async_loading"] == "1" { return .loading }
+        if self.isReplica, self.fields["master_link_status"] != "up" { return .primaryLost }
+        guard let shard = self.shard else { return nil }
+        if !self.isClusterUp { return .clusterDown }
+        if shard.servedCount == 0 { return .noSlots }
+        return shard.isMigrating ? .slotsMigrating : nil
+    }
+
+    /// Nil if the server's data descends from what it had at `earlier`, or if an obstacle prevents telling yet.
+    package func discontinuity(since earlier: SourceStatus) -> Discontinuity? {
+        precondition(earlier.obstacle == nil)
+        guard self.runID == earlier.runID else { return .restarted }
+        // Waiting for the end of a migration would block it, since Valkey hands a slot over only when all replicas have acknowledged that.
+        guard self.obstacle != .slotsMigrating else { return .slotsChanged }
+        guard self.obstacle == nil else { return nil }
+        if let shard = self.shard, let before = earlier.shard, !shard.hasSameSlots(as: before) { return .slotsChanged }
+        // Outside of a cluster, nothing tells a failover from a replica that was detached while its primary takes more writes.
+        if earlier.isReplica, !self.isReplica, !self.isClusterNode { return .promoted }
+        let history = earlier.fields["master_replid"]
+        let previous = self.fields["master_replid2"]
+        if self.fields["master_replid"] == history || previous == history { return nil }
+        // A primary also draws a new ID, without a previous one, when it creates or frees its replication backlog.
+        let wasNeverReplica = !self.isReplica && !earlier.isReplica && previous?.allSatisfy { $0 == "0" } != false
+        return wasNeverReplica ? nil : .dataReplaced
+    }
+
+    /// Whether the server has all writes up to now. A replica's link stays up for a minute after its primary has become unreachable,
+    /// so a replica counts only when something has just arrived from the primary, which sends a ping every ten seconds.
+    package func isCurrent(after earlier: SourceStatus) -> Bool {
+        guard self.obstacle == nil else { return false }
+        guard self.isReplica else { return true }
+        let silentSeconds = self.fields["master_last_io_seconds_ago"].flatMap { UInt32($0) } ?? .max
+        return self.offset > earlier.offset && silentSeconds <= 1
+    }
+
+    /// Whether the server may have been written to since `earlier`; nil if it does not count its writes.
+    package func hasChanged(since earlier: SourceStatus) -> Bool? {
+        guard self.fields["rdb_changes_since_last_save"] != nil else { return nil }
+        // A save resets the count of changes.
+        let counters: [Substring] = ["rdb_changes_since_last_save", "rdb_last_save_time", "rdb_saves"]
+        return counters.contains { self.fields[$0] != earlier.fields[$0] }
+    }
+}

@@ -1,0 +1,88 @@
+import Synchronization
+
+/// The status line of an import that follows a server. It withdraws "in sync" as soon as that is no longer proven. Safe from any thread.
+final class FollowDisplay: Sendable {
+    /// What the import knows about the source and its copy.
+    enum Finding: Equatable {
+        case inSync
+        /// No difference is known, but the proof is not recent.
+        case unconfirmed
+        /// Changes are being copied.
+        case behind
+        /// The import cannot catch up, for this reason.
+        case blocked(String)
+    }
+
+    private struct State {
+        var finding = Finding.behind
+        var updatedAt = ContinuousClock.now
+        /// All that was written to the source before this instant has been copied.
+        var copiedUpTo: ContinuousClock.Instant
+        var copiedCount = 0
+        /// When "in sync" was last printed, and whether it is still the last line.
+        var inSyncShownAt: ContinuousClock.Instant?
+        var showsInSync = false
+    }
+
+    /// How long "in sync" stays at least, unless a difference is found, so that a person can read it.
+    private static let holdTime = Duration.seconds(1)
+    /// How long it stays at most while a round is in progress.
+    private static let staleTime = Duration.seconds(2)
+
+    private let meter: WorkMeter
+    private let state: Mutex<State>
+
+    init(_ meter: WorkMeter, copiedUpTo: ContinuousClock.Instant) {
+        self.meter = meter
+        self.state = Mutex(State(copiedUpTo: copiedUpTo))
+    }
+
+    /// Records the end of a round. `copiedUpTo` is nil if the round proves nothing.
+    func advance(copiedUpTo: ContinuousClock.Instant?, copiedCount: Int) {
+        self.state.withLock { state in
+            state.copiedUpTo = copiedUpTo ?? state.copiedUpTo
+            state.copiedCount = copiedCount
+        }
+    }
+
+    func show(_ finding: Finding) {
+        self.state.withLock { state in
+            state.finding = finding
+            state.updatedAt = .now
+            self.render(&state)
+        }
+    }
+
+    /// Keeps the line true while a round takes long or the server does not answer, until its task is cancelled.
+    func keepFresh() async {
+        // The sleep fails only when the task is cancelled.
+        while (try? await Task.sleep(for: .milliseconds(250))) != nil {
+            self.state.withLock { state in
+                guard .now - state.updatedAt >= Self.staleTime else { return }
+                if state.finding == .inSync { state.finding = .unconfirmed }
+                self.render(&state)
+            }
+        }
+    }
+
+    private func render(_ state: inout State) {
+        let isHeld = state.inSyncShownAt.map { .now - $0 < Self.holdTime } ?? false
+        if state.finding == .unconfirmed, state.showsInSync, isHeld { return }
+        let age = ContinuousClock.now - state.copiedUpTo
+        let copied = "\(state.copiedCount) keys copied"
+        let text =
+            switch state.finding {
+            case .inSync: "in sync, \(copied)"
+            case .unconfirmed: "no differences as of \(age.components.seconds) s ago, \(copied)"
+            case .behind: "lag \(Int(age / .milliseconds(1))) ms, \(copied)"
+            case .blocked(let reason): reason
+            }
+        let isInSync = state.finding == .inSync
+        let isUrgent = isInSync ? !state.showsInSync && !isHeld : state.showsInSync
+        self.meter.show(isUrgent: isUrgent) { _ in
+            state.showsInSync = isInSync
+            if isInSync { state.inSyncShownAt = .now }
+            return "following: \(text)"
+        }
+    }
+}

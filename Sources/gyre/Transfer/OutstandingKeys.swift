@@ -1,0 +1,49 @@
+import GyreRedis
+import NIOCore
+
+/// The keys whose present state in the source has not reached the cluster, each until a later attempt succeeds. Pure value.
+struct OutstandingKeys {
+    enum Cause: Equatable {
+        /// Gyre cannot hold the value, which only another write to the source can change.
+        case unsupported
+        /// Reading or writing the key has failed, for this reason.
+        case failed(String)
+        /// The cluster has another value, and the key was never copied.
+        case conflict
+        /// The key was copied, and then both a client of the cluster and the source changed it. The client's write stays.
+        case superseded
+    }
+
+    private var causes: [SourceKey: Cause] = [:]
+    private var supersededCount = 0
+
+    var isEmpty: Bool { self.causes.isEmpty }
+    var keys: [SourceKey] { Array(self.causes.keys) }
+
+    /// Whether a write to the source has neither arrived nor been superseded by a client of the cluster.
+    var withholdsAcknowledgement: Bool { self.causes.count > self.supersededCount }
+
+    /// For the status line; nil if there are none.
+    var summary: String? {
+        guard let example = self.causes.keys.first else { return nil }
+        guard self.causes.count > 1 else { return "1 key is not copied: \(example.text)" }
+        return "\(self.causes.count) keys are not copied, such as \(example.text)"
+    }
+
+    /// Nil for a key that is not outstanding.
+    subscript(key: SourceKey) -> Cause? {
+        get { self.causes[key] }
+        set {
+            if self.causes.removeValue(forKey: key) == .superseded { self.supersededCount -= 1 }
+            guard let cause = newValue else { return }
+            // A slice would keep all that was read with it.
+            self.causes[SourceKey(key.database, ByteBuffer(bytes: key.key.readableBytesView))] = cause
+            if cause == .superseded { self.supersededCount += 1 }
+        }
+    }
+
+    /// Keys for which another attempt may succeed without a write to the source.
+    func retryable(limit: Int) -> [SourceKey] {
+        Array(self.causes.lazy.filter { $0.value != .unsupported }.map(\.key).prefix(limit))
+    }
+}

@@ -1,0 +1,32 @@
+import GyreRedis
+
+/// A Redis server cannot be read now, but a later attempt may succeed.
+struct SourceUnavailable: InputOutputError {
+    enum Cause {
+        case connectionLost
+        case loading
+        case temporary
+    }
+
+    /// A node redirects keys of its own slots only during a failover or a migration, which its status then shows.
+    private static let temporaryCodes: Set<Substring> = [
+        "BUSY", "MASTERDOWN", "NOMASTERLINK", "CLUSTERDOWN", "TRYAGAIN", "MOVED", "ASK",
+    ]
+
+    let cause: Cause
+    let description: String
+
+    init(_ cause: Cause, _ description: String) {
+        self.cause = cause
+        self.description = description
+    }
+
+    /// Throws if the reply is a temporary error.
+    static func check(_ reply: Reply, from address: SourceAddress) throws(SourceUnavailable) {
+        guard case .error(let text) = reply, let code = reply.code else { return }
+        if code == "LOADING" { throw SourceUnavailable(.loading, "\(address) \(SourceStatus.Obstacle.loading)") }
+        // Redis has no separate code for its connection limit.
+        guard Self.temporaryCodes.contains(code) || text.hasPrefix("ERR max number of clients") else { return }
+        throw SourceUnavailable(.temporary, "\(address) replies \(text.prefix(200))")
+    }
+}
