@@ -219,7 +219,8 @@ def a_loading_or_busy_server_is_waited_for(nodes):
         with redis_server(SERVER, *slow, loads=saved.dump, logs="Loading RDB") as theirs:
             with running(nodes, "import", f"{theirs.url}/0", "--scan", "--source-timeout=500ms") as process:
                 says(process, "is loading its data")
-                theirs.do("CONFIG SET key-load-delay 0")
+                # Redis 6 refuses this while it loads, and then takes the whole time.
+                theirs("CONFIG", "SET", "key-load-delay", 0)
             assert ours("GET", "key") == b"1"
             theirs.do("SELECT 1", "FLUSHDB")
             with following(nodes, theirs.url) as process:
