@@ -100,7 +100,7 @@ struct RDBTests {
     @Test(arguments: [
         ("INCR a | MULTI | MSET b 1 a 2 | EXEC | PING", "0a 0b"), ("SELECT 2 | MOVE a 3", "2a 23 3a 33"),
         ("NEWCOMMAND a b", "0a 0b"), ("SORT a STORE b | BITOP NOT c a | XGROUP DESTROY d g", "0a 0b 0c 0d"),
-        ("DEL a | SWAPDB 0 1 | DEL b", "all"), ("MOVE | SELECT | COPY", ""),
+        ("DEL a | SWAPDB 0 1 | DEL b", "all"), ("MOVE | COPY | SELECT", ""), ("SELECT | DEL a", "all"),
     ])
     func aReplicationStreamNamesTheKeysThatMayHaveChanged(commands: String, keys: String) throws {
         let bytes = ByteBuffer(string: commands.replacing(" | ", with: "\r\n") + "\r\n*1")
