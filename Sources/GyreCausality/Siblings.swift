@@ -16,6 +16,8 @@ package struct Siblings: Hashable, Sendable {
 
     /// Above this many siblings, new client data is refused; merge and repair never are.
     package static let siblingsMax = 100
+    /// The most bytes that a restore or an import stores under one key: the largest record that still fits into a frame.
+    package static let restoredBytesMax = 255 << 20
 
     /// A key that was never written.
     package init() {

@@ -141,6 +141,12 @@ package final class NodeConnection {
         }
         let left = (deadline - NIODeadline.now()).nanoseconds
         guard left > 0 else { return self.later(completion, .timeout) }
+        if request.skipsClientLimits {
+            guard self.state == .open else { return self.held.append((request, deadline, completion)) }
+            guard self.version >= FormatVersion.safeguards.rawValue else {
+                return self.send(request.withClientLimits, deadline: deadline, completion: completion)
+            }
+        }
         if let (format, feature) = request.formatNeeded {
             guard self.state == .open else { return self.held.append((request, deadline, completion)) }
             guard self.version >= format.rawValue else {

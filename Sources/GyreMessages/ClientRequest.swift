@@ -56,6 +56,9 @@ package struct PutRequest: Hashable, Sendable {
     package var primaryWrites: QuorumSize
     /// The date of the version, where a node has read the object for its client first; nil for the coordinator's own.
     package var time: HybridTime?
+    /// Whether the put brings back data that a cluster has held. Merges can grow a key beyond the limits for clients, so only
+    /// `Siblings.siblingsDecodedMax` and `Siblings.restoredBytesMax` apply to it. Sent from `FormatVersion.safeguards` on.
+    package var skipsClientLimits = false
 
     /// A put with the cluster's default quorum.
     package init(

@@ -131,7 +131,7 @@ package struct ChangeLog: Sendable {
         }
         guard case .updated(_, _, _, .some) = outcome else { return }
         switch request {
-        case .update(_, let name, .put(_, _, _, let now, _, _, _)), .update(_, let name, .delete(_, let now)):
+        case .update(_, let name, .put(_, _, _, let now, _, _, _, _)), .update(_, let name, .delete(_, let now)):
             self.add(LoggedName(name, .own), at: now)
         case .hint(_, .update(let target, let name, _, let now)): self.add(LoggedName(name, .fallback(target)), at: now)
         default: break

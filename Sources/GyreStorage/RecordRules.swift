@@ -40,7 +40,7 @@ package enum RecordRules {
     /// Refused over a corrupt record, since a coordinator that forgot what it stored would name a new value with a context
     /// that is too narrow. The sibling limit binds only a put that makes matters worse.
     package static func update(_ held: HeldRecord, _ update: Update, name: ObjectName) -> RecordDecision {
-        guard case .put(let version, let seen, ifAbsent: false, _, _, let isDated, let byRules) = update,
+        guard case .put(let version, let seen, ifAbsent: false, _, _, let isDated, let byRules, _) = update,
             !(isDated && byRules), case .held(let old) = held,
             let (body, context) = Siblings.replacing(old.body, by: version, seen: seen)
         else { return self.updateDecoded(held, update, name: name) }
@@ -89,7 +89,8 @@ package enum RecordRules {
         let shown: VersionVector
         var entry: ByteBuffer?
         switch update {
-        case .put(var version, var seen, let ifAbsent, let now, let collecting, let isDated, let byRules):
+        case .put(
+            var version, var seen, let ifAbsent, let now, let collecting, let isDated, let byRules, let skipsLimits):
             if !isDated { self.date(&version, after: siblings) }
             if byRules {
                 // Expired siblings wait for a round, which a key that never rests does not get. A `SET` ends them all anyway.
@@ -119,7 +120,7 @@ package enum RecordRules {
             siblings.put(version, seen: seen)
             // What has expired waits to be collected, and is no sibling that anybody could merge.
             let after = self.liveCount(siblings, at: now)
-            if after > Siblings.siblingsMax, after > before {
+            if after > Siblings.siblingsMax, after > before, !skipsLimits {
                 return RecordDecision(.refused(.tooManySiblings(limit: Siblings.siblingsMax)))
             }
             shown = siblings.contextAfterPut(of: version.dot)
@@ -136,9 +137,7 @@ package enum RecordRules {
             return RecordDecision(.refused(.tooManySiblings(limit: Siblings.siblingsDecodedMax)))
         }
         let record = self.record(of: siblings, name: name)
-        if case .put = update, siblings.versions.count > 1, self.isTooLarge(record, after: held) {
-            return RecordDecision(.refused(.recordTooLarge(limit: ObjectRecord.siblingBytesMax)))
-        }
+        if let refusal = self.refusal(ofSize: record, after: held, update) { return RecordDecision(.refused(refusal)) }
         if siblings.isEmpty {
             return RecordDecision(.updated(record.body, record.digest, context: shown, change: nil))
         }
@@ -259,11 +258,17 @@ package enum RecordRules {
         siblings.versions.indices.count { siblings.versions[$0].expiry.map { $0 > now } ?? true }
     }
 
-    /// True when siblings make the record longer than it may be, and longer than it was.
-    private static func isTooLarge(_ record: ObjectRecord, after held: HeldRecord) -> Bool {
-        guard record.body.readableBytes > ObjectRecord.siblingBytesMax else { return false }
-        guard case .held(let before) = held else { return true }
-        return record.body.readableBytes > before.body.readableBytes
+    /// Refuses a put whose siblings make the record longer than it may be, and longer than it was.
+    private static func refusal(ofSize record: ObjectRecord, after held: HeldRecord, _ update: Update)
+        -> StorageRefusal?
+    {
+        guard case .put(_, _, _, _, _, _, _, let skipsClientLimits) = update, record.versionCount > 1 else {
+            return nil
+        }
+        let bytesMax = skipsClientLimits ? Siblings.restoredBytesMax : ObjectRecord.siblingBytesMax
+        guard record.body.readableBytes > bytesMax else { return nil }
+        if case .held(let before) = held, record.body.readableBytes <= before.body.readableBytes { return nil }
+        return .recordTooLarge(limit: bytesMax)
     }
 
     /// True when no decoder would take the record back. Out of reach of honest nodes; storing it would lose the object.

@@ -31,10 +31,10 @@ package struct RecordDigest: Hashable, Sendable {
 package enum Update: Sendable {
     /// Adds a version whose dot was never used before; with `ifAbsent`, only where no sibling is held that lives at `now`. What expired
     /// before `collecting` is taken out with it; nil to leave that to the scrub. Unless it `isDated` by whoever asks for it, a version
-    /// that is not later than all that is held is dated anew. `byRules` where siblings are read as `Heads`.
+    /// that is not later than all that is held is dated anew. `byRules` where siblings are read as `Heads`. With `skipsClientLimits` the record may grow as far as merges can grow it.
     case put(
         Version, seen: Seen, ifAbsent: Bool, now: WallTime = WallTime(milliseconds: 0), collecting: WallTime? = nil,
-        isDated: Bool = false, byRules: Bool = false)
+        isDated: Bool = false, byRules: Bool = false, skipsClientLimits: Bool = false)
     /// Removes what `seen` covers; issues no dot.
     case delete(seen: Seen, now: WallTime = WallTime(milliseconds: 0))
 }
@@ -185,8 +185,8 @@ package enum StorageRequest: Sendable {
     /// How many bytes of values or records the request brings, about.
     package var writtenBytes: Int {
         switch self {
-        case .update(_, _, .put(let version, _, _, _, _, _, _)),
-            .hint(_, .update(_, _, .put(let version, _, _, _, _, _, _), _)):
+        case .update(_, _, .put(let version, _, _, _, _, _, _, _)),
+            .hint(_, .update(_, _, .put(let version, _, _, _, _, _, _, _), _)):
             version.value.readableBytes
         case .merge(_, _, let record, _, _), .heal(_, _, let record), .hint(_, .keep(_, _, let record, _)):
             record.readableBytes

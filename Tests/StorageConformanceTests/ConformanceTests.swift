@@ -265,6 +265,19 @@ struct ConformanceTests {
         #expect(try store.put(name, Sample.version(4, alone), .overwrite).isUpdated)
     }
 
+    @Test(arguments: EngineKind.allCases, [(count: 120, bytes: 1), (count: 2, bytes: 5 << 20)])
+    func aRestoreStoresSiblingsBeyondTheLimitsForClients(_ kind: EngineKind, _ size: (count: Int, bytes: Int)) throws {
+        let store = try Store(kind)
+        let name = try Sample.name("k")
+        let value = String(repeating: "x", count: size.bytes)
+        for counter in 1...UInt64(size.count) {
+            let put = Update.put(Sample.version(counter, value), seen: .blind, ifAbsent: false, skipsClientLimits: true)
+            #expect(try store.commit([.update(store.tag(), name, put)])[0].isUpdated)
+        }
+        #expect(try store.siblings(name)?.versions.count == size.count)
+        #expect(try store.put(name, Sample.version(1_000, "from a client"), .blind).refusal != nil)
+    }
+
     @Test(arguments: EngineKind.allCases)
     func aDeleteLeavesATombstoneAndAConcurrentPut(_ kind: EngineKind) throws {
         let store = try Store(kind)

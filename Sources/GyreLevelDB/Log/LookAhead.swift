@@ -39,7 +39,7 @@ extension CommitWriter {
         for request in requests {
             switch request {
             case .update(_, let name, .delete): names.append(name)
-            case .update(_, let name, .put(let version, _, _, _, _, _, _)) where version.metadata.isEnding:
+            case .update(_, let name, .put(let version, _, _, _, _, _, _, _)) where version.metadata.isEnding:
                 names.append(name)
             case .merge(_, let name, let record, isPatient: false, _)
             where record.readableBytes <= Self.tombstoneBytesMost && Siblings.isEnded(record):

@@ -322,8 +322,11 @@ extension Node {
                     return .tooLarge(limit: UInt64(self.options.valueBytesMax))
                 }
                 // What a join has made larger must be written back by who has read it here, or it could never shrink.
-                if put.time == nil, put.value.readableBytes > Collection.bytesMax {
+                if put.time == nil, !put.skipsClientLimits, put.value.readableBytes > Collection.bytesMax {
                     return .tooLarge(limit: UInt64(Collection.bytesMax))
+                }
+                if put.skipsClientLimits, put.value.readableBytes > Siblings.restoredBytesMax {
+                    return .tooLarge(limit: UInt64(Siblings.restoredBytesMax))
                 }
             }
             if request.metadata.hasTooManyFields { return .tooLarge(limit: UInt64(VersionMetadata.fieldsMax)) }

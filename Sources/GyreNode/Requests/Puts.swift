@@ -99,7 +99,8 @@ extension Node {
             now: self.now.wall,
             collecting: self.clocks.watch.isSteady(at: self.now) ? self.collectedBefore(self.now) : nil,
             isDated: put.time != nil,
-            byRules: self.mergesByRules(in: put.name.bucket) ? !put.metadata.carriesRead : put.metadata.intent != nil)
+            byRules: self.mergesByRules(in: put.name.bucket) ? !put.metadata.carriesRead : put.metadata.intent != nil,
+            skipsClientLimits: put.skipsClientLimits)
     }
 
     /// Sends the record to the other owners while the own disk syncs it. Not a tail: for an owner that is behind, the own disk must have the rest.

@@ -176,7 +176,9 @@ extension PutRequest {
         static let timeToLive: UInt8 = 0x02
         /// Only from node to node, and to those of `WireLimits.lockVersion`.
         static let time: UInt8 = 0x04
-        static let all = Self.ifAbsent | Self.timeToLive | Self.time
+        /// Only to nodes of `FormatVersion.safeguards`.
+        static let skipsClientLimits: UInt8 = 0x08
+        static let all = Self.ifAbsent | Self.timeToLive | Self.time | Self.skipsClientLimits
     }
 
     /// Appends id, name, seen, flags, W, PW, time to live in milliseconds and hybrid time if their flags are set, metadata, value.
@@ -187,6 +189,7 @@ extension PutRequest {
         var flags: UInt8 = self.ifAbsent ? Flag.ifAbsent : 0
         if self.timeToLiveMilliseconds != nil { flags |= Flag.timeToLive }
         if self.time != nil { flags |= Flag.time }
+        if self.skipsClientLimits { flags |= Flag.skipsClientLimits }
         buffer.writeInteger(flags)
         self.writes.encode(into: &buffer)
         self.primaryWrites.encode(into: &buffer)
@@ -215,6 +218,7 @@ extension PutRequest {
             ifAbsent: flags & Flag.ifAbsent != 0, writes: writes, primaryWrites: primaryWrites
         )
         self.time = time
+        self.skipsClientLimits = flags & Flag.skipsClientLimits != 0
     }
 }
 

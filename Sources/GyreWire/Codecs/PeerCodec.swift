@@ -203,7 +203,8 @@ extension PeerMessage {
         case .inspected: return .inspected(tag: tag, try Inspection(decoding: &buffer))
         case .list: return .list(tag: tag, try ListQuestion(decoding: &buffer))
         case .listed: return .listed(tag: tag, try ListAnswer(decoding: &buffer))
-        case .hello, .helloReply, .clientRequest, .clientResponse, .membership, .repair, .buckets, .ring, .traced,
+        case .hello, .helloReply, .clientRequest, .clientResponse, .restoreRequest, .membership, .repair, .buckets,
+            .ring, .traced,
             .lock, .clocks, .tombstones, .access, .published, .transaction, .region:
             throw .invalid(field: "peer message")
         }

@@ -20,10 +20,12 @@ package enum Frame: Hashable, Sendable {
         switch kind {
         case .hello: self = .hello(try Hello(decoding: &payload))
         case .helloReply: self = .helloReply(try HelloReply(decoding: &payload))
-        case .clientRequest:
+        case .clientRequest, .restoreRequest:
             let tag = try payload.readFixed(as: UInt64.self)
             let timeout = try payload.readFixed(as: UInt32.self)
-            self = .request(tag: tag, timeoutMilliseconds: timeout, try ClientRequest(decoding: &payload))
+            let request = try ClientRequest(decoding: &payload)
+            guard request.frameKind == kind else { throw .invalid(field: "client request") }
+            self = .request(tag: tag, timeoutMilliseconds: timeout, request)
         case .clientResponse:
             let tag = try payload.readFixed(as: UInt64.self)
             self = .response(tag: tag, try ClientResponse(decoding: &payload))
@@ -34,4 +36,9 @@ package enum Frame: Hashable, Sendable {
         }
         try payload.requireEnd()
     }
+}
+
+extension ClientRequest {
+    /// A restored value may be longer than any other request, and a decoder must know the limit from the frame's header.
+    var frameKind: FrameKind { self.skipsClientLimits ? .restoreRequest : .clientRequest }
 }

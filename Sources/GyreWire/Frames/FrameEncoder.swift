@@ -21,7 +21,7 @@ package enum FrameEncoder {
     package static func encode(
         _ request: ClientRequest, tag: UInt64, timeoutMilliseconds: UInt32, into buffer: inout ByteBuffer
     ) throws(WireError) {
-        try Self.append(.clientRequest, to: &buffer) { out throws(DecodeError) in
+        try Self.append(request.frameKind, to: &buffer) { out throws(DecodeError) in
             out.writeInteger(tag)
             out.writeInteger(timeoutMilliseconds)
             try request.encode(into: &out)

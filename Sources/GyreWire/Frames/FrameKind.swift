@@ -10,6 +10,8 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case clientRequest = 0x10
     /// The answer to a client's request.
     case clientResponse = 0x11
+    /// A client's put that skips the limits for clients; only where the handshake agreed on protocol version 17.
+    case restoreRequest = 0x12
     /// `PeerMessage.replicate`.
     case replicate = 0x20
     /// `PeerMessage.replicated`.
@@ -78,6 +80,7 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
             .access, .forward, .transaction, .region:
             WireLimits.recordFrameBytesMax
         case .clientRequest: WireLimits.requestFrameBytesMax
+        case .restoreRequest: WireLimits.recordFrameBytesMax
         default: WireLimits.frameBytesMax
         }
     }

@@ -33,6 +33,10 @@ extension PeerMessage {
             .forward(_, _, .admin(.access)) where version < WireLimits.accessVersion,
             .forward(_, _, .admin(.login)) where version < WireLimits.accessVersion:
             return nil
+        case .forward(let tag, let milliseconds, let request)
+        where version < FormatVersion.safeguards.rawValue && request.skipsClientLimits:
+            let limited = Self.forward(tag: tag, timeoutMilliseconds: milliseconds, request.withClientLimits)
+            return limited.spoken(in: version)
         case .forward(let tag, let milliseconds, .write(.put(var put))) where version < WireLimits.lockVersion:
             put.time = nil
             return .forward(tag: tag, timeoutMilliseconds: milliseconds, .put(put))
