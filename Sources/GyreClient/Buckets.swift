@@ -1,5 +1,5 @@
 import GyreBase
-import GyreMessages
+package import GyreMessages
 import NIOCore
 
 /// What a get of a bucket shows where concurrent puts left several values. What is stored is the same.
@@ -188,7 +188,8 @@ extension GyreClient {
         return report.buckets.map { Bucket($0, report) }
     }
 
-    static func bucket(in response: ClientResponse) throws(GyreError) -> Bucket {
+    /// The bucket in the answer to `bucketShow` or `bucketSet`.
+    package static func bucket(in response: ClientResponse) throws(GyreError) -> Bucket {
         guard let bucket = try Self.buckets(in: response).first else { throw Self.nonsense }
         return bucket
     }

@@ -34,6 +34,7 @@ public enum ReplicaCount: Hashable, Sendable {
 /// What the writer of a put or a delete has seen of the key.
 public enum WriteMode: Hashable, Sendable {
     /// Read the context at quorum first and supersede what it covers: writers one after another leave one value.
+    /// If W is below a quorum and no quorum can be reached, W replicas are read instead (`WriteResult.readBelowQuorum`).
     case readFirst
     /// Supersede what this context covers, and nothing else; concurrent values stay as siblings.
     case given(CausalContext)
@@ -102,6 +103,8 @@ public struct WriteResult: Hashable, Sendable {
     public let acks: Int
     /// How many were needed.
     public let needed: Int
+    /// Whether the read before the write could not reach a quorum and used W replicas. Values that only other replicas hold were not replaced.
+    public internal(set) var readBelowQuorum = false
 }
 
 /// What `PutOptions` and its kin leave out is the cluster's default.
@@ -116,6 +119,8 @@ public struct PutOptions: Hashable, Sendable {
     public var timeToLive: Duration?
     /// Refuse when a value is there: of several clients one wins, except that during a partition each side may have one.
     public var ifAbsent = false
+    /// R of the read in mode `readFirst`; `standard` is a quorum, or W replicas if W is smaller and no quorum can be reached.
+    public var reads = ReplicaCount.standard
     /// W.
     public var writes = ReplicaCount.standard
     /// PW: how many of W must be primaries.
@@ -129,7 +134,8 @@ public struct PutOptions: Hashable, Sendable {
     /// The defaults, but for what is given.
     public init(
         mode: WriteMode = .readFirst, contentType: String = "", metadata: [UserMetadata] = [],
-        timeToLive: Duration? = nil, ifAbsent: Bool = false, writes: ReplicaCount = .standard,
+        timeToLive: Duration? = nil, ifAbsent: Bool = false, reads: ReplicaCount = .standard,
+        writes: ReplicaCount = .standard,
         primaryWrites: ReplicaCount = .standard, timeout: Duration? = nil
     ) {
         self.mode = mode
@@ -137,6 +143,7 @@ public struct PutOptions: Hashable, Sendable {
         self.metadata = metadata
         self.timeToLive = timeToLive
         self.ifAbsent = ifAbsent
+        self.reads = reads
         self.writes = writes
         self.primaryWrites = primaryWrites
         self.timeout = timeout
@@ -173,6 +180,8 @@ public struct GetOptions: Hashable, Sendable {
 public struct DeleteOptions: Hashable, Sendable {
     /// What the deleter has seen.
     public var mode = WriteMode.readFirst
+    /// R of the read in mode `readFirst`; `standard` is a quorum, or W replicas if W is smaller and no quorum can be reached.
+    public var reads = ReplicaCount.standard
     /// W.
     public var writes = ReplicaCount.standard
     /// PW: how many of W must be primaries.
@@ -185,10 +194,12 @@ public struct DeleteOptions: Hashable, Sendable {
 
     /// The defaults, but for what is given.
     public init(
-        mode: WriteMode = .readFirst, writes: ReplicaCount = .standard, primaryWrites: ReplicaCount = .standard,
+        mode: WriteMode = .readFirst, reads: ReplicaCount = .standard, writes: ReplicaCount = .standard,
+        primaryWrites: ReplicaCount = .standard,
         timeout: Duration? = nil
     ) {
         self.mode = mode
+        self.reads = reads
         self.writes = writes
         self.primaryWrites = primaryWrites
         self.timeout = timeout

@@ -20,24 +20,28 @@ extension GyreClient {
     /// - Throws: `GyreError`; look at `mayHaveHappened` before doing it again. `badRequest` for a value of another type.
     @discardableResult
     public func change(
-        bucket: String, key: String, _ changes: [MemberChange], timeout: Duration? = nil
+        bucket: String, key: String, _ changes: [MemberChange], reads: ReplicaCount = .standard,
+        writes: ReplicaCount = .standard, timeout: Duration? = nil
     ) async throws(GyreError) -> StoredCollection {
-        try await self.change(Self.name(bucket, key), changes, timeout: timeout)
+        let quorums = WriteQuorums(reads: reads, writes: writes)
+        return try await self.change(Self.name(bucket, key), changes, quorums, timeout: timeout).value
     }
 
     /// As the public one, for names that are not text.
-    package func collection(_ name: ObjectName, timeout: Duration? = nil) async throws(GyreError) -> StoredCollection? {
-        var key = try await self.read(name, timeout)
+    package func collection(_ name: ObjectName, reads: ReplicaCount = .standard, timeout: Duration? = nil)
+        async throws(GyreError) -> StoredCollection?
+    {
+        var key = try await self.read(name, reads: reads, timeout)
         let all = try Self.members(of: &key, else: .set)
         return key.exists ? StoredCollection(all, at: key.now) : nil
     }
 
     /// As the public one, for names that are not text.
     package func change(
-        _ name: ObjectName, _ changes: [MemberChange], timeout: Duration? = nil
-    ) async throws(GyreError) -> StoredCollection {
+        _ name: ObjectName, _ changes: [MemberChange], _ quorums: WriteQuorums, timeout: Duration? = nil
+    ) async throws(GyreError) -> AfterRead<StoredCollection> {
         let kinds = Set(changes.compactMap(\.kind))
-        var key = try await self.read(name, timeout)
+        var (key, readBelowQuorum) = try await self.readToChange(name, quorums, timeout)
         var all = try Self.members(of: &key, else: kinds.first ?? .set)
         guard kinds.isSubset(of: [all.kind]), all.kind != .stream else {
             throw GyreError(
@@ -60,8 +64,8 @@ extension GyreClient {
             }
         }
         try GyreError.on { () throws(KeyError) in try key.change(all.kind) { $0 = all } }
-        try await self.write(key, timeout)
-        return StoredCollection(all, at: key.now)
+        try await self.write(key, writes: quorums.writes, timeout)
+        return AfterRead(value: StoredCollection(all, at: key.now), readBelowQuorum: readBelowQuorum)
     }
 
     /// What is there, or an empty collection of that kind.
@@ -73,16 +77,29 @@ extension GyreClient {
     }
 
     /// Reads the key of a counter or a collection, without a lock.
-    func read(_ name: ObjectName, _ timeout: Duration?) async throws(GyreError) -> KeyState {
-        let response = try await self.call(.get(GetRequest(name: name)), timeout: timeout)
+    func read(
+        _ name: ObjectName, reads: ReplicaCount = .standard, _ timeout: Duration?
+    ) async throws(GyreError) -> KeyState {
+        let response = try await self.call(.get(GetRequest(name: name, reads: reads.size)), timeout: timeout)
         do { return try KeyState(response, name, at: .current) } catch { throw GyreError(error) }
     }
 
-    /// Stores what was changed, if anything was.
-    func write(_ key: KeyState, _ timeout: Duration?) async throws(GyreError) {
-        guard let request = try GyreError.on({ () throws(KeyError) in try key.request(self.requests.next()) }) else {
-            return
+    /// The same before a write.
+    func readToChange(
+        _ name: ObjectName, _ quorums: WriteQuorums, _ timeout: Duration?
+    ) async throws(GyreError) -> (key: KeyState, readBelowQuorum: Bool) {
+        let read = try await self.readBeforeWrite(GetRequest(name: name), quorums, within: self.time(timeout))
+        do { return (try KeyState(read.response, name, at: .current), read.isBelowQuorum) } catch {
+            throw GyreError(error)
         }
+    }
+
+    /// Stores what was changed, if anything was.
+    func write(_ key: KeyState, writes: ReplicaCount, _ timeout: Duration?) async throws(GyreError) {
+        let request = try GyreError.on { () throws(KeyError) in
+            try key.request(self.requests.next(), writes: writes.size)
+        }
+        guard let request else { return }
         guard case .stored = try await self.call(request, timeout: timeout) else { throw Self.nonsense }
     }
 }

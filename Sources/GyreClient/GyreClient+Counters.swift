@@ -10,9 +10,11 @@ extension GyreClient {
     /// - Throws: `GyreError`; look at `mayHaveHappened` before doing it again. `badRequest` when the value is no number, or the sum would leave 64 bits.
     @discardableResult
     public func increment(
-        bucket: String, key: String, by change: Int64 = 1, timeout: Duration? = nil
+        bucket: String, key: String, by change: Int64 = 1, reads: ReplicaCount = .standard,
+        writes: ReplicaCount = .standard, timeout: Duration? = nil
     ) async throws(GyreError) -> Int64 {
-        try await self.increment(Self.name(bucket, key), by: change, timeout: timeout)
+        let quorums = WriteQuorums(reads: reads, writes: writes)
+        return try await self.increment(Self.name(bucket, key), by: change, quorums, timeout: timeout).value
     }
 
     /// The number under a key; nil when nothing is there.
@@ -22,17 +24,21 @@ extension GyreClient {
 
     /// As the public one, for names that are not text.
     package func increment(
-        _ name: ObjectName, by change: Int64, timeout: Duration? = nil
-    ) async throws(GyreError) -> Int64 {
-        var key = try await self.read(name, timeout)
+        _ name: ObjectName, by change: Int64, _ quorums: WriteQuorums, timeout: Duration? = nil
+    ) async throws(GyreError) -> AfterRead<Int64> {
+        var (key, readBelowQuorum) = try await self.readToChange(name, quorums, timeout)
         let sum = try GyreError.on { () throws(KeyError) in try key.increment(by: change) }
-        try await self.write(key, timeout)
-        return try await self.count(name, timeout: timeout) ?? sum
+        try await self.write(key, writes: quorums.writes, timeout)
+        // The increment is stored. Reporting a failure of this second read would make the caller add it again.
+        let latest = readBelowQuorum ? nil : try? await self.count(name, reads: quorums.reads, timeout: timeout)
+        return AfterRead(value: latest ?? sum, readBelowQuorum: readBelowQuorum)
     }
 
     /// As the public one, for names that are not text.
-    package func count(_ name: ObjectName, timeout: Duration? = nil) async throws(GyreError) -> Int64? {
-        let key = try await self.read(name, timeout)
+    package func count(_ name: ObjectName, reads: ReplicaCount = .standard, timeout: Duration? = nil)
+        async throws(GyreError) -> Int64?
+    {
+        let key = try await self.read(name, reads: reads, timeout)
         return try GyreError.on { () throws(KeyError) in try key.integer() }
     }
 }

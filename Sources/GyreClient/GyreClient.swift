@@ -123,14 +123,17 @@ public final class GyreClient: Sendable {
         _ name: ObjectName, value: ByteBuffer, options: PutOptions
     ) async throws(GyreError) -> WriteResult {
         let time = self.time(options.timeout)
-        let seen = try await self.seen(options.mode, of: name, within: time)
+        let quorums = WriteQuorums(reads: options.reads, writes: options.writes)
+        let (seen, readBelowQuorum) = try await self.seen(options.mode, of: name, quorums, within: time)
         let metadata = try Self.metadata(options.contentType, options.metadata)
         let request = PutRequest(
             id: self.requests.next(), name: name, seen: seen, value: value, metadata: metadata,
             timeToLiveMilliseconds: options.timeToLive.map { UInt64(max(1, $0.span.wholeMilliseconds)) },
             ifAbsent: options.ifAbsent, writes: options.writes.size, primaryWrites: options.primaryWrites.size
         )
-        return try Self.writeResult(await self.call(.put(request), within: time), of: name)
+        var result = try Self.writeResult(await self.call(.put(request), within: time), of: name)
+        result.readBelowQuorum = readBelowQuorum
+        return result
     }
 
     /// As the public one, for names that are not text.
@@ -163,12 +166,15 @@ public final class GyreClient: Sendable {
     /// As the public one, for names that are not text.
     package func delete(_ name: ObjectName, options: DeleteOptions) async throws(GyreError) -> WriteResult {
         let time = self.time(options.timeout)
-        let seen = try await self.seen(options.mode, of: name, within: time)
+        let quorums = WriteQuorums(reads: options.reads, writes: options.writes)
+        let (seen, readBelowQuorum) = try await self.seen(options.mode, of: name, quorums, within: time)
         let request = DeleteRequest(
             id: self.requests.next(), name: name, seen: seen, writes: options.writes.size,
             primaryWrites: options.primaryWrites.size
         )
-        return try Self.writeResult(await self.call(.delete(request), within: time), of: name)
+        var result = try Self.writeResult(await self.call(.delete(request), within: time), of: name)
+        result.readBelowQuorum = readBelowQuorum
+        return result
     }
 
     /// Any request, routed and retried as `RoutedClient` does it; nil for the default timeout.
@@ -181,7 +187,7 @@ public final class GyreClient: Sendable {
         try await self.call(request, within: CallTime(deadline: deadline))
     }
 
-    private func call(_ request: ClientRequest, within time: CallTime) async throws(GyreError) -> ClientResponse {
+    func call(_ request: ClientRequest, within time: CallTime) async throws(GyreError) -> ClientResponse {
         try await self.perform { client, completion in
             client.submit(
                 RoutedOperation(
@@ -232,27 +238,21 @@ public final class GyreClient: Sendable {
     }
 
     private func seen(
-        _ mode: WriteMode, of name: ObjectName, within time: CallTime
-    ) async throws(GyreError) -> Seen {
+        _ mode: WriteMode, of name: ObjectName, _ quorums: WriteQuorums, within time: CallTime
+    ) async throws(GyreError) -> (seen: Seen, readBelowQuorum: Bool) {
         switch mode {
-        case .overwrite: return .overwrite
-        case .blind: return .blind
-        case .given(let context): return .given(try context.vector(for: name))
+        case .overwrite: return (.overwrite, false)
+        case .blind: return (.blind, false)
+        case .given(let context): return (.given(try context.vector(for: name)), false)
         case .readFirst:
             let request = GetRequest(name: name, reads: .quorum, headOnly: true)
-            do throws(GyreError) {
-                return .given(try Self.found(await self.call(.get(request), within: time)).context)
-            } catch {
-                // Only the read was done, so nothing can have been written.
-                var error = error
-                error.mayHaveHappened = false
-                throw error
-            }
+            let read = try await self.readBeforeWrite(request, quorums, within: time)
+            return (.given(try Self.found(read.response).context), read.isBelowQuorum)
         }
     }
 
     /// What a call may take that says `timeout`; nil for the default.
-    private func time(_ timeout: Duration?) -> CallTime {
+    func time(_ timeout: Duration?) -> CallTime {
         let amount = self.amount(timeout)
         guard timeout == nil else { return CallTime(deadline: .now() + amount) }
         return CallTime(deadline: .now() + self.amount(self.options.queueTimeout) + amount, timeout: amount)
@@ -317,7 +317,7 @@ public final class GyreClient: Sendable {
 }
 
 /// Until when a call may take, and how long each of its requests from when its turn comes.
-private struct CallTime {
+struct CallTime {
     let deadline: NIODeadline
     var timeout = TimeAmount.nanoseconds(.max)
 }

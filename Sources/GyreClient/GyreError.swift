@@ -141,6 +141,17 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Whether a put was refused because disks are full; deletes still work then.
     public var isDiskFull: Bool { self.code == .unavailable && self.needed == 0 }
 
+    /// Whether a write was refused because the home of its bucket is another region.
+    package var isReadOnly: Bool { self.code == .badRequest && Failure.badRequest(self.message).isReadOnly }
+
+    /// Whether the same request may succeed later, when nodes are back or less busy.
+    package var isTemporary: Bool {
+        switch self.code {
+        case .overloaded, .timeout, .unavailable, .unknown, .connectionLost, .notMember, .noNodeReachable: true
+        case .tooLarge, .badRequest, .corrupt, .exists, .closed: false
+        }
+    }
+
     /// One stable word for the failure, the `error` of `gyre --json`: `denied`, `diskFull`, or else that of `code`.
     public var name: String { self.isDenied ? "denied" : self.isDiskFull ? "diskFull" : self.code.rawValue }
 

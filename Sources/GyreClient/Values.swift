@@ -12,11 +12,12 @@ extension GyreClient {
     public func put<Value: Encodable>(
         bucket: String, key: String, value: Value, mode: WriteMode = .readFirst, contentType: String = "",
         metadata: [UserMetadata] = [], timeToLive: Duration? = nil, ifAbsent: Bool = false,
-        writes: ReplicaCount = .standard, primaryWrites: ReplicaCount = .standard, timeout: Duration? = nil
+        reads: ReplicaCount = .standard, writes: ReplicaCount = .standard, primaryWrites: ReplicaCount = .standard,
+        timeout: Duration? = nil
     ) async throws(GyreError) -> WriteResult {
         let options = PutOptions(
             mode: mode, contentType: contentType, metadata: metadata, timeToLive: timeToLive, ifAbsent: ifAbsent,
-            writes: writes, primaryWrites: primaryWrites, timeout: timeout)
+            reads: reads, writes: writes, primaryWrites: primaryWrites, timeout: timeout)
         return try await self.put(bucket: bucket, key: key, value: value, options: options)
     }
 
@@ -55,10 +56,12 @@ extension GyreClient {
     /// Removes what the mode covers; concurrent values stay.
     @discardableResult @_disfavoredOverload
     public func delete(
-        bucket: String, key: String, mode: WriteMode = .readFirst, writes: ReplicaCount = .standard,
+        bucket: String, key: String, mode: WriteMode = .readFirst, reads: ReplicaCount = .standard,
+        writes: ReplicaCount = .standard,
         primaryWrites: ReplicaCount = .standard, timeout: Duration? = nil
     ) async throws(GyreError) -> WriteResult {
-        let options = DeleteOptions(mode: mode, writes: writes, primaryWrites: primaryWrites, timeout: timeout)
+        let options = DeleteOptions(
+            mode: mode, reads: reads, writes: writes, primaryWrites: primaryWrites, timeout: timeout)
         return try await self.delete(bucket: bucket, key: key, options: options)
     }
 }

@@ -72,6 +72,57 @@ private func deadAddress() async throws -> PeerAddress {
         }
     }
 
+    @Test(arguments: [FakeNode.Answer.silence, .response(.failed(.unavailable(needed: 2, got: 1)))])
+    func aWriteToOneReplicaReadsOneWhenNoQuorumAnswers(_ toQuorum: FakeNode.Answer) async throws {
+        let found = try record(["a"])
+        let bucket = BucketRecord(
+            name: try BucketName(ByteBuffer(string: "b")), properties: BucketProperties(),
+            version: BucketVersion(counter: 0, node: NodeID(rawValue: 1)))
+        let node = try await FakeNode(node: 1) { request in
+            switch request {
+            case .get(let get): get.reads == .quorum ? toQuorum : .response(found)
+            case .admin(.bucketShow):
+                .response(.buckets(BucketReport(replicas: 3, reads: 2, writes: 2, buckets: [bucket])))
+            default: .response(stored)
+            }
+        }
+        try await withClient(of: [node.address]) { client in
+            let result = try await client.put(bucket: "b", key: "k", value: "c", writes: .one, timeout: .seconds(4))
+            guard case .write(.put(let put)) = node.requests.last else { throw Missing.put }
+            #expect(result.readBelowQuorum)
+            #expect(put.seen == .given(VersionVector([Dot(node: NodeID(rawValue: 1), counter: 1)])))
+        }
+    }
+
+    @Test func anIncrementThatIsStoredIsNotReportedAsFailed() async throws {
+        let isStored = NIOLockedValueBox(false)
+        let node = try await FakeNode(node: 1) { request in
+            isStored.withLockedValue { isStored in
+                guard case .write = request else {
+                    return .response(isStored ? .failed(.corrupt) : .notFound(context: VersionVector()))
+                }
+                isStored = true
+                return .response(stored)
+            }
+        }
+        try await withClient(of: [node.address]) { client in
+            let sum = try await client.increment(bucket: "b", key: "k", by: 5)
+            #expect(sum == 5)
+        }
+    }
+
+    @Test(arguments: [(UInt16(16), false), (17, true)])
+    func onlyANodeThatKnowsItIsAskedToSkipTheLimitsForClients(_ version: UInt16, _ skips: Bool) async throws {
+        let node = try await FakeNode(node: 1, version: version) { _ in .response(stored) }
+        try await withClient(of: [node.address]) { client in
+            let name = try ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "k"))
+            var put = PutRequest(id: RequestID(client: 1, sequence: 1), name: name, seen: .blind, value: ByteBuffer())
+            put.skipsClientLimits = true
+            _ = try await client.call(.put(put))
+        }
+        #expect(node.requests.map(\.skipsClientLimits) == [skips])
+    }
+
     @Test func aContextOfAnotherKeyIsRefusedBeforeAnythingIsSent() async throws {
         let node = try await FakeNode(node: 1) { _ in .response(.notFound(context: VersionVector())) }
         try await withClient(of: [node.address]) { client in

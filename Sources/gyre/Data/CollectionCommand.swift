@@ -16,6 +16,7 @@ struct CollectionCommand: AsyncParsableCommand {
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var target: KeyOptions
+    @OptionGroup var quorums: QuorumOptions
     @Option(parsing: .unconditionalSingleValue, help: "Add this member to a set; may be repeated.") var add: [String] =
         []
     @Option(
@@ -48,9 +49,7 @@ struct CollectionCommand: AsyncParsableCommand {
         }
         changes += self.append.map { MemberChange.append($0) } + self.prepend.map { MemberChange.prepend($0) }
         try await self.cluster.withClient { [changes] client in
-            let name = try self.target.name()
-            let found = changes.isEmpty ? try await client.collection(name) : try await client.change(name, changes)
-            guard let found else {
+            guard let found = try await self.apply(changes, client) else {
                 StandardStreams.writeError(
                     "gyre: no value under '\(self.target.key.word)' in bucket '\(self.target.bucket)'")
                 throw ExitCode.notFound
@@ -58,6 +57,15 @@ struct CollectionCommand: AsyncParsableCommand {
             if self.cluster.json { return self.printJSON(found) }
             try Self.printMembers(found)
         }
+    }
+
+    /// What the key holds after the changes; nil if there are none and the key does not exist.
+    private func apply(_ changes: [MemberChange], _ client: GyreClient) async throws -> StoredCollection? {
+        let name = try self.target.name()
+        guard !changes.isEmpty else { return try await client.collection(name, reads: self.quorums.reads) }
+        let result = try await client.change(name, changes, self.quorums.both)
+        QuorumOptions.warn(ifReadBelowQuorum: result.readBelowQuorum)
+        return result.value
     }
 
     /// One member a line. The entries of a stream are binary, and are not printed.

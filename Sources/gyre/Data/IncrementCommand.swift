@@ -15,11 +15,14 @@ struct IncrementCommand: AsyncParsableCommand {
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var target: KeyOptions
+    @OptionGroup var quorums: QuorumOptions
     @Option(name: .long, parsing: .unconditional, help: "How much; may be negative.") var by: Int64 = 1
 
     func run() async throws {
         try await self.cluster.withClient { client in
-            let sum = try await client.increment(try self.target.name(), by: self.by)
+            let result = try await client.increment(try self.target.name(), by: self.by, self.quorums.both)
+            QuorumOptions.warn(ifReadBelowQuorum: result.readBelowQuorum)
+            let sum = result.value
             guard self.cluster.json else { return StandardStreams.writeLine(String(sum)) }
             StandardStreams.writeLine(
                 JSONText.object([

@@ -22,7 +22,7 @@ struct PutCommand: AsyncParsableCommand {
     @OptionGroup var target: KeyOptions
     @Argument(help: "The value; - reads standard input.") var value: String?
     @Option(help: "Read the value from a file.") var file: String?
-    @Option(help: "W: a number, one, quorum or all.") var w: ReplicaCountText?
+    @OptionGroup var quorums: QuorumOptions
     @Option(help: "PW: how many of W must be primaries.") var pw: ReplicaCountText?
     @Flag(help: "All of W must be primaries; fallbacks do not count.") var strict = false
     // One context in 64 begins with a dash and is no flag for it.
@@ -44,6 +44,9 @@ struct PutCommand: AsyncParsableCommand {
         guard !(self.blind && self.context != nil) else {
             throw ValidationError("--blind and --context exclude each other")
         }
+        guard self.quorums.r == nil || !self.blind && self.context == nil else {
+            throw ValidationError("--r has no effect with --blind or --context, which do not read the key")
+        }
         guard !(self.strict && self.pw != nil) else {
             throw ValidationError("--strict and --pw exclude each other")
         }
@@ -56,7 +59,8 @@ struct PutCommand: AsyncParsableCommand {
             options.contentType = self.contentType
             options.timeToLive = self.ttl?.duration
             options.ifAbsent = self.ifAbsent
-            options.writes = self.w?.count ?? .standard
+            options.reads = self.quorums.reads
+            options.writes = self.quorums.writes
             options.primaryWrites = self.strict ? .matching : self.pw?.count ?? .standard
             let result = try await client.put(try self.target.name(), value: try self.bytes(), options: options)
             printWritten(result, self.target.bucket, self.target.key, json: self.cluster.json)
@@ -92,7 +96,7 @@ struct DeleteCommand: AsyncParsableCommand {
     @Option(help: "The bucket.") var bucket = "default"
     @Argument(help: "The key, as it is or as 'gyre keys' prints it.") var key: KeyText?
     @Option(help: "Delete all keys that begin with this.") var prefix: String?
-    @Option(help: "W: a number, one, quorum or all.") var w: ReplicaCountText?
+    @OptionGroup var quorums: QuorumOptions
     @Option(help: "PW: how many of W must be primaries.") var pw: ReplicaCountText?
     @Flag(help: "All of W must be primaries; fallbacks do not count.") var strict = false
     // One context in 64 begins with a dash and is no flag for it.
@@ -101,6 +105,9 @@ struct DeleteCommand: AsyncParsableCommand {
     func validate() throws {
         guard !(self.strict && self.pw != nil) else {
             throw ValidationError("--strict and --pw exclude each other")
+        }
+        guard self.quorums.r == nil || self.context == nil else {
+            throw ValidationError("--r has no effect with --context, which does not read the key")
         }
         guard let prefix = self.prefix else {
             guard self.key != nil else { throw ValidationError("give a KEY, or --prefix") }
@@ -111,8 +118,8 @@ struct DeleteCommand: AsyncParsableCommand {
             throw ValidationError(
                 "--prefix is empty; 'gyre bucket clear \(self.bucket)' deletes all keys of the bucket")
         }
-        guard self.context == nil, self.w == nil, self.pw == nil, !self.strict else {
-            throw ValidationError("--prefix excludes --context, --w, --pw and --strict")
+        guard self.context == nil, self.quorums.r == nil, self.quorums.w == nil, self.pw == nil, !self.strict else {
+            throw ValidationError("--prefix excludes --context, --r, --w, --pw and --strict")
         }
     }
 
@@ -123,7 +130,8 @@ struct DeleteCommand: AsyncParsableCommand {
             }
             var options = DeleteOptions()
             options.mode = try writeMode(context: self.context, blind: false)
-            options.writes = self.w?.count ?? .standard
+            options.reads = self.quorums.reads
+            options.writes = self.quorums.writes
             options.primaryWrites = self.strict ? .matching : self.pw?.count ?? .standard
             let result = try await client.delete(try objectName(self.bucket, key), options: options)
             printWritten(result, self.bucket, key, json: self.cluster.json)
@@ -140,10 +148,12 @@ private func writeMode(context: String?, blind: Bool) throws -> WriteMode {
 
 /// What a put or delete prints when it is done.
 private func printWritten(_ result: WriteResult, _ bucket: String, _ key: KeyText, json: Bool) {
+    QuorumOptions.warn(ifReadBelowQuorum: result.readBelowQuorum)
     guard json else { return StandardStreams.writeLine("ok \(result.context)") }
     StandardStreams.writeLine(
         JSONText.object([
             ("bucket", .text(bucket)), key.field, ("context", .text(result.context.text)),
             ("acks", .integer(Int64(result.acks))), ("needed", .integer(Int64(result.needed))),
+            ("read_below_quorum", .bool(result.readBelowQuorum)),
         ]).line)
 }

@@ -1,0 +1,80 @@
+import GyreBase
+import GyreMessages
+import NIOCore
+
+/// R and W of an operation that reads a key and then writes it.
+package struct WriteQuorums: Sendable {
+    /// `standard` leaves R to the operation, and allows the fallback to W replicas.
+    package var reads: ReplicaCount
+    package var writes: ReplicaCount
+
+    /// Joins the two.
+    package init(reads: ReplicaCount = .standard, writes: ReplicaCount = .standard) {
+        self.reads = reads
+        self.writes = writes
+    }
+
+    /// W, if the caller has given it as a number.
+    fileprivate var writeCount: Int? {
+        switch self.writes {
+        case .one: 1
+        case .count(let count): Int(count)
+        case .standard, .quorum, .all, .matching: nil
+        }
+    }
+}
+
+/// The result of an operation that has read its key before writing it.
+package struct AfterRead<Value: Sendable>: Sendable {
+    package let value: Value
+    /// As `WriteResult.readBelowQuorum`.
+    package let readBelowQuorum: Bool
+}
+
+extension GyreClient {
+    /// The read that precedes a write, with the R of `request` unless `quorums` names another.
+    ///
+    /// A caller who accepts a write on fewer replicas than a quorum wants it to succeed while the others are down. So if too few replicas
+    /// answer, the key is read from W replicas instead. That loses no data: the write does not replace values that the read has missed.
+    func readBeforeWrite(
+        _ request: GetRequest, _ quorums: WriteQuorums, within time: CallTime
+    ) async throws(GyreError) -> (response: ClientResponse, isBelowQuorum: Bool) {
+        var request = request
+        guard quorums.reads == .standard else {
+            request.reads = quorums.reads.size
+            return (try await self.call(.get(request), within: time), false)
+        }
+        var firstTime = time
+        if quorums.writeCount == 1 {
+            // Replicas that hang must not use up the time that the second read and the write need.
+            let half = TimeAmount.nanoseconds((time.deadline - NIODeadline.now()).nanoseconds / 2)
+            firstTime.timeout = min(time.timeout, half)
+        }
+        do throws(GyreError) {
+            return (try await self.call(.get(request), within: firstTime), false)
+        } catch {
+            guard let count = await self.fallbackReads(after: error, in: request.name.bucket, quorums, within: time)
+            else { throw error }
+            request.reads = .count(count)
+            return (try await self.call(.get(request), within: time), true)
+        }
+    }
+
+    /// W, if it is less than a quorum and `error` says that too few replicas have answered.
+    private func fallbackReads(
+        after error: GyreError, in bucket: ByteBuffer, _ quorums: WriteQuorums, within time: CallTime
+    ) async -> UInt8? {
+        // A timeout counts only with an explicit W, so that a default write to a cluster that hangs fails after one timeout.
+        let mayHelp =
+            quorums.writeCount == nil
+            ? error.code == .unavailable && quorums.writes == .standard
+            : error.code == .unavailable || error.code == .timeout
+        // If the bucket cannot be looked up, the caller reports the error of the read, which says more.
+        guard mayHelp, let name = try? BucketName(bucket),
+            let response = try? await self.call(.admin(.bucketShow(name)), within: time),
+            let properties = try? Self.bucket(in: response)
+        else { return nil }
+        let writes = quorums.writeCount ?? properties.writes
+        return writes * 2 <= properties.replicas ? UInt8(clamping: writes) : nil
+    }
+}
