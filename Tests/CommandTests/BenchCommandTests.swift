@@ -29,11 +29,14 @@ struct BenchCommandTests {
             lines.contains { $0.first == "operation" } && (Int(figures[1]) ?? 0) > 0 && figures.last == "0", "\(text)")
     }
 
-    @Test("writes its keys before it reads them, unless it is to write nothing, or slowly, or they are many")
+    @Test(
+        "writes its keys before it reads them, unless told otherwise, or the default workload would wait long for that")
     func loading() async throws {
         let node = try await ServedNode.startUnsynced()
         let cases: [(words: [String], loads: Bool)] = [
-            ([], true), (["--workload", "b"], true), (["--no-load"], false), (["--workload", "get"], false),
+            ([], true), (["--workload", "b"], true), (["--no-load"], false), (["--workload", "get"], true),
+            (["--workload", "c"], true), (["--workload", "c", "--no-load"], false),
+            (["--workload", "a", "--rate", "1000"], true),
             (["--rate", "1000"], false), (["--keys", "100001"], false), (["--value-size", "500000"], false),
         ]
         for (index, (words, loads)) in cases.enumerated() {
@@ -51,6 +54,64 @@ struct BenchCommandTests {
         let node = try await ServedNode.start(["--replicas", "3"])
         let outcome = try await node.gyre(["bench", "--ops", "1"])
         #expect(outcome.error.contains("only 0 of 100000 keys could be written first"), "\(outcome)")
+    }
+
+    @Test("leaves the keys of an application on a Redis server alone")
+    func respPrefix() async throws {
+        let node = try await ServedNode.start(["--durability", "none", "--resp", "127.0.0.1:0"])
+        let address = try #require(node.readyLine.split(separator: "resp=").last)
+        for key in ["key1", "scratch:key2"] { _ = try await node.gyre(["put", "--bucket", "redis", key, "mine"]) }
+        let words = ["bench", "--resp", "\(address)", "--ops", "20", "--keys", "5", "--clean", "--timeout", "10s"]
+        #expect(try await Command.run(words + ["--bucket", "scratch", "--workload", "c"]).code == 0)
+        #expect(try await Command.run(words + ["--bucket", "other", "--workload", "a"]).code == 0)
+        let keys = try await node.gyre(["keys", "--bucket", "redis"]).out.split(separator: "\n").sorted()
+        #expect(keys == ["key1", "scratch:key2"])
+        for key in keys { #expect(try await node.gyre(["get", "--bucket", "redis", "--raw", "\(key)"]).out == "mine") }
+        #expect(try await Command.run(words + ["--w", "1"]).code == 64)
+    }
+
+    @Test("neither replaces nor cleans up existing keys for a workload that only reads")
+    func missingKeysOnly() async throws {
+        let node = try await ServedNode.startUnsynced()
+        _ = try await node.gyre(["put", "--bucket", "bench", "key1", "mine"])
+        let result = try await node.gyre([
+            "bench", "--workload", "c", "--keys", "9", "--ops", "50", "--clean", "--json",
+        ])
+        #expect((try result.json["operations"] as? [String: [String: Any]])?["get"]?["count"] as? Int == 50)
+        #expect(try await node.gyre(["keys", "--bucket", "bench"]).out == "key1\n")
+        #expect(try await node.gyre(["get", "--bucket", "bench", "key1", "--raw"]).out == "mine")
+    }
+
+    @Test("uses the quorums that it is given, and states them with the version and the total rate")
+    func settings() async throws {
+        let node = try await ServedNode.start(["--durability", "none", "--replicas", "3"])
+        let words = ["bench", "--keys", "9", "--ops", "20", "--r", "1", "--w", "one", "--workload"]
+        let version = try await Command.run(["--version"]).out.trimmingCharacters(in: .newlines)
+        let last = try #require(try await node.gyre(words + ["a"]).out.split(separator: "\n").last)
+        #expect(last.hasPrefix("total: ") && last.hasSuffix("workload a, zipfian, N=3 R=1 W=1; gyre \(version)"))
+        for (workload, distribution) in [("mixed", "uniform"), ("f", "zipfian"), ("d", "latest")] {
+            let result = try await node.gyre(words + [workload, "--json"]).json
+            #expect(result["distribution"] as? String == distribution && result["version"] as? String == version)
+            #expect(
+                ["n", "r", "w"].map { result[$0] as? Int } == [3, 1, 1] && result["per_second"] as? Double ?? 0 > 0)
+        }
+        #expect(try await node.gyre(["bench", "--ops", "1", "--w", "4"]).code == 64)
+        // With the default W no key can be loaded, so there is nothing to measure.
+        #expect(
+            try await node.gyre(["bench", "--workload", "c", "--bucket", "new", "--ops", "5", "--r", "1"]).code == 2)
+    }
+
+    @Test("warns when it compares runs with different parameters")
+    func comparison() async throws {
+        let node = try await ServedNode.startUnsynced()
+        let path = Command.makePath()
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        let words = ["bench", "--workload", "put", "--keys", "9", "--ops", "20", "--seed", "\(UInt64.max)"]
+        #expect(try await node.gyre(words + ["--out", path]).code == 0)
+        let same = try await node.gyre(words + ["--compare", path])
+        #expect(same.out.contains("x the rate in") && !same.error.contains("warning"), "\(same)")
+        let other = try await node.gyre(words + ["--compare", path, "--clients", "2", "--value-size", "7"])
+        #expect(other.code == 0 && other.error.contains("clients was 64, is 2; value_size was 100, is 7"), "\(other)")
     }
 
     @Test("with --json as well")

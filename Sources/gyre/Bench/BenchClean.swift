@@ -19,8 +19,13 @@ extension BenchCommand {
         let tally = outcome.tallies[.delete]
         let left = written.count - min(written.count, (tally?.count ?? 0) + (tally?.notFound ?? 0))
         guard left > 0 else { return }
+        let code = outcome.signal.map { ExitCode.interrupted(by: $0) } ?? .quorumMissed
+        guard settings.resp.isEmpty else {
+            throw CommandFailure(
+                code, "\(left) keys of the bench are left on the server; they begin with \(settings.keyPrefix)")
+        }
         throw CommandFailure(
-            outcome.signal.map { ExitCode.interrupted(by: $0) } ?? .quorumMissed,
+            code,
             "\(left) keys of the bench are left in the bucket \(settings.bucket); 'gyre delete --bucket \(settings.bucket)"
                 + " --prefix key' deletes all that begin so")
     }

@@ -1,8 +1,8 @@
 import ArgumentParser
-import FoundationEssentials
 import GyreBase
 import GyreClient
 import GyreMembership
+import GyreMessages
 import GyreReports
 import NIOCore
 import NIOPosix
@@ -27,9 +27,12 @@ struct BenchCommand: AsyncParsableCommand {
         discussion: """
             Closed loop without --rate: each client waits for its answer before it asks again. With --rate, operations \
             have an intended start and their latency counts from there, so that stalls are not hidden. Puts overwrite. \
-            With --resp, the same operations go as GET and SET to any server of the Redis protocol. ^C prints the figures so \
-            far and ends with 130. So that gets find something, a workload that reads and writes first writes every key, unless \
-            --rate is given or that is more than 100,000 keys or 128 MiB.
+            With --resp, the same operations go as GET and SET to any server of the Redis protocol, with the keys \
+            BUCKET:key0, BUCKET:key1 and so on. ^C prints the figures so far and ends with 130.
+
+            Keys are loaded first so that gets find them, unless --no-load is given. The workloads get and c write only the \
+            missing keys, and a, b, d and f write all. So does mixed, unless --rate is given or that is more than 100,000 keys \
+            or 128 MiB.
             """
     )
 
@@ -48,18 +51,20 @@ struct BenchCommand: AsyncParsableCommand {
     var valueSize = 100
     @Option(help: "Operations per second to start, whether or not earlier ones have been answered.")
     var rate: UInt64?
-    @Option(help: "How keys are chosen: uniform or zipfian.")
-    var distribution = BenchDistribution.uniform
+    @Option(help: "How keys are chosen. Default: zipfian for a, b, c and f, latest for d, otherwise uniform.")
+    var distribution: BenchDistribution?
+    @Option(help: "R: a number, one, quorum or all. Default: the bucket's.") var r: ReplicaCountText?
+    @Option(help: "W: a number, one, quorum or all. Default: the bucket's.") var w: ReplicaCountText?
     @Option(help: "Seed of keys and values; equal seeds, equal requests.")
     var seed: UInt64 = 42
-    @Option(help: "The bucket used.")
+    @Option(help: "The bucket used; with --resp, the prefix of the keys.")
     var bucket = "bench"
     @Option(
         help: "Whether all clients share one connection a node, as callers of GyreClient do: shared or own.")
     var connections = BenchConnections.shared
     @Option(help: "HOST:PORT of a server of the Redis protocol to drive instead; repeatable.") var resp: [String] = []
     @Option(help: "How long to run before measuring, such as 5s.") var warmup: TimeText?
-    @Flag(help: "Write every key once first; workloads that read and write do so by themselves, if that is little.")
+    @Flag(help: "Write every key once first, whatever the workload.")
     var load = false
     @Flag(help: "Write no keys first.")
     var noLoad = false
@@ -77,62 +82,69 @@ struct BenchCommand: AsyncParsableCommand {
             let settings = try self.settings(target)
             let seeds = try target.peerAddresses()
             // What cannot be read or written is said before the run and not after it.
-            let earlier = try self.compare.map {
-                String(decoding: try StandardStreams.readText($0, bytesMax: 1 << 20), as: UTF8.self)
-            }
+            let earlier = try self.compare.map(EarlierBench.init(path:))
             if let out = self.out { try StandardStreams.mayWriteFile(out) }
-            var written = BenchMarks()
-            if let loading = self.loading(settings) {
-                if !self.cluster.json { StandardStreams.writeError("writing \(self.keys) keys first") }
-                let outcome = try await self.execute(loading, seeds, live: false)
-                written = outcome.written
-                if let signal = outcome.signal {
-                    try await self.clean(written, settings, seeds)
-                    StandardStreams.writeError(
-                        "gyre: interrupted before all keys were written; there are no figures yet")
-                    throw ExitCode.interrupted(by: signal)
-                }
-                if case let stored = outcome.tallies[.put]?.count ?? 0, stored < self.keys {
-                    StandardStreams.writeError("gyre: only \(stored) of \(self.keys) keys could be written first")
-                }
-            }
+            var (written, isLoaded) = try await self.loadKeys(settings, seeds)
             let outcome = try await self.execute(settings, seeds, live: !self.cluster.json)
-            let (tallies, seconds) = (outcome.tallies, outcome.seconds)
-            let document = self.document(tallies, seconds)
-            if self.cluster.json {
-                StandardStreams.writeLine(document.line)
-            } else {
-                self.printTable(tallies, seconds)
-            }
-            if let out = self.out { try StandardStreams.writeFile(out, document.line + "\n") }
-            if let compare = self.compare, let earlier {
-                try self.printRatios(tallies, seconds, against: earlier, in: compare)
-            }
+            let report = BenchReport(command: self, settings: settings, outcome: outcome)
+            if self.cluster.json { StandardStreams.writeLine(report.json.line) } else { report.printTable() }
+            if let out = self.out { try StandardStreams.writeFile(out, report.json.line + "\n") }
+            if let earlier { report.printRatios(to: earlier) }
             written.formUnion(outcome.written)
             try await self.clean(written, settings, seeds)
             if let signal = outcome.signal { throw ExitCode.interrupted(by: signal) }
             // The result says how often and why; whoever only looks at the exit code must not take it for a success.
-            let hasAnswers = tallies.values.contains { $0.count > 0 || $0.notFound > 0 }
-            if !hasAnswers, tallies.values.contains(where: { $0.errorCount > 0 }) {
+            let tallies = outcome.tallies.values
+            let hasAnswers = tallies.contains { $0.count > 0 || $0.notFound > 0 && isLoaded }
+            if !hasAnswers, !isLoaded || tallies.contains(where: { $0.errorCount > 0 }) {
                 StandardStreams.writeError("gyre: no operation succeeded")
                 throw ExitCode.quorumMissed
             }
         }
     }
 
-    /// The run that writes every key first; nil for none. Unasked there is one only where the bench writes these keys anyway, and that is
-    /// soon over.
-    private func loading(_ settings: BenchSettings) -> BenchSettings? {
-        let isSmall = self.keys <= 100_000 && self.keys * UInt64(self.valueSize) <= 128 << 20
-        let readsAndWrites = (1..<100).contains(self.workload.readPercent)
-        guard self.load || readsAndWrites && isSmall && self.rate == nil && !self.noLoad else { return nil }
+    /// Writes the keys that the workload needs. `isComplete` is false if some of them could not be written.
+    private func loadKeys(
+        _ settings: BenchSettings, _ seeds: [PeerAddress]
+    ) async throws -> (written: BenchMarks, isComplete: Bool) {
+        guard let operation = self.loadOperation else { return (BenchMarks(), true) }
         var loading = settings
-        loading.loads = true
-        if self.load { return loading }
-        loading.givesUp = true
-        loading.clients = max(settings.clients, BenchSettings().clients)
-        loading.ownConnections = false
-        return loading
+        loading.loads = operation
+        if !self.load {
+            loading.givesUp = true
+            loading.clients = max(settings.clients, BenchSettings().clients)
+            loading.ownConnections = false
+        }
+        if !self.cluster.json {
+            StandardStreams.writeError(
+                "writing \(operation == .insert ? "what is missing of " : "")\(self.keys) keys first")
+        }
+        let outcome = try await self.execute(loading, seeds, live: false)
+        if let signal = outcome.signal {
+            try await self.clean(outcome.written, settings, seeds)
+            StandardStreams.writeError("gyre: interrupted before all keys were written; there are no figures yet")
+            throw ExitCode.interrupted(by: signal)
+        }
+        let stored = outcome.tallies[operation]?.count ?? 0
+        if stored < self.keys {
+            StandardStreams.writeError("gyre: only \(stored) of \(self.keys) keys could be written first")
+        }
+        return (outcome.written, stored >= self.keys)
+    }
+
+    /// What is done for every key before the run; nil for nothing.
+    private var loadOperation: BenchOperation? {
+        if self.load { return .put }
+        if self.noLoad { return nil }
+        switch self.workload {
+        case .put: return nil
+        case .get, .c: return .insert
+        case .a, .b, .d, .f: return .put
+        case .mixed:
+            // The default workload starts at once unless loading is soon over.
+            let isSmall = self.keys <= 100_000 && self.keys * UInt64(self.valueSize) <= 128 << 20
+            return isSmall && self.rate == nil ? .put : nil
+        }
     }
 
     private func settings(_ target: ClientTarget) throws -> BenchSettings {
@@ -150,9 +162,14 @@ struct BenchCommand: AsyncParsableCommand {
             throw CommandFailure(.usage, "give --ops or --duration, not both")
         }
         if self.load, self.noLoad { throw CommandFailure(.usage, "give --load or --no-load, not both") }
+        if !self.resp.isEmpty, self.r != nil || self.w != nil {
+            throw CommandFailure(.usage, "the Redis protocol has no --r and --w; set them with 'gyre bucket set redis'")
+        }
         var settings = BenchSettings()
+        settings.reads = self.r?.count.size ?? .standard
+        settings.writes = self.w?.count.size ?? .standard
         settings.workload = self.workload
-        settings.distribution = self.distribution
+        settings.distribution = self.distribution ?? self.workload.distribution
         settings.clients = self.clients
         settings.operations = self.ops
         if self.ops == nil {
@@ -201,7 +218,7 @@ struct BenchCommand: AsyncParsableCommand {
                         continuation.resume(
                             returning: BenchOutcome(
                                 tallies: finished.tallies, seconds: seconds, signal: interruption.seen,
-                                written: finished.written))
+                                written: finished.written, cluster: finished.cluster))
                     } failed: { error in
                         ticker?.stop()
                         runner.close()
@@ -220,62 +237,6 @@ struct BenchCommand: AsyncParsableCommand {
         } catch {
             try? await group.shutdownGracefully()
             throw error
-        }
-    }
-
-    private func document(_ tallies: [BenchOperation: BenchTally], _ seconds: Double) -> JSONText {
-        .object([
-            ("workload", .text(self.workload.rawValue)), ("clients", .integer(Int64(self.clients))),
-            ("connections", .text(self.connections.rawValue)),
-            ("protocol", .text(self.resp.isEmpty ? "gyre" : "resp")), ("keys", .unsigned(self.keys)),
-            ("value_size", .integer(Int64(self.valueSize))), ("distribution", .text(self.distribution.rawValue)),
-            ("seed", .unsigned(self.seed)), ("seconds", .number((seconds * 1_000).rounded() / 1_000)),
-            ("machine", machineFacts()),
-            ("operations", .object(sorted(tallies).map { ($0.key.rawValue, $0.value.json(seconds: seconds)) })),
-        ])
-    }
-
-    private func printTable(_ tallies: [BenchOperation: BenchTally], _ seconds: Double) {
-        let columns = [
-            "operation", "count", "per second", "p50 us", "p90 us", "p99 us", "p99.9 us", "max us", "errors",
-        ]
-        let all = sorted(tallies)
-        let rows = all.map { operation, tally in
-            [operation.rawValue]
-                + [
-                    tally.count, UInt64(Double(tally.count) / seconds), tally.percentile(50), tally.percentile(90),
-                    tally.percentile(99), tally.percentile(99.9), tally.most, tally.errorCount,
-                ].map { String($0) }
-        }
-        var lines = ([columns] + rows).map { $0.map { right($0) }.joined() }
-        if let width = StandardStreams.columns, lines.contains(where: { $0.count > width }) {
-            var table = TextTable(columns.map { .init($0.replacing("second", with: "s"), isNumber: true) })
-            for row in rows { table.add(row) }
-            lines = table.lines
-        }
-        StandardStreams.writeLine(lines[0])
-        for ((_, tally), line) in zip(all, lines.dropFirst()) {
-            StandardStreams.writeLine(line)
-            if tally.notFound > 0 {
-                StandardStreams.writeLine("  \(tally.notFound) gets found nothing; --load writes every key first")
-            }
-            for (code, count) in tally.errors.sorted(by: { $0.key < $1.key }) where count > 0 {
-                StandardStreams.writeLine("  \(code): \(count)")
-            }
-        }
-    }
-
-    private func printRatios(
-        _ tallies: [BenchOperation: BenchTally], _ seconds: Double, against text: String, in path: String
-    ) throws {
-        let earlier = try? JSONDecoder().decode(EarlierResult.self, from: Data(text.utf8))
-        for (operation, tally) in sorted(tallies) {
-            guard let before = earlier?.operations[operation.rawValue]?.perSecond, before > 0 else {
-                throw CommandFailure(
-                    .usage, "\(path) is not a result of gyre bench with the operation \(operation.rawValue)")
-            }
-            let ratio = Double(tally.count) / seconds / before
-            StandardStreams.writeLine("\(operation.rawValue): \((ratio * 100).rounded() / 100) x the rate in \(path)")
         }
     }
 }
@@ -298,22 +259,8 @@ struct BenchOutcome: Sendable {
     let signal: Int32?
     /// The keys that were written, if that was noted.
     let written: BenchMarks
-}
-
-private func sorted(_ tallies: [BenchOperation: BenchTally]) -> [(key: BenchOperation, value: BenchTally)] {
-    tallies.sorted { $0.key.rawValue < $1.key.rawValue }
-}
-
-private func right(_ text: String) -> String { String(repeating: " ", count: max(1, 12 - text.count)) + text }
-
-/// What `--compare` reads of a document that this command wrote.
-private struct EarlierResult: Decodable {
-    struct Figures: Decodable {
-        let perSecond: Double
-        enum CodingKeys: String, CodingKey { case perSecond = "per_second" }
-    }
-
-    let operations: [String: Figures]
+    /// Nil for a server of the Redis protocol.
+    let cluster: BenchCluster?
 }
 
 /// One line a second about a run that is under way. Confined to the runner's loop.

@@ -8,6 +8,8 @@ enum BenchOperation: String, CaseIterable, Sendable {
     case get
     /// A get, then a put with the context it returned.
     case readModifyWrite = "rmw"
+    /// A put of a key that does not exist yet; only to load keys.
+    case insert
     /// A get, then a delete of what it found; only to clean up.
     case delete
 }
@@ -29,18 +31,30 @@ enum BenchWorkload: String, CaseIterable, Sendable {
     /// What is done when it is not a get.
     var other: BenchOperation { self == .f ? .readModifyWrite : .put }
 
-    /// Whether puts add new keys and gets prefer the newest (YCSB D).
-    var readsLatest: Bool { self == .d }
+    /// Whether puts add new keys (YCSB D).
+    var addsKeys: Bool { self == .d }
+
+    /// The distribution unless another is given; for a letter, the one of YCSB's core workload.
+    var distribution: BenchDistribution {
+        switch self {
+        case .put, .get, .mixed: .uniform
+        case .a, .b, .c, .f: .zipfian
+        case .d: .latest
+        }
+    }
 }
 
 /// How keys are chosen.
 enum BenchDistribution: String, CaseIterable, Sendable {
     case uniform, zipfian
+    /// Zipfian, with the newest keys as the most popular.
+    case latest
 }
 
 /// Chooses keys; equal seeds choose equal keys.
 struct KeyChooser {
     private let workload: BenchWorkload
+    private let distribution: BenchDistribution
     private let zipf: Zipf?
     /// Keys that exist by now; grows with YCSB D.
     private(set) var keyCount: UInt64
@@ -48,22 +62,20 @@ struct KeyChooser {
     init(workload: BenchWorkload, distribution: BenchDistribution, keyCount: UInt64) {
         self.workload = workload
         self.keyCount = keyCount
-        self.zipf = distribution == .zipfian || workload.readsLatest ? Zipf(count: keyCount) : nil
+        self.distribution = distribution
+        self.zipf = distribution == .uniform ? nil : Zipf(count: keyCount)
     }
 
     /// The number of the key for the next operation.
     mutating func next(_ operation: BenchOperation, random: inout SeededRandom) -> UInt64 {
-        if self.workload.readsLatest {
-            if operation == .put {
-                self.keyCount += 1
-                return self.keyCount - 1
-            }
-            let back = self.zipf?.rank(random: &random) ?? 0
-            return self.keyCount - 1 - min(back, self.keyCount - 1)
+        if self.workload.addsKeys, operation == .put {
+            self.keyCount += 1
+            return self.keyCount - 1
         }
-        guard let zipf = self.zipf else { return random.below(self.keyCount) }
+        guard let rank = self.zipf?.rank(random: &random) else { return random.below(self.keyCount) }
+        if self.distribution == .latest { return self.keyCount - 1 - rank }
         // Spread the popular ranks over the key space, so that they do not share a partition.
-        return StableHash.xxh3(zipf.rank(random: &random)) % self.keyCount
+        return StableHash.xxh3(rank) % self.keyCount
     }
 }
 

@@ -26,8 +26,10 @@ struct BenchSettings: Sendable {
     /// Every client has connections of its own, as the clients of `redis-benchmark` have; else all share one a node, as the
     /// callers of one `GyreClient` do. Either way a client has one request in flight.
     var ownConnections = false
-    /// Write every key once instead of measuring the workload.
-    var loads = false
+    var reads = QuorumSize.standard
+    var writes = QuorumSize.standard
+    /// Do this once for every key instead of measuring the workload: `put` or `insert`.
+    var loads: BenchOperation?
     /// Whether the run ends once most operations fail.
     var givesUp = false
     /// Delete these keys instead of measuring the workload.
@@ -40,7 +42,10 @@ struct BenchSettings: Sendable {
     var resp: [PeerAddress] = []
 
     /// Whether it measures, as opposed to what is done before and after that.
-    var isMeasured: Bool { !self.loads && self.deletes == nil }
+    var isMeasured: Bool { self.loads == nil && self.deletes == nil }
+
+    /// What each key begins with. The Redis protocol has no buckets, so the bucket's name keeps the keys apart from an application's.
+    var keyPrefix: String { self.resp.isEmpty ? "key" : "\(self.bucket):key" }
 }
 
 /// How one operation ended.
@@ -62,6 +67,7 @@ final class BenchRunner {
     private var random: SeededRandom
     private var chooser: KeyChooser
     private let bucket: ByteBuffer
+    private let keyPrefix: String
     private let value: ByteBuffer
     private let clientID: UInt64
     private var sequence: UInt64 = 0
@@ -80,6 +86,8 @@ final class BenchRunner {
     private(set) var written = BenchMarks()
     private var nextDelete: UInt64 = 0
 
+    /// Nil for a server of the Redis protocol.
+    private(set) var cluster: BenchCluster?
     /// Results by operation.
     private(set) var tallies: [BenchOperation: BenchTally] = [:]
     /// Nanoseconds from the first operation to the last answer.
@@ -91,8 +99,10 @@ final class BenchRunner {
         self.random = SeededRandom(seed: settings.seed)
         self.clientID = clientID
         self.chooser = KeyChooser(
-            workload: settings.workload, distribution: settings.distribution, keyCount: settings.keys)
+            workload: settings.workload, distribution: settings.isMeasured ? settings.distribution : .uniform,
+            keyCount: settings.keys)
         self.bucket = ByteBuffer(string: settings.bucket)
+        self.keyPrefix = settings.keyPrefix
         var bytes = SeededRandom(seed: settings.seed).split("value")
         self.value = ByteBuffer(bytes: (0..<settings.valueBytes).map { _ in UInt8(truncatingIfNeeded: bytes.next()) })
         var options = ClientOptions()
@@ -130,9 +140,22 @@ final class BenchRunner {
         self.clients[0].submit(.admin(.status), timeout: .seconds(5)) { result in
             guard !self.isOver else { return }
             switch result {
+            case .success(.status(let status)): self.describe(status, failed: failed)
             case .success: self.start()
             case .failure(let error): failed(error)
             }
+        }
+    }
+
+    /// Finds out the quorums that the run uses, and then starts it.
+    private func describe(_ status: StatusReport, failed: @escaping (any Error) -> Void) {
+        guard let bucket = try? BucketName(self.bucket) else { preconditionFailure("the bucket's name was checked") }
+        self.clients[0].submit(.admin(.bucketShow(bucket)), timeout: .seconds(5)) { result in
+            guard !self.isOver else { return }
+            do {
+                self.cluster = try BenchCluster(status, GyreClient.bucket(in: result.get()), self.settings)
+                self.start()
+            } catch { failed(error) }
         }
     }
 
@@ -157,7 +180,7 @@ final class BenchRunner {
 
     private var limit: UInt64 {
         if let deletes = self.settings.deletes { return deletes.count }
-        return self.settings.loads ? self.settings.keys : self.settings.operations ?? .max
+        return self.settings.loads != nil ? self.settings.keys : self.settings.operations ?? .max
     }
 
     private func start() {
@@ -212,8 +235,8 @@ final class BenchRunner {
             self.nextDelete = next + 1
             operation = .delete
             key = next
-        } else if self.settings.loads {
-            operation = .put
+        } else if let load = self.settings.loads {
+            operation = load
             key = self.issued
         } else {
             let reads = self.random.below(100) < self.settings.workload.readPercent
@@ -222,22 +245,46 @@ final class BenchRunner {
         }
         self.issued += 1
         if intended >= self.measuredFrom { self.measured += 1 }
-        guard let name = try? ObjectName(bucket: self.bucket, key: ByteBuffer(string: "key\(key)")) else { return }
-        if self.settings.cleans, operation != .get { self.written.insert(key) }
+        guard let name = try? ObjectName(bucket: self.bucket, key: ByteBuffer(string: "\(self.keyPrefix)\(key)")) else {
+            return
+        }
         self.running += 1
+        if operation == .insert { return self.insert(name, number: key, client, intended) }
+        if operation != .get { self.noteWritten(key) }
         if !self.respClients.isEmpty { return self.submit(name.key, operation, client, intended) }
         switch operation {
-        case .put: self.submit(self.put(name, .overwrite), .put, client, intended)
-        case .get: self.submit(.get(GetRequest(name: name)), .get, client, intended)
+        case .put, .insert: self.submit(self.put(name, .overwrite), operation, client, intended)
+        case .get: self.submit(.get(GetRequest(name: name, reads: self.settings.reads)), .get, client, intended)
         case .readModifyWrite: self.readModifyWrite(name, client, intended)
         case .delete: self.delete(name, client, intended)
+        }
+    }
+
+    private func noteWritten(_ key: UInt64) { if self.settings.cleans { self.written.insert(key) } }
+
+    /// Writes a key only if it does not exist, so that a workload that only reads neither changes nor cleans up existing keys.
+    private func insert(_ name: ObjectName, number: UInt64, _ client: Int, _ intended: UInt64) {
+        guard self.respClients.isEmpty else {
+            return self.respClients[client % self.respClients.count].setIfAbsent(name.key, self.value) { answer in
+                if case .failed(let code) = answer { return self.done(.insert, .failed(code), client, intended) }
+                if case .done = answer { self.noteWritten(number) }
+                self.done(.insert, .done, client, intended)
+            }
+        }
+        let get = GetRequest(name: name, reads: self.settings.reads, headOnly: true)
+        self.clients[client % self.clients.count].submit(.get(get), timeout: self.settings.timeout) { result in
+            guard case .success(.notFound(let context)) = result else {
+                return self.done(.insert, Self.result(result), client, intended)
+            }
+            self.noteWritten(number)
+            self.submit(self.put(name, .given(context)), .insert, client, intended)
         }
     }
 
     private func put(_ name: ObjectName, _ seen: Seen) -> ClientRequest {
         self.sequence += 1
         let id = RequestID(client: self.clientID, sequence: self.sequence)
-        return .put(PutRequest(id: id, name: name, seen: seen, value: self.value))
+        return .put(PutRequest(id: id, name: name, seen: seen, value: self.value, writes: self.settings.writes))
     }
 
     private func submit(_ request: ClientRequest, _ operation: BenchOperation, _ client: Int, _ intended: UInt64) {
@@ -266,7 +313,7 @@ final class BenchRunner {
             }
         }
         switch operation {
-        case .put: connection.set(key, self.value, finish)
+        case .put, .insert: connection.set(key, self.value, finish)
         case .get: connection.get(key, finish)
         case .delete: connection.delete(key, finish)
         case .readModifyWrite:
@@ -279,7 +326,8 @@ final class BenchRunner {
 
     private func readModifyWrite(_ name: ObjectName, _ client: Int, _ intended: UInt64) {
         let connection = self.clients[client % self.clients.count]
-        connection.submit(.get(GetRequest(name: name)), timeout: self.settings.timeout) { result in
+        connection.submit(.get(GetRequest(name: name, reads: self.settings.reads)), timeout: self.settings.timeout) {
+            result in
             switch result {
             case .success(.found(let record)):
                 let context = (try? Siblings(encoded: record))?.context ?? VersionVector()
@@ -294,7 +342,8 @@ final class BenchRunner {
 
     private func delete(_ name: ObjectName, _ client: Int, _ intended: UInt64) {
         let connection = self.clients[client % self.clients.count]
-        let get = GetRequest(name: name, reads: .quorum, headOnly: true)
+        let reads = self.settings.reads == .standard ? .quorum : self.settings.reads
+        let get = GetRequest(name: name, reads: reads, headOnly: true)
         connection.submit(.get(get), timeout: self.settings.timeout) { result in
             guard case .success(.found(let record)) = result else {
                 return self.done(.delete, Self.result(result), client, intended)
@@ -302,7 +351,8 @@ final class BenchRunner {
             let context = (try? Siblings(encoded: record))?.context ?? VersionVector()
             self.sequence += 1
             let id = RequestID(client: self.clientID, sequence: self.sequence)
-            self.submit(.delete(DeleteRequest(id: id, name: name, seen: .given(context))), .delete, client, intended)
+            let delete = DeleteRequest(id: id, name: name, seen: .given(context), writes: self.settings.writes)
+            self.submit(.delete(delete), .delete, client, intended)
         }
     }
 

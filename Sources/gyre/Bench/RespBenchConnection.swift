@@ -64,6 +64,15 @@ final class RespBenchConnection {
         self.sent(completion)
     }
 
+    /// `SET key value NX`; the answer is `nothing` if the key exists.
+    func setIfAbsent(_ key: ByteBuffer, _ value: ByteBuffer, _ completion: @escaping Completion) {
+        self.out.writeStaticString("*4\r\n$3\r\nSET\r\n")
+        self.writeBulk(key)
+        self.writeBulk(value)
+        self.out.writeStaticString("$2\r\nNX\r\n")
+        self.sent(completion)
+    }
+
     /// `DEL key`.
     func delete(_ key: ByteBuffer, _ completion: @escaping Completion) {
         self.out.writeStaticString("*2\r\n$3\r\nDEL\r\n")
