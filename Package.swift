@@ -169,7 +169,7 @@ let package = Package(
         ),
         module(
             "GyreTables",
-            ["GyreBase", "GyreCausality", "GyreClient", "GyreData", "GyreRedis", "GyreReports", "GyreStorage", nioCore]),
+            ["GyreBase", "GyreCausality", "GyreClient", "GyreData", "GyreRedis", "GyreReports", nioCore]),
         module(
             "GyreHTTP",
             [
@@ -317,7 +317,7 @@ let package = Package(
                 logging, "GyreRing",
             ]
         ),
-        tests("GyreBackupTests", ["GyreBase", "GyreCausality", "GyreMessages", "GyreBackup", nioCore]),
+        tests("GyreBackupTests", ["GyreBase", "GyreCausality", "GyreClient", "GyreMessages", "GyreBackup", nioCore]),
         tests("GyreTablesTests", ["GyreBase", "GyreTables", nioCore]),
         tests("GyreTracingTests", ["GyreBase", "GyreTracing", tracing]),
         tests("GyreSecurityTests", ["GyreBase", "GyreMessages", "GyreSecurity", nioCore]),

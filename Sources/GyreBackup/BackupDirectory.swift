@@ -48,8 +48,12 @@ package struct BackupDirectory: Sendable {
 
     /// Makes the directory and keeps other backups out until the result is given up.
     func lock() throws(BackupError) -> Lock {
-        for path in [self.path, self.files] where mkdir(path, 0o700) != 0 && errno != EEXIST {
-            throw BackupError("mkdir", path)
+        for path in [self.path, self.files] {
+            if mkdir(path, 0o700) == 0 {
+                try syncDirectory(path + "/..")
+            } else if errno != EEXIST {
+                throw BackupError("mkdir", path)
+            }
         }
         return try Lock(self.path + "/lock")
     }
@@ -173,9 +177,9 @@ package struct BackupDirectory: Sendable {
             "\(name.split(separator: "-").last?.prefix(32) ?? "")  ../files/\(name)\n"
         }
         try Self.write(Array(sums.joined().utf8), to: "\(path)/\(Self.checksumsName)")
-        try Self.sync(self.files)
+        try syncDirectory(self.files)
         try Self.write(Array((receipt.json.line + "\n").utf8), to: "\(path)/\(Self.receiptName)")
-        try Self.sync(self.path)
+        try syncDirectory(self.path)
     }
 
     /// Replaces a file so that after a power cut either the old or the new one is there, whole.
@@ -191,14 +195,6 @@ package struct BackupDirectory: Sendable {
         }
         guard fsync(descriptor) == 0 else { throw BackupError("fsync", path) }
         guard rename(path + ".part", path) == 0 else { throw BackupError("rename", path) }
-        try self.sync(String(path.prefix(upTo: path.lastIndex(of: "/") ?? path.startIndex)))
-    }
-
-    /// Makes the names in a directory durable.
-    static func sync(_ path: String) throws(BackupError) {
-        let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw BackupError("open", path) }
-        defer { close(descriptor) }
-        guard fsync(descriptor) == 0 else { throw BackupError("fsync", path) }
+        try syncDirectory(String(path.prefix(upTo: path.lastIndex(of: "/") ?? path.startIndex)))
     }
 }

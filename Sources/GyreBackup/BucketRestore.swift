@@ -8,7 +8,6 @@ import NIOCore
 /// Properties have no date. So they are replaced only where they were never set, or where a note proves that a restore has set them.
 struct BucketRestore {
     let job: RestoreJob
-    let meter: any BackupMeter
 
     func run(_ report: inout RestoreReport) async throws {
         let own = try await self.job.requests.bucketRecords()
@@ -35,18 +34,14 @@ struct BucketRestore {
             notes.insert(self.job.note(name, RestoreNote.fingerprint(of: record.properties, counter: counter &+ 1)))
         }
         if !self.job.options.isDry { try await pages.write(notes) }
-        for record in chosen where try await self.set(record) { report.setBuckets.append(record.name.bytes) }
-    }
-
-    private func set(_ record: BucketRecord) async throws -> Bool {
-        guard !self.job.options.isDry else { return true }
-        do {
-            try await self.job.requests.set(record.properties, of: record.name)
-            return true
-        } catch let error as GyreError where error.code == .badRequest {
-            // A quorum that this cluster is too small for, or a user without admin on the bucket.
-            self.meter.warn("bucket \(String(buffer: record.name.bytes)) keeps its properties: \(error.message)")
-            return false
+        for record in chosen {
+            do {
+                if !self.job.options.isDry { try await self.job.requests.set(record.properties, of: record.name) }
+                report.setBuckets.append(record.name.bytes)
+            } catch let error as GyreError where !error.isTemporary {
+                // A quorum that this cluster is too small for, or a user without admin on the bucket.
+                report.failures.add(propertiesOf: record.name.bytes, error)
+            }
         }
     }
 }

@@ -64,9 +64,12 @@ extension Backup {
 }
 
 extension RestoreJob {
-    /// Stores these segments of a list, and then lets `head` write it.
-    func restore(_ segments: [SegmentID], of name: ObjectName, head: () async throws -> Void) async throws {
-        guard !segments.isEmpty else { return try await head() }
+    /// Stores these segments of a list, and then lets `head` write it. Returns how many of them the backup lacks.
+    func restore(_ segments: [SegmentID], of name: ObjectName, head: () async throws -> Void) async throws -> Int {
+        guard !segments.isEmpty else {
+            try await head()
+            return 0
+        }
         let (directory, client) = (self.backup.directory, self.requests.client)
         let shape = try MerkleShape(partitionCount: self.backup.indexes.count)
         let parts = Dictionary(grouping: Set(segments).map(\.name)) { shape.partition(of: $0.token) }
@@ -95,11 +98,11 @@ extension RestoreJob {
         } head: {
             try await head()
         }
-        if lacking > 0 { self.meter.warn("the backup lacks \(lacking) segments of \(name.asList)") }
+        return lacking
     }
 
-    /// A list that stays as it is gets back the segments that the cluster has lost.
-    func mend(_ found: Siblings, of name: ObjectName) async throws {
+    /// A list that stays as it is gets back the segments that the cluster has lost. Returns how many of them the backup lacks too.
+    func mend(_ found: Siblings, of name: ObjectName) async throws -> Int {
         var lost: [SegmentID] = []
         for id in self.options.isDry ? [] : found.versions.segments {
             let get = GetRequest(name: id.name, reads: .quorum, headOnly: true)
@@ -107,10 +110,10 @@ extension RestoreJob {
                 lost.append(id)
             }
         }
-        try await self.restore(lost, of: name) {}
+        return try await self.restore(lost, of: name) {}
     }
 }
 
 extension ObjectName {
-    fileprivate var asList: String { "the list \(String(buffer: self.key).debugDescription)" }
+    var asList: String { "the list \(String(buffer: self.key).debugDescription)" }
 }

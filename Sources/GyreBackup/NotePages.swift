@@ -1,5 +1,6 @@
 import GyreBase
 import GyreCausality
+import GyreClient
 import GyreMessages
 import NIOCore
 
@@ -38,6 +39,15 @@ struct NotePages: Sendable {
         let changed = (0..<max(pages.count, old.count)).filter { page in
             page >= min(pages.count, old.count) || pages[page] != old[page]
         }
+        do { try await self.write(changed, of: pages) } catch let error as GyreError where !error.isTemporary {
+            var explained = error
+            explained.commandHint =
+                "a restore records its progress in the bucket gyre; with --bucket and --key, --prefix or --into it does not"
+            throw explained
+        }
+    }
+
+    private func write(_ changed: [Int], of pages: [ByteBuffer]) async throws {
         try await sideBySide(changed) { page in
             let name = try RestoreNote.name(ofPage: page, partition: self.partition)
             try await self.requests.patiently {

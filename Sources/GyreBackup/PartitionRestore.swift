@@ -1,5 +1,6 @@
 import GyreBase
 import GyreCausality
+import GyreClient
 import GyreMessages
 import NIOCore
 
@@ -34,7 +35,7 @@ struct PartitionRestore: Sendable {
         let selection = self.options.selection
         guard !self.options.picksKeys else {
             return try await self.restore(where: selection.has, Pass(isDry: self.options.isDry)) {
-                report.add($0.outcome)
+                try report.add($0.outcome)
             }
         }
         let pages = try await NotePages(self.requests, partition: self.index.partition)
@@ -43,11 +44,13 @@ struct PartitionRestore: Sendable {
         var absent = Set(notes.keys.filter(selection.has))
         var differing: Set<ObjectName> = []
         try await self.restore(where: selection.has, Pass(isDry: true, notes: notes)) { key in
+            // A key that could not be compared is still in the backup, so it must not be removed and keeps its notes.
+            if case .failed = key.outcome { absent.remove(key.name) }
             if !key.wanted.isEmpty {
                 absent.remove(key.name)
                 notes[key.name]?.removeAll { !key.found.contains($0.fingerprint) }
             }
-            guard case .written = key.outcome, !self.options.isDry else { return report.add(key.outcome) }
+            guard case .written = key.outcome, !self.options.isDry else { return try report.add(key.outcome) }
             differing.insert(key.name)
             second.replaced[key.name] = key.replaced
             for fingerprint in key.wanted where !key.found.contains(fingerprint) {
@@ -56,44 +59,60 @@ struct PartitionRestore: Sendable {
         }
         let outdated = absent.map { name in (name, notes[name, default: []].filter(self.outdates)) }
         try await sideBySide(outdated.filter { !$0.1.isEmpty }) { name, proofs in
-            (name, proofs, try await self.remove(name, provenBy: proofs))
-        } done: { name, proofs, isRemoved in
-            if isRemoved { report.removed += 1 }
-            notes[name]?.removeAll { proofs.contains($0) }
+            (name, proofs, try await self.removal(of: name, provenBy: proofs))
+        } done: { name, proofs, result in
+            switch result {
+            case .success(let isRemoved):
+                if isRemoved { report.removed += 1 }
+                notes[name]?.removeAll { proofs.contains($0) }
+            case .failure(let error): try report.add(.failed(name, error))
+            }
         }
         guard !self.options.isDry else { return }
         try await pages.write(notes.values.joined())
-        try await self.restore(where: differing.contains, second) { report.add($0.outcome) }
+        try await self.restore(where: differing.contains, second) { try report.add($0.outcome) }
     }
 
     // MARK: - Writing keys
 
-    private func restore(where isChosen: (ObjectName) -> Bool, _ pass: Pass, done: (Comparison) -> Void) async throws {
+    private func restore(
+        where isChosen: (ObjectName) -> Bool, _ pass: Pass, done: (Comparison) throws -> Void
+    ) async throws {
         let records = try SelectedRecords(self.job.backup.directory, self.index, where: isChosen)
-        try await sideBySide(records.entries) { entry in
+        try await sideBySide(records.entries) { entry -> Comparison in
             let kept = try records.siblings(of: entry)
-            return try await self.requests.patiently { try await self.restore(entry.name, kept, pass) }
+            let name = try self.options.into.map { try ObjectName(bucket: $0, key: entry.name.key) } ?? entry.name
+            do {
+                return try await self.requests.patiently { try await self.restore(entry.name, as: name, kept, pass) }
+            } catch let error as GyreError {
+                return Comparison(name: name, outcome: .failed(name, error))
+            }
         } done: {
-            done($0)
+            try done($0)
         }
     }
 
-    private func restore(_ source: ObjectName, _ kept: Siblings, _ pass: Pass) async throws -> Comparison {
-        let name = try self.options.into.map { try ObjectName(bucket: $0, key: source.key) } ?? source
+    private func restore(
+        _ source: ObjectName, as name: ObjectName, _ kept: Siblings, _ pass: Pass
+    ) async throws -> Comparison {
         let now = self.job.now
         var wanted = kept.versionsToRestore(at: now, showsOne: self.job.backup.showsOne(in: source.bucket))
         guard !wanted.isEmpty else { return Comparison(name: name, outcome: .expired) }
         // One step later it has another fingerprint, so that no note of an earlier restore lets a later one remove it.
         if self.options.picksKeys { wanted = wanted.map { $0.dated($0.time.next) } }
-        let found = try await self.requests.read(name)
-        try await self.job.mend(found, of: name)
+        let bytes = wanted.reduce(0) { $0 + $1.value.readableBytes }
+        let found = try await self.requests.read(name, expectedBytes: bytes)
+        let lostSegments = try await self.job.mend(found, of: name)
         var replaced = pass.replaced[name]
         func compared(_ outcome: RestoreReport.Outcome) -> Comparison {
             Comparison(
                 name: name, outcome: outcome, found: found.versions.map(RestoreNote.fingerprint),
                 wanted: wanted.map(RestoreNote.fingerprint), replaced: replaced)
         }
-        if RestoreRule.isSame(found.versions, as: wanted) { return compared(.same) }
+        if RestoreRule.isSame(found.versions, as: wanted) {
+            return compared(lostSegments == 0 ? .same : .incompleteList(name, lacking: lostSegments))
+        }
+        if lostSegments > 0 { self.job.meter.warn("the backup lacks \(lostSegments) segments of \(name.asList)") }
         if self.job.rule.isNewer(found, thanSeen: kept.context, wanted, notes: pass.notes[name] ?? []) {
             guard self.options.replacesNewer else {
                 return compared(.newer(NewerKey(name, kept: wanted, found: found.versions, at: now)))
@@ -104,18 +123,19 @@ struct PartitionRestore: Sendable {
         if let replaced { wanted = wanted.dated(after: replaced) }
         guard !pass.isDry else { return compared(.written) }
         var seen = Seen.given(found.context)
-        try await self.job.restore(wanted.segments, of: name) {
+        let lacking = try await self.job.restore(wanted.segments, of: name) {
             for version in wanted {
                 var put = PutRequest(
                     id: self.requests.nextID(), name: name, seen: seen, value: version.value,
                     metadata: version.withoutControls.metadata,
                     timeToLiveMilliseconds: self.job.timeToLive(of: version, in: name.bucket))
                 put.time = version.time
-                try await self.requests.put(put)
+                put.skipsClientLimits = true
+                try await self.requests.put(put, recordBytes: bytes)
                 seen = .blind
             }
         }
-        return compared(.written)
+        return compared(lacking == 0 ? .written : .incompleteList(name, lacking: lacking))
     }
 
     // MARK: - Removing keys
@@ -124,6 +144,13 @@ struct PartitionRestore: Sendable {
     private func outdates(_ note: RestoreNote) -> Bool {
         self.job.rule.nodes.contains(note.source)
             && (self.options.replacesNewer || note.beganMilliseconds < self.job.rule.beganMilliseconds)
+    }
+
+    /// Whether the key was removed, or why the cluster refused that.
+    private func removal(of name: ObjectName, provenBy notes: [RestoreNote]) async throws -> Result<Bool, GyreError> {
+        do { return .success(try await self.remove(name, provenBy: notes)) } catch let error as GyreError {
+            return .failure(error)
+        }
     }
 
     /// Removes a key if each of its versions has a note. A write that comes in between is not in the context, and stays.
@@ -137,5 +164,11 @@ struct PartitionRestore: Sendable {
             try await self.requests.patiently { try await self.requests.delete(name, seen: .given(found.context)) }
         }
         return true
+    }
+}
+
+extension RestoreReport.Outcome {
+    fileprivate static func incompleteList(_ name: ObjectName, lacking count: Int) -> Self {
+        .failed(name, GyreError(.corrupt, "the list is incomplete, because the backup lacks \(count) of its segments"))
     }
 }

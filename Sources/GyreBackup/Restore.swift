@@ -51,7 +51,7 @@ package struct Restore: Sendable {
         } else if self.options.isWhole || backup.receipt.mode ?? .off != .off {
             try await users.skip(self.options.wantsUsers ? "the backup was made without them" : "--no-users")
         }
-        if !self.options.picksKeys { try await BucketRestore(job: job, meter: self.meter).run(&report) }
+        if !self.options.picksKeys { try await BucketRestore(job: job).run(&report) }
         if !status.allRead(.inquiries) { job.expiringBuckets = try await self.expiringBuckets(job) }
         var progress = BackupProgress(planned: backup.indexes.count)
         for name in backup.indexes {
@@ -60,7 +60,7 @@ package struct Restore: Sendable {
             progress.keys = report.all
             self.meter.show(progress)
         }
-        if !self.options.isWhole, report.all + report.removed == 0, report.setBuckets.isEmpty {
+        if !self.options.isWhole, report.all + report.removed == 0, report.setBuckets.isEmpty, report.failures.isEmpty {
             throw try backup.lack(of: self.options.selection)
         }
         try await users.finish(self.meter)

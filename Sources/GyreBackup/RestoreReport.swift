@@ -1,5 +1,6 @@
 package import GyreBase
 import GyreCausality
+import GyreClient
 import GyreData
 package import NIOCore
 
@@ -26,22 +27,27 @@ package struct RestoreReport: Sendable {
     package var setBuckets: [ByteBuffer] = []
     /// Buckets whose properties somebody has set otherwise, and that keep them.
     package var newerBuckets: [ByteBuffer] = []
+    /// What could not be restored.
+    package var failures = LoadFailures()
     /// Nil where only some keys were asked for.
     package var users: UserOutcome?
 
-    /// Keys of the backup.
-    package var all: UInt64 { self.written + self.same + self.newer + self.expired }
+    /// Keys of the backup, and those that could not be removed.
+    package var all: UInt64 { self.written + self.same + self.newer + self.expired + self.failures.keyCount }
 
     enum Outcome {
         case written, same, expired
         case newer(NewerKey)
+        case failed(ObjectName, GyreError)
     }
 
-    mutating func add(_ outcome: Outcome) {
+    /// - Throws: the error of a key that failed, if the restore cannot continue after it.
+    mutating func add(_ outcome: Outcome) throws(GyreError) {
         switch outcome {
         case .written: self.written += 1
         case .same: self.same += 1
         case .expired: self.expired += 1
+        case .failed(let name, let error): try self.failures.add(key: name, error)
         case .newer(let key):
             self.newer += 1
             if self.newerKeys.count < Self.newerKeysMax { self.newerKeys.append(key) }
@@ -61,11 +67,7 @@ package struct NewerKey: Sendable {
     let shortfall: Double
 
     init(_ name: ObjectName, kept: [Version], found: [Version], at now: WallTime) {
-        // In memory of its own: the name of an index keeps all of the index alive.
-        let (bucket, key) = (
-            ByteBuffer(bytes: name.bucket.readableBytesView), ByteBuffer(bytes: name.key.readableBytesView)
-        )
-        self.name = (try? ObjectName(bucket: bucket, key: key)) ?? name
+        self.name = name.detached
         let (backup, cluster) = (Self.outline(of: kept, at: now), Self.outline(of: found, at: now))
         (self.inBackup, self.inCluster, self.shortfall) = (backup.text, cluster.text, backup.size - cluster.size)
     }
@@ -80,5 +82,13 @@ package struct NewerKey: Sendable {
         }
         if let number = Counter.number(version.value) { return ("\(number)\(end)", Double(number)) }
         return ("\(version.value.readableBytes) bytes\(end)", Double(version.value.readableBytes))
+    }
+}
+
+extension ObjectName {
+    /// The same name in memory of its own. A name that is a slice of an index keeps the whole index in memory.
+    var detached: ObjectName {
+        let bucket = ByteBuffer(bytes: self.bucket.readableBytesView)
+        return (try? ObjectName(bucket: bucket, key: ByteBuffer(bytes: self.key.readableBytesView))) ?? self
     }
 }

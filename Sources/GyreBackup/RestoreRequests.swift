@@ -15,6 +15,9 @@ final class RestoreRequests: Sendable {
 
     init(_ client: GyreClient) { self.client = client }
 
+    /// A large record gets one more second for every 4 MiB.
+    private static func timeout(forBytes bytes: Int) -> Duration { Self.patience + .seconds(bytes >> 22) }
+
     /// Names a write of this process.
     func nextID() -> RequestID {
         RequestID(client: self.name, sequence: self.sequence.add(1, ordering: .relaxed).newValue)
@@ -26,23 +29,20 @@ final class RestoreRequests: Sendable {
         for _ in 1..<Self.attemptsMax {
             do {
                 return try await body()
-            } catch let error as GyreError {
-                switch error.code {
-                case .overloaded, .timeout, .unavailable, .unknown, .connectionLost, .notMember, .noNodeReachable:
-                    try await Task.sleep(for: pause)
-                    pause = min(pause * 2, .seconds(5))
-                default: throw error
-                }
+            } catch let error as GyreError where error.isTemporary {
+                try await Task.sleep(for: pause)
+                pause = min(pause * 2, .seconds(5))
             }
         }
         return try await body()
     }
 
     /// What a get shows; of a long list the head.
-    func read(_ name: ObjectName) async throws -> Siblings {
+    func read(_ name: ObjectName, expectedBytes: Int = 0) async throws -> Siblings {
         let response: ClientResponse
         do {
-            response = try await self.client.call(.get(GetRequest(name: name, reads: .quorum)), timeout: Self.patience)
+            let get = GetRequest(name: name, reads: .quorum)
+            response = try await self.client.call(.get(get), timeout: Self.timeout(forBytes: expectedBytes))
         } catch {
             guard error.isLongList else { throw error }
             response = try await self.client.stored(name)
@@ -55,8 +55,9 @@ final class RestoreRequests: Sendable {
         throw GyreError(.unavailable, "\(BackupError.nonsense)")
     }
 
-    func put(_ put: PutRequest) async throws {
-        guard case .stored = try await self.client.call(.put(put), timeout: Self.patience) else {
+    /// `recordBytes` is the size of all siblings of the key, which the coordinator sends to the other replicas with each put.
+    func put(_ put: PutRequest, recordBytes: Int = 0) async throws {
+        guard case .stored = try await self.client.call(.put(put), timeout: Self.timeout(forBytes: recordBytes)) else {
             throw GyreError(.unavailable, "\(BackupError.nonsense)")
         }
     }

@@ -9,14 +9,19 @@ package struct JSONReader {
 
     private var rest: ArraySlice<UInt8>
     private let keepsDigits: Bool
+    private let isStrict: Bool
     /// Below zero once the document has too many values.
     package private(set) var valuesLeft: Int
     /// How many bytes were read.
     package var offset: Int { self.rest.startIndex }
 
-    /// With `keepsDigits` a number is read as its text.
-    package init(_ bytes: [UInt8], keepsDigits: Bool = false, valuesMax: Int = .max) {
-        (self.rest, self.keepsDigits, self.valuesLeft) = (bytes[...], keepsDigits, valuesMax)
+    /// With `keepsDigits` a number is read as its text. With `isStrict` only the grammar of RFC 8259 is accepted: no byte order mark, no comma
+    /// after the last item, and no numbers such as `+1`, `01` or `.5`.
+    package init(_ bytes: [UInt8], keepsDigits: Bool = false, isStrict: Bool = false, valuesMax: Int = .max) {
+        self.rest = bytes[...]
+        self.keepsDigits = keepsDigits
+        self.isStrict = isStrict
+        self.valuesLeft = valuesMax
     }
 
     /// Nil for bytes that are no document.
@@ -27,7 +32,7 @@ package struct JSONReader {
 
     /// The same for its own bytes.
     package mutating func document() -> JSONText? {
-        _ = self.take("\u{FEFF}")
+        if !self.isStrict { _ = self.take("\u{FEFF}") }
         let value = self.value(depth: 0)
         self.skipSpace()
         return self.rest.isEmpty ? value : nil
@@ -58,10 +63,11 @@ package struct JSONReader {
         return self.take("false") ? .bool(false) : self.number()
     }
 
-    /// A comma may follow the last one.
+    /// A comma may follow the last one, unless the reader is strict.
     private mutating func items<Item>(until end: StaticString, _ item: (inout JSONReader) -> Item?) -> [Item]? {
         var items: [Item] = []
-        while !self.take(end) {
+        // After a comma, a strict reader expects another item.
+        while self.isStrict && !items.isEmpty || !self.take(end) {
             guard let next = item(&self) else { return nil }
             items.append(next)
             if !self.take(",") { return self.take(end) ? items : nil }
@@ -72,11 +78,35 @@ package struct JSONReader {
     /// One such as `1.0` is whole, as far as a double tells that exactly.
     private mutating func number() -> JSONText? {
         let bytes = self.rest.prefix { (48...57).contains($0) || "+-.eE".utf8.contains($0) }
+        guard !self.isStrict || Self.isStandardNumber(bytes) else { return nil }
         self.rest.removeFirst(bytes.count)
         let text = String(decoding: bytes, as: UTF8.self)
         if self.keepsDigits { return Double(text) == nil ? nil : .text(text) }
         if let whole = Int64(text) { return .integer(whole) }
         return Double(text).map { abs($0) < 0x1p53 && $0 == $0.rounded() ? .integer(Int64($0)) : .number($0) }
+    }
+
+    /// Whether the bytes are an optional minus, an integer without leading zeros, an optional fraction and an optional exponent.
+    private static func isStandardNumber(_ bytes: ArraySlice<UInt8>) -> Bool {
+        var rest = bytes
+        func skip(oneOf characters: String) -> Bool {
+            guard let first = rest.first, characters.utf8.contains(first) else { return false }
+            rest.removeFirst()
+            return true
+        }
+        func skipDigits() -> Bool {
+            let count = rest.prefix { (48...57).contains($0) }.count
+            rest.removeFirst(count)
+            return count > 0
+        }
+        _ = skip(oneOf: "-")
+        guard skip(oneOf: "0") || skipDigits() else { return false }
+        if skip(oneOf: "."), !skipDigits() { return false }
+        if skip(oneOf: "eE") {
+            _ = skip(oneOf: "+-")
+            guard skipDigits() else { return false }
+        }
+        return rest.isEmpty
     }
 
     /// What follows a quotation mark.

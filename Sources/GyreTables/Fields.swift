@@ -81,8 +81,8 @@ extension JSONText {
     private static let valuesMax = 1 << 25
 
     /// Reads a document. Numbers become their text, so that no digit is lost.
-    init(document bytes: [UInt8]) throws {
-        var reader = JSONReader(bytes, keepsDigits: true, valuesMax: Self.valuesMax)
+    init(document bytes: [UInt8], isStrict: Bool = false) throws {
+        var reader = JSONReader(bytes, keepsDigits: true, isStrict: isStrict, valuesMax: Self.valuesMax)
         guard let value = reader.document() else {
             if reader.valuesLeft < 0 { throw TableError("too large: it has more than \(Self.valuesMax) values") }
             throw TableError(

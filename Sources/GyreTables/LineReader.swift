@@ -1,3 +1,4 @@
+import GyreCausality
 import NIOCore
 
 /// The lines of a text that comes in pieces: UTF-8, or UTF-16 behind a byte order mark, with LF, CRLF or CR.
@@ -10,7 +11,7 @@ struct LineReader {
     }
 
     /// The largest collection fits, with every character escaped.
-    static let bytesMax = 160 << 20
+    static let bytesMax = 5 * Siblings.restoredBytesMax
     static let mark: [UInt8] = [0xEF, 0xBB, 0xBF]
     static let notText = TableError("the text is not UTF-8; save it as UTF-8, and write other bytes in Base64")
 

@@ -3,9 +3,8 @@
 /// Apostrophes that the text begins with are not looked at, so that `unguarded` undoes `guarded` and leaves `'tis` alone.
 enum SpreadsheetText {
     private static let apostrophe = UInt8(ascii: "'")
-    private static let truths = Set(
-        "true false wahr falsch vrai faux verdadero verdadeiro vero falso waar onwaar".split(separator: " "))
-    private static let months = Set(
+    /// Any word that begins with one of these counts as a month. Earlier exports were guarded by this rule, so it cannot be narrowed.
+    private static let monthPrefixes = Set(
         "jan feb mar apr may jun jul aug sep oct nov dec mär mrz mai okt dez fév avr jui aoû déc ene abr ago dic".split(
             separator: " "))
 
@@ -24,7 +23,38 @@ enum SpreadsheetText {
         let lower = start.lowercased()
         let word = lower.prefix(while: \.isLetter)
         let rest = lower[word.endIndex...]
-        if rest.allSatisfy(\.isWhitespace) { return Self.truths.contains(word) }
-        return Self.months.contains(word.prefix(3)) && rest.first != ":" && rest.contains(where: \.isNumber)
+        if rest.allSatisfy(\.isWhitespace) { return SpreadsheetWords.truths.contains(word) }
+        guard rest.first != ":" else { return false }
+        if Self.monthPrefixes.contains(word.prefix(3)), rest.contains(where: \.isNumber) { return true }
+        // A single letter is far more often part of a name such as `v1.2.3` than a weekday or a currency.
+        if word.utf8.count == 1, rest.first?.isWhitespace != true, rest.first != "$" { return false }
+        return Self.isDateOrAmount(beginningWith: word, in: text)
+    }
+
+    /// A month or a currency needs a number after it, and a weekday needs a date: a number or a month, and at least one more part.
+    private static func isDateOrAmount(beginningWith word: Substring, in text: String) -> Bool {
+        let needsNumber = SpreadsheetWords.months.contains(word) || SpreadsheetWords.currencies.contains(word)
+        guard needsNumber || SpreadsheetWords.weekdays.contains(word) else { return false }
+        let start = String(decoding: text.utf8.drop { $0 == Self.apostrophe }.prefix(100), as: UTF8.self).lowercased()
+        var parts = Self.wordsAndNumbers(in: start).dropFirst()
+        // The Portuguese weekdays are compounds.
+        if parts.first == "feira" { parts.removeFirst() }
+        guard let next = parts.first else { return false }
+        let isNumber = next.allSatisfy(\.isWholeNumber)
+        if needsNumber, isNumber { return true }
+        return SpreadsheetWords.weekdays.contains(word) && parts.count > 1
+            && (isNumber || SpreadsheetWords.months.contains(next)) && start.contains(where: \.isWholeNumber)
+    }
+
+    private static func wordsAndNumbers(in text: String) -> [Substring] {
+        var parts: [Substring] = []
+        var rest = text[...]
+        while let start = rest.firstIndex(where: { $0.isLetter || $0.isWholeNumber }) {
+            let isWord = rest[start].isLetter
+            let part = rest[start...].prefix { isWord ? $0.isLetter : $0.isWholeNumber && !$0.isLetter }
+            parts.append(part)
+            rest = rest[part.endIndex...]
+        }
+        return parts
     }
 }

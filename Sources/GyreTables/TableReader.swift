@@ -2,12 +2,20 @@ import GyreBase
 import GyreCausality
 import GyreRedis
 import GyreReports
-import GyreStorage
 package import NIOCore
 
 /// The kinds of file.
 package enum TableFormat: String, CaseIterable, Sendable {
     case jsonl, csv
+
+    /// The format that an extension in lower case stands for.
+    package init?(fileExtension: String) {
+        switch fileExtension {
+        case "jsonl", "ndjson", "json": self = .jsonl
+        case "csv", "tsv": self = .csv
+        default: return nil
+        }
+    }
 }
 
 /// How a file is written. Pure value.
@@ -58,18 +66,16 @@ package struct TableReader {
                 throw TableError("\(name) is in line \(earlier) too")
             }
             var rows = [first]
+            var bytes = first.storedBytes
             while rows.count < first.siblings {
                 guard let row = try self.row(), row.key == first.key, row.siblings == first.siblings else {
                     throw TableError("sibling \(rows.count + 1) of \(first.siblings) of \(name) is missing")
                 }
                 rows.append(row)
-                // With room for the context and the dots.
-                guard
-                    rows.reduce(4_096, { $0 + 64 + $1.value.bytes + $1.metadata.encodedBytesMax })
-                        <= ObjectRecord.siblingBytesMax
-                else {
+                bytes += row.storedBytes
+                guard bytes <= Siblings.restoredBytesMax else {
                     throw TableError(
-                        "too large: the siblings of a key have at most \(ObjectRecord.siblingBytesMax >> 20) MiB")
+                        "too large: the siblings of a key have at most \(Siblings.restoredBytesMax >> 20) MiB")
                 }
             }
             return rows
@@ -91,7 +97,9 @@ package struct TableReader {
             guard line.bytes.first(where: { $0 > 32 }) == UInt8(ascii: "{") else {
                 throw TableError("each line has to be one JSON object; jq -c '.[]' makes that of a list")
             }
-            return try self.row(JSONText(document: line.bytes), document: text)
+            // With a key column the line itself is stored as `application/json`, so every other reader must accept it too.
+            let object = try JSONText(document: line.bytes, isStrict: self.style.keyColumn != nil)
+            return try self.row(object, document: text)
         }
     }
 

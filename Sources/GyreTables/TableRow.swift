@@ -65,6 +65,9 @@ package struct TableRow: Sendable {
         return rows
     }
 
+    /// About how many bytes it takes in a record.
+    var storedBytes: Int { self.value.bytes + self.metadata.encodedBytesMax }
+
     /// Whether anything of it is left at `now`.
     package func lives(at now: UInt64) -> Bool {
         if case .collection(let members) = self.value, members.isEmpty(at: now) { return false }
@@ -122,7 +125,7 @@ extension TableRow {
             try fields.optional("ttl") { try $0.string() == "-1" ? nil : $0.number(in: 1...1 << 40) * 1_000 } ?? nil
         guard self.expiry == nil || self.ttl == nil else { throw TableError("it has both ttl and expires_at") }
         self.siblings = Int(
-            try fields.optional("siblings") { try $0.number(in: 1...UInt64(Siblings.siblingsMax)) } ?? 1)
+            try fields.optional("siblings") { try $0.number(in: 1...UInt64(Siblings.siblingsDecodedMax)) } ?? 1)
     }
 
     private static func metadata(_ fields: Fields) throws -> VersionMetadata {

@@ -58,13 +58,15 @@ extension RedisValue {
         switch kind {
         case .stream: try StreamValue(json, spelling).fill(&all)
         case .list:
-            for item in try json.items() where all.bytes <= Collection.bytesMax {
+            for item in try json.items() where all.bytes <= Siblings.restoredBytesMax {
                 all.push([try spelling.bytes(item)], isFront: false) { 0 }
             }
         case .set:
-            for item in try json.items() where all.bytes <= Collection.bytesMax { all.put(try spelling.bytes(item)) }
+            for item in try json.items() where all.bytes <= Siblings.restoredBytesMax {
+                all.put(try spelling.bytes(item))
+            }
         case .hash, .sorted:
-            for (name, json) in try json.pairs() where all.bytes <= Collection.bytesMax {
+            for (name, json) in try json.pairs() where all.bytes <= Siblings.restoredBytesMax {
                 do {
                     let (value, end) = try Self.member(json, of: kind, spelling)
                     guard all.put(try spelling.bytes(.text(name)), value, until: end) else {
@@ -73,7 +75,9 @@ extension RedisValue {
                 } catch { throw TableError("\(TableError.quote(name)): \(error)") }
             }
         }
-        guard all.bytes <= Collection.bytesMax else { throw Unsupported.tooLarge }
+        guard all.bytes <= Siblings.restoredBytesMax else {
+            throw TableError("too large: an imported collection has at most \(Siblings.restoredBytesMax >> 20) MiB")
+        }
         guard !all.isEmpty else { throw TableError("a \(type) has at least one member") }
         all.settle()
         self = .collection(all)

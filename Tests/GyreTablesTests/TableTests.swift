@@ -53,7 +53,12 @@ struct TableTests {
         ("=A1", true), ("+1", true), ("-1", true), ("@x", true), (" =1", true), ("007", true), ("1e5", true),
         ("TRUE", true),
         ("MARCH1", true), ("''=1", true), ("＝1", true), ("\u{301}x", true), ("'tis", false), ("market:1", false),
-        ("'", false),
+        ("'", false), ("Mon Jan 5 2026", true), ("Monday, January 5, 2026 10:00 PM", true), ("Mon1/5", true),
+        ("Mo. 5. Januar 2026", true), ("segunda-feira, 5 janeiro 2026", true), ("понедельник, 5 января 2026", true),
+        ("maggio 2026", true), ("CHF 5", true), ("R$5", true), ("prawda", true), ("'Mon Jan 5", true),
+        ("Monday", false),
+        ("Monday 5", false), ("monitor 1/5", false), ("user1", false), ("order-17", false), ("High Street 5", false),
+        ("v1.2.3", false), ("set of 5", false), ("mon:1:2", false),
     ])
     func textStaysText(text: String, isGuarded: Bool) throws {
         let line = Array(#"{"key":"k","type":"string","value":"\#(text)"}"#.utf8) + [10]
@@ -81,6 +86,19 @@ struct TableTests {
     func anErrorNamesLineAndCause(file: String, start: String) {
         let error = #expect(throws: TableError.self) { try Self.convert(file.utf8, file.first == "{" ? .jsonl : .csv) }
         #expect(error?.description.prefix(start.count) == start[...])
+    }
+
+    @Test(arguments: [
+        ("[1,2]", true), ("-0.5e+10", true), ("0", true), ("1E5", true), ("{}", true), ("[ ]", true), ("[1,]", false),
+        ("1,", false), (#"{"a":1,}"#, false), ("+1", false), ("01", false), ("-01", false), (".5", false),
+        ("1.", false), ("1.e3", false), ("-.5", false), ("NaN", false),
+    ])
+    func onlyValidJSONIsStoredAsADocument(value: String, isValid: Bool) throws {
+        var style = TableStyle(.jsonl)
+        style.keyColumn = "id"
+        var rest = ByteBuffer(string: #"{"id":"k","v":\#(value)}"#)
+        var reader = try TableReader(style) { rest.readSlice(length: rest.readableBytes) ?? rest }
+        #expect(((try? reader.next()) != nil) == isValid)
     }
 
     @Test func digitsAndZonesAreKept() throws {

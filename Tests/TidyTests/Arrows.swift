@@ -44,7 +44,7 @@ enum Arrows {
         "GyreBackup": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreClient GyreData GyreReports GyreInquiries NIOCore"
         ).union(platform),
-        "GyreTables": words("GyreBase GyreCausality GyreClient GyreData GyreRedis GyreReports GyreStorage NIOCore")
+        "GyreTables": words("GyreBase GyreCausality GyreClient GyreData GyreRedis GyreReports NIOCore")
             .union(platform),
         "GyreHTTP": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics"

@@ -163,10 +163,10 @@ def copy_of(store: Path, name: str) -> Path:
     return Path(shutil.copytree(store, HOME / name))
 
 
-def run_parts(parts: list[Callable[[], None]], record: Callable[[], None]) -> None:
-    """Runs the parts that the command line names, or all but `record`, and ends the process."""
+def run_parts(parts: list[Callable[[], None]], *others: Callable[[], None]) -> None:
+    """Runs the parts that the command line names, or all but `others`, and ends the process."""
     try:
-        for part in [{one.__name__: one for one in [*parts, record]}[name] for name in sys.argv[3:]] or parts:
+        for part in [{one.__name__: one for one in [*parts, *others]}[name] for name in sys.argv[3:]] or parts:
             part()
     finally:
         for cluster in clusters:

@@ -1,11 +1,12 @@
 """gyre export and gyre import with JSON Lines and CSV, on three nodes.
 
-usage: tables.py GYRE FOLDER [TEST...]
+usage: tables.py GYRE FOLDER [TEST...]     FOLDER has fsyncs.so, built from fsyncs.c
 """
 
 import csv
 import io
 import json
+import os
 import random
 import signal
 import subprocess
@@ -108,6 +109,32 @@ def other_tables_have_a_key_column(nodes):
     assert ask(nodes, 6, ["HGETALL u1", "GET 7"]) == [["Name", "Ann", "Zip", "01234"], '{"id": 7, "price": 1.10}']
 
 
+def invalid_json_is_not_stored_as_a_document(nodes):
+    said = load(nodes, "documents", '{"id": 1}\n{"id": 2, "price": 01,}\n', "--key-column=id", code=74)
+    assert "line 2: the JSON is damaged" in said and not exported(nodes, "documents"), said
+
+
+def a_name_that_says_another_format_is_refused(nodes):
+    for name, *flags in ["o.csv.gz"], ["o.rdb.gz"], ["o.xlsx"], ["o.csv", "--format=jsonl"], ["o.rdb", "--format=csv"]:
+        assert name in gyre(nodes, "export", HOME / name, *flags, code=64) and not (HOME / name).exists()
+    gyre(nodes, "export", HOME / "dump")
+    assert (HOME / "dump").read_bytes().startswith(b"REDIS")
+
+
+def new_names_are_synced(nodes):
+    def synced(*words):
+        line = [GYRE, *words, f"--node=127.0.0.1:{nodes[0].ports['listen']}", "--timeout=20s"]
+        said = subprocess.run(
+            line, cwd=HOME, env=os.environ | {"LD_PRELOAD": HOME / "fsyncs.so"}, check=True, capture_output=True, text=True
+        )
+        return [Path(one.removeprefix("fsync ")) for one in said.stderr.splitlines() if one.startswith("fsync ")]
+
+    (HOME / "out").mkdir()
+    assert synced("export", "out/synced.csv")[-1] == HOME.resolve() / "out"
+    assert synced("export", "a.jsonl", "--overwrite")[-1] == HOME.resolve()
+    assert HOME.resolve() / "out" in synced("backup", "out/backups")
+
+
 def an_import_outlasts_a_node(nodes):
     def kill():
         until(lambda: ask(nodes, 7, ["EXISTS k0"]) == [1], "the import has begun")
@@ -121,6 +148,7 @@ def an_import_outlasts_a_node(nodes):
 if __name__ == "__main__":
     tests = [
         every_type_comes_back, siblings_stay_siblings, nothing_is_replaced_unasked, a_wrong_last_line_writes_nothing,
-        other_tables_have_a_key_column, an_import_outlasts_a_node,
+        other_tables_have_a_key_column, invalid_json_is_not_stored_as_a_document, a_name_that_says_another_format_is_refused,
+        new_names_are_synced, an_import_outlasts_a_node,
     ]  # fmt: skip
     sys.exit(run_tests(GYRE, 3, tests, sys.argv[3:]))

@@ -4,9 +4,6 @@ package import NIOCore
 
 /// Reads values in the encodings of Redis and Valkey. One that Gyre cannot hold is passed over without being kept, so the next can be read.
 struct RDBDecoder {
-    /// What the strings of one value may expand to. More than a collection holds, since a stream still carries deleted entries.
-    private static let expandedBytesMax = 2 * Collection.bytesMax
-
     var input: RDBInput
     let version: Int
     private var members = Collection(.set)
@@ -14,7 +11,12 @@ struct RDBDecoder {
     var room = 0
     /// A node takes no long list from a payload, which may expand to far more than it has room for; an import does.
     var listBytesMax = Collection.bytesMax
+    /// The limit for clients, unless the file is an export of a cluster, where merges can have grown a collection beyond it.
+    var collectionBytesMax = Collection.bytesMax
     private var bytesMax = Collection.bytesMax
+
+    /// What the strings of one value may expand to. More than a collection holds, since a stream still carries deleted entries.
+    private var expandedBytesMax: Int { 2 * self.collectionBytesMax }
 
     init(_ input: RDBInput, version: Int) { (self.input, self.version) = (input, version) }
 
@@ -36,7 +38,7 @@ struct RDBDecoder {
 
     /// - Throws: `Unsupported` behind the value, or `RDBError`.
     mutating func value(_ type: RDBType) throws -> RedisValue {
-        self.room = Self.expandedBytesMax
+        self.room = self.expandedBytesMax
         switch type {
         case .string:
             guard let bytes = try self.input.string(bytesMax: KeyState.valueBytesMax) else {
@@ -78,26 +80,28 @@ struct RDBDecoder {
             try self.skipArray()
             throw Unsupported.type("arrays")
         }
-        guard self.room >= 0, self.members.bytes <= (self.members.kind == .list ? self.bytesMax : Collection.bytesMax)
+        guard self.room >= 0,
+            self.members.bytes <= (self.members.kind == .list ? self.bytesMax : self.collectionBytesMax)
         else { throw Unsupported.tooLarge }
         return .collection(self.members)
     }
 
     /// Empty once the value is too large.
     mutating func string() throws -> ByteBuffer {
-        let bytes = try self.input.string(bytesMax: min(self.room, Self.expandedBytesMax))
+        let bytes = try self.input.string(bytesMax: min(self.room, self.expandedBytesMax))
         self.room = bytes.map { self.room - $0.readableBytes } ?? -1
         return bytes ?? ByteBuffer()
     }
 
     private mutating func each(_ kind: Collection.Kind, _ read: (inout Self) throws -> Void) throws {
-        (self.members, self.bytesMax) = (Collection(kind), kind == .list ? self.listBytesMax : Collection.bytesMax)
-        self.room += self.bytesMax - Collection.bytesMax
+        self.members = Collection(kind)
+        self.bytesMax = kind == .list ? self.listBytesMax : self.collectionBytesMax
+        self.room += self.bytesMax - self.collectionBytesMax
         for _ in 0..<(try self.input.number()) { try read(&self) }
     }
 
     private mutating func whole(_ kind: Collection.Kind, _ layout: Packed.Layout, hasExpiries: Bool = false) throws {
-        (self.members, self.bytesMax) = (Collection(kind), Collection.bytesMax)
+        (self.members, self.bytesMax) = (Collection(kind), self.collectionBytesMax)
         try self.unpack(layout, hasExpiries: hasExpiries)
     }
 

@@ -58,6 +58,10 @@ package struct RDBFileReader {
         else { throw RDBError("it is no RDB file, which begins with REDIS or VALKEY and a version") }
         self.decoder = RDBDecoder(input, version: Int(version))
         if takesLongLists { self.decoder.listBytesMax = Collection.listBytesMax }
+        // Redis and Valkey begin a file with properties such as their version, and `gyre export` writes none.
+        if takesLongLists, try self.decoder.input.peek() != RDBOpcode.property.rawValue {
+            self.decoder.collectionBytesMax = Siblings.restoredBytesMax
+        }
     }
 
     /// Nil at the end.

@@ -56,6 +56,9 @@ struct RDBInput {
 
     mutating func byte() throws -> UInt8 { try self.fixed(UInt8.self) }
 
+    /// The next byte, without consuming it; nil at the end.
+    mutating func peek() throws -> UInt8? { try self.has(1) ? self.buffer.readableBytesView.first : nil }
+
     /// Milliseconds since 1970; 0 for any time before.
     mutating func time() throws -> UInt64 { UInt64(clamping: try self.fixed(Int64.self)) }
 

@@ -24,7 +24,7 @@ extension RDBDecoder {
             _ = try self.id()
             (stream.maxDeletedID, stream.entriesAdded) = (try self.id(), try self.input.number())
         }
-        if self.room >= 0 { self.room = Collection.bytesMax - members.bytes }
+        if self.room >= 0 { self.room = self.collectionBytesMax - members.bytes }
         for _ in 0..<(try self.input.number()) {
             let group = try self.group(type)
             if self.keeps(0) { stream.groups.append(group) }
@@ -76,7 +76,7 @@ extension RDBDecoder {
             guard fieldCount > 0, isDeleted || members.put(id.key, value) else {
                 throw RDBError.damaged("a stream")
             }
-            guard members.bytes <= Collection.bytesMax else {
+            guard members.bytes <= self.collectionBytesMax else {
                 self.room = -1
                 return
             }

@@ -14,7 +14,8 @@ struct RestoreCommand: AsyncParsableCommand {
             The cluster may have any size and other names than the one that the backup is of. Keys and properties of buckets \
             that were written since the backup stay and are listed, unless --overwrite is given. Keys that an earlier restore \
             has written, that nobody has changed since and that this backup no longer has are removed; other keys stay. A \
-            restore that was interrupted is started again.
+            restore that was interrupted is started again. Keys and buckets that the cluster refuses are listed, the rest is \
+            restored, and the exit code is not 0.
 
             A restore of everything adds the users that the cluster has never had, and turns auth on in a new cluster if the \
             backup's had it on. With --key, --prefix or --into nothing but those keys is touched.
@@ -66,8 +67,12 @@ struct RestoreCommand: AsyncParsableCommand {
         meter.end()
         let text = RestoreText(report: report, into: self.into, isDry: self.dryRun)
         for line in self.cluster.json ? [text.json.line] : text.lines { StandardStreams.writeLine(line) }
-        guard let failure = report.users?.failure else { return }
-        StandardStreams.writeError("gyre: the keys are restored, but auth could not be set: \(failure)")
-        throw ExitCode.quorumMissed
+        let failures = report.failures
+        if let failure = report.users?.failure {
+            let keys = failures.isEmpty ? "the keys are" : "not all keys are"
+            StandardStreams.writeError("gyre: \(keys) restored, and auth could not be set: \(failure)")
+            throw ExitCode.quorumMissed
+        }
+        try failures.exitIfAny(of: "restore")
     }
 }

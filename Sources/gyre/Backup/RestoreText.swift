@@ -19,15 +19,16 @@ struct RestoreText {
             JSONText.object(key.name.jsonFields + [("backup", .text(key.inBackup)), ("cluster", .text(key.inCluster))])
         }
         func names(_ buckets: [ByteBuffer]) -> JSONText { .list(buckets.map { .text(String(buffer: $0)) }) }
-        return .object([
-            ("backup", .text(report.receipt.backup)), ("keys", .unsigned(report.all)),
-            ("written", .unsigned(report.written)), ("same", .unsigned(report.same)),
-            ("newer", .unsigned(report.newer)),
-            ("expired", .unsigned(report.expired)), ("removed", .unsigned(report.removed)),
-            ("dry_run", .bool(self.isDry)),
-            ("newer_keys", .list(newer)), ("buckets_set", names(report.setBuckets)),
-            ("buckets_newer", names(report.newerBuckets)), ("users", report.users?.json ?? .null),
-        ])
+        return .object(
+            [
+                ("backup", .text(report.receipt.backup)), ("keys", .unsigned(report.all)),
+                ("written", .unsigned(report.written)), ("same", .unsigned(report.same)),
+                ("newer", .unsigned(report.newer)),
+                ("expired", .unsigned(report.expired)), ("removed", .unsigned(report.removed)),
+                ("dry_run", .bool(self.isDry)),
+                ("newer_keys", .list(newer)), ("buckets_set", names(report.setBuckets)),
+                ("buckets_newer", names(report.newerBuckets)), ("users", report.users?.json ?? .null),
+            ] + report.failures.jsonFields)
     }
 
     var lines: [String] {
@@ -51,8 +52,9 @@ struct RestoreText {
             )
         }
         lines += report.users?.lines ?? []
+        lines += report.failures.lines
         if self.isDry { return lines + ["nothing was changed"] }
-        return report.users?.failure == nil ? lines + ["done"] : lines
+        return report.users?.failure == nil && report.failures.isEmpty ? lines + ["done"] : lines
     }
 
     private var newerLines: [String] {

@@ -6,7 +6,7 @@ extension ExitCode {
     static let notFound = ExitCode(1)
     /// `gyre status --check` has found something that somebody should look at; a warning to most monitoring systems.
     static let notHealthy = ExitCode(1)
-    /// After an import, the cluster does not have all that the source has.
+    /// After an import or a restore, the cluster does not have all that the source has.
     static let different = ExitCode(1)
     /// Too few replicas answered, or too late.
     static let quorumMissed = ExitCode(2)

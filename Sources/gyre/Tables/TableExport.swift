@@ -23,7 +23,9 @@ enum TableExport {
                 let names = try page.filter { seen.insert(SourceKey(0, $0).digest).inserted }.map {
                     try objectName(bucket, KeyText($0))
                 }
-                try await cluster.rows(of: names) { _, rows, _, now in
+                try await cluster.read(names: names) { place, response, time in
+                    let now = time.milliseconds
+                    let rows = try Self.rows(in: response, key: names[place].key, at: now)
                     for row in rows { try writer.add(row, at: now) }
                     count += min(1, rows.count)
                     guard writer.bytes.readableBytes >= 1 << 20 else { return }
@@ -54,6 +56,16 @@ enum TableExport {
         if isPiped { StandardStreams.writeError(summary) } else { StandardStreams.writeLine(summary) }
     }
 
+    private static func rows(in response: ClientResponse, key: ByteBuffer, at now: UInt64) throws -> [TableRow] {
+        guard response != .failed(.longList) else {
+            throw InputError("the list '\(KeyText(key).word)' is too long for a row; an RDB file holds it")
+        }
+        guard let held = HeldRows(response, key: key, at: now) else {
+            throw InputError("the record of '\(KeyText(key).word)' is damaged")
+        }
+        return held.rows
+    }
+
     private static func show(_ bytes: ByteBuffer) {
         guard StandardStreams.isTerminal else { return StandardStreams.write(bytes.readableBytesView) }
         StandardStreams.write(
@@ -61,19 +73,21 @@ enum TableExport {
     }
 }
 
-extension RedisDatabases {
-    /// Hands over each key in turn: its place, its rows, its context, and the time.
-    func rows(of names: [ObjectName], _ body: (Int, [TableRow], VersionVector, UInt64) throws -> Void) async throws {
-        try await self.read(names: names) { place, response, time in
-            let (key, now) = (names[place].key, time.milliseconds)
-            guard response != .failed(.longList) else {
-                throw InputError("the list '\(KeyText(key).word)' is too long for a row; an RDB file holds it")
-            }
-            if case .notFound(let context) = response { return try body(place, [], context, now) }
-            guard case .found(let record) = response, let siblings = try? Siblings(encoded: record),
-                let rows = try? TableRow.rows(of: key, siblings, at: now)
-            else { throw InputError("the record of '\(KeyText(key).word)' is damaged") }
-            try body(place, rows, siblings.context, now)
+/// What the cluster holds under a key, as rows.
+struct HeldRows {
+    var rows: [TableRow] = []
+    let context: VersionVector
+
+    /// Nil if the response is not a sound record.
+    init?(_ response: ClientResponse, key: ByteBuffer, at now: UInt64) {
+        if case .notFound(let context) = response {
+            self.context = context
+            return
         }
+        guard case .found(let record) = response, let siblings = try? Siblings(encoded: record),
+            let rows = try? TableRow.rows(of: key, siblings, at: now)
+        else { return nil }
+        self.rows = rows
+        self.context = siblings.context
     }
 }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import GyreBackup
 import GyreBase
 import GyreCausality
 import GyreClient
@@ -13,6 +14,15 @@ struct TableImport {
     /// Where siblings are kept, a put has a TTL and no moment. So expiries count as equal within so many milliseconds.
     private static let expiryMargin: UInt64 = 5_000
 
+    /// What the import does with one key.
+    private struct Plan {
+        let outcome: ImportTally.Outcome
+        /// The rows to write, in order.
+        var rows: [TableRow] = []
+        /// What they replace.
+        var context = VersionVector()
+    }
+
     private let command: ImportCommand
     private let cluster: RedisDatabases
     private let bucket: Bucket
@@ -26,31 +36,55 @@ struct TableImport {
         try await work.cluster.checkNodes()
         var (planned, tally) = (0, ImportTally())
         tally.hasDatabases = false
+        var failures = LoadFailures()
         let notes = try await work.read(file, style, ifWrong: "nothing was written") { keys in
             planned += keys.count
+            for row in keys.joined() where row.value.bytes > Collection.bytesMax {
+                meter.warn(
+                    "\(SourceKey(0, row.key).word) has more than \(Collection.bytesMax >> 20) MiB, the limit for clients; it is imported, but may not accept more members"
+                )
+            }
             meter.show { _ in "checking: \(planned) keys" }
         }
         for note in notes { meter.warn(note) }
         do {
             _ = try await work.read(file, style, ifWrong: "the file has changed during the import") { keys in
-                for (rows, outcome) in zip(keys, try await work.settle(keys)) {
-                    tally.add(SourceKey(0, rows[0].key), outcome)
+                let names = try keys.map { try objectName(work.bucket.name, KeyText($0[0].key)) }
+                for (name, result) in zip(names, try await work.settle(keys, names)) {
+                    switch result {
+                    case .success(let plan): tally.add(SourceKey(0, name.key), plan.outcome)
+                    case .failure(let error):
+                        tally.add(SourceKey(0, name.key), .failed)
+                        try failures.add(key: name, error)
+                    }
                 }
                 meter.show { _ in "copying: \(tally.total) of \(planned) keys" }
             }
         } catch {
+            for line in failures.lines { meter.warn(line) }
             meter.warn("stopped after \(tally.total) of \(planned) keys; the same command goes on with the rest")
             throw error
         }
         meter.end()
-        let json = JSONText.object([
-            ("bucket", .text(work.bucket.name)), (command.dryRun ? "dry_run" : "copied", tally.json),
-        ])
-        let title = "\(command.dryRun ? "dry run for" : "copied to") the bucket \(work.bucket.name): \(tally.summary)"
-        for line in command.cluster.json ? [json.line] : [title] + tally.lines() { StandardStreams.writeLine(line) }
-        guard tally[.conflict] > 0 else { return }
-        StandardStreams.writeError("gyre: --overwrite replaces the keys that have another value in Gyre")
-        throw ExitCode.different
+        try work.report(tally, failures)
+    }
+
+    private func report(_ tally: ImportTally, _ failures: LoadFailures) throws {
+        let isDry = self.command.dryRun
+        if self.command.cluster.json {
+            let own: [(String, JSONText)] = [
+                ("bucket", .text(self.bucket.name)), (isDry ? "dry_run" : "copied", tally.json),
+            ]
+            StandardStreams.writeLine(JSONText.object(own + failures.jsonFields).line)
+        } else {
+            let title = "\(isDry ? "dry run for" : "copied to") the bucket \(self.bucket.name): \(tally.summary)"
+            for line in [title] + tally.lines([.conflict]) + failures.lines { StandardStreams.writeLine(line) }
+        }
+        if tally[.conflict] > 0 {
+            StandardStreams.writeError("gyre: --overwrite replaces the keys that have another value in Gyre")
+        }
+        try failures.exitIfAny(of: "import")
+        if tally[.conflict] > 0 { throw ExitCode.different }
     }
 
     /// Hands over the rows of all keys in batches, and returns the reader's notes.
@@ -82,30 +116,60 @@ struct TableImport {
         } catch let error as TableError { throw InputError("\(self.command.source), \(error) (\(ifWrong))") }
     }
 
-    private func settle(_ keys: [[TableRow]]) async throws -> [ImportTally.Outcome] {
-        let names = try keys.map { try objectName(self.bucket.name, KeyText($0[0].key)) }
-        var (outcomes, rounds) = ([ImportTally.Outcome](), [[(ObjectName, TableRow, VersionVector)]]())
-        try await self.cluster.rows(of: names) { place, held, context, now in
-            let wanted = keys[place].filter { $0.lives(at: now) }
-            guard !wanted.isEmpty else { return outcomes.append(.expired) }
-            var others = held
-            let missing = wanted.filter { row in
-                others.firstIndex { self.isEqual(row, $0, at: now) }.map { others.remove(at: $0) } == nil
+    /// Compares and writes a batch. A key that the cluster refuses does not affect the others.
+    private func settle(_ keys: [[TableRow]], _ names: [ObjectName]) async throws -> [Result<Plan, GyreError>] {
+        var plans = try await self.plans(for: keys, names)
+        guard !self.command.dryRun else { return plans }
+        // The siblings of one key are written in turn, so that the latest stays the latest.
+        for round in 0..<(keys.map(\.count).max() ?? 0) {
+            var places: [Int] = []
+            var puts: [ClientRequest] = []
+            for case (let place, .success(let plan)) in plans.enumerated() where round < plan.rows.count {
+                places.append(place)
+                puts.append(self.put(names[place], plan.rows[round], over: plan.context))
             }
-            // A put that was sent again may be stored twice.
-            others.removeAll { other in wanted.contains { self.isEqual($0, other, at: now) } }
-            guard !missing.isEmpty || !others.isEmpty else { return outcomes.append(.equal) }
-            guard others.isEmpty || self.command.overwrite else { return outcomes.append(.conflict) }
-            outcomes.append(.written)
-            // An import that was stopped may have left some siblings. Those of one key are written in turn, so that the latest stays the latest.
-            let isPartial = others.isEmpty && !held.isEmpty
-            for (round, row) in (isPartial ? missing : wanted).enumerated() {
-                if round == rounds.count { rounds.append([]) }
-                rounds[round].append((names[place], row, isPartial ? VersionVector() : context))
+            for case (let place, .failure(let error)) in zip(places, try await self.cluster.results(of: puts)) {
+                plans[place] = .failure(error)
             }
         }
-        for round in rounds where !self.command.dryRun { _ = try await self.cluster.call(round.map(self.put)) }
-        return outcomes
+        return plans
+    }
+
+    private func plans(for keys: [[TableRow]], _ names: [ObjectName]) async throws -> [Result<Plan, GyreError>] {
+        var plans: [Result<Plan, GyreError>] = []
+        do {
+            try await self.cluster.read(names: names) { place, response, time in
+                plans.append(self.plan(for: keys[place], response, at: time.milliseconds))
+            }
+            return plans
+        } catch let error as GyreError where error.concernsOneKey {
+            guard keys.count > 1 else { return [.failure(error)] }
+        }
+        // The error does not say which read has failed.
+        for place in plans.count..<keys.count { plans += try await self.plans(for: [keys[place]], [names[place]]) }
+        return plans
+    }
+
+    private func plan(for rows: [TableRow], _ response: ClientResponse, at now: UInt64) -> Result<Plan, GyreError> {
+        let wanted = rows.filter { $0.lives(at: now) }
+        guard !wanted.isEmpty else { return .success(Plan(outcome: .expired)) }
+        guard response != .failed(.longList) else {
+            return .failure(GyreError(.badRequest, "the cluster has a long list under this key; delete it first"))
+        }
+        guard let held = HeldRows(response, key: rows[0].key, at: now) else {
+            return .failure(GyreError(.corrupt, "the cluster's record of this key is damaged; delete it first"))
+        }
+        var others = held.rows
+        let missing = wanted.filter { row in
+            others.firstIndex { self.isEqual(row, $0, at: now) }.map { others.remove(at: $0) } == nil
+        }
+        // A put that was sent again may be stored twice.
+        others.removeAll { other in wanted.contains { self.isEqual($0, other, at: now) } }
+        guard !missing.isEmpty || !others.isEmpty else { return .success(Plan(outcome: .equal)) }
+        guard others.isEmpty || self.command.overwrite else { return .success(Plan(outcome: .conflict)) }
+        // An import that was stopped may have left some of the siblings.
+        if others.isEmpty, !held.rows.isEmpty { return .success(Plan(outcome: .written, rows: missing)) }
+        return .success(Plan(outcome: .written, rows: wanted, context: held.context))
     }
 
     private func isEqual(_ row: TableRow, _ held: TableRow, at now: UInt64) -> Bool {

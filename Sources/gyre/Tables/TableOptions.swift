@@ -23,10 +23,8 @@ struct TableOptions: ParsableArguments {
 
     /// Nil for a file of another kind.
     func format(for path: String) -> TableFormat? {
-        let endings: [String: TableFormat] = [
-            "jsonl": .jsonl, "ndjson": .jsonl, "json": .jsonl, "csv": .csv, "tsv": .csv,
-        ]
-        return self.named ?? path.split(separator: ".").dropFirst().last.flatMap { endings[$0.lowercased()] }
+        self.named
+            ?? path.split(separator: ".").dropFirst().last.flatMap { TableFormat(fileExtension: $0.lowercased()) }
     }
 
     /// The same with all flags; refuses those that would have no effect.

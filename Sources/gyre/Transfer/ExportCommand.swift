@@ -1,6 +1,8 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
+import GyreBackup
+import GyreTables
 
 /// Writes the keys of a cluster to a file that other programs read.
 struct ExportCommand: AsyncParsableCommand {
@@ -17,7 +19,11 @@ struct ExportCommand: AsyncParsableCommand {
     @OptionGroup(title: "JSON Lines and CSV") var table: TableOptions
 
     func run() async throws {
-        guard let style = try self.table.style(for: self.file) else {
+        let style = try self.table.style(for: self.file)
+        if let objection = ExportName(self.file).objection(to: style, isFormatGiven: self.table.named != nil) {
+            throw ValidationError(objection)
+        }
+        guard let style else {
             return try await self.cluster.withClient { try await RDBExport(command: self, client: $0).run() }
         }
         guard self.rdb.rdbVersion == nil, self.rdb.databases.isEmpty else {
@@ -45,6 +51,9 @@ struct ExportCommand: AsyncParsableCommand {
         guard isLinked || (self.overwrite || errno != EEXIST) && rename(temporary, path) == 0 else {
             throw RDBFile.failure("create", path)
         }
+        // Removed before the sync, so that it does not come back after a power failure.
+        unlink(temporary)
+        try syncDirectory(path.lastIndex(of: "/").map { String(path[...$0]) } ?? ".")
         return result
     }
 }

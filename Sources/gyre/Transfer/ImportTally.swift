@@ -6,7 +6,7 @@ import NIOCore
 struct ImportTally {
     /// Under their names in JSON. In a pass that only compares, the first two say what a writing one would do.
     enum Outcome: String, CaseIterable {
-        case written, deleted, equal, expired, different, conflict, unsupported
+        case written, deleted, equal, expired, different, conflict, unsupported, failed
         case changedHere = "changed_in_gyre"
         case onlyHere = "only_in_gyre"
 

@@ -160,6 +160,7 @@ final class RedisDatabases: Sendable {
         var put = PutRequest(
             id: self.ids.next(), name: name, seen: .given(context), value: ByteBuffer(), metadata: metadata,
             timeToLiveMilliseconds: PutRequest.forever)
+        put.skipsClientLimits = true
         switch value {
         case .string(let bytes): put.value = bytes
         case .collection(var members):
@@ -175,21 +176,33 @@ final class RedisDatabases: Sendable {
         return .put(put)
     }
 
-    /// Sends all, and again those that fail while a node is away or busy.
+    /// As `results(of:)`, and throws the first refusal.
     func call(_ requests: [ClientRequest]) async throws -> [ClientResponse] {
-        var responses = [ClientResponse?](repeating: nil, count: requests.count)
+        try await self.results(of: requests).map { try $0.get() }
+    }
+
+    /// Sends all, and again those that fail while a node is away or busy. Errors that concern one key are returned, and others thrown.
+    func results(of requests: [ClientRequest]) async throws -> [Result<ClientResponse, GyreError>] {
+        var settled = [Result<ClientResponse, GyreError>?](repeating: nil, count: requests.count)
         try await Self.patiently {
-            let open = responses.indices.filter { responses[$0] == nil }
+            let open = settled.indices.filter { settled[$0] == nil }
             let results = await self.client.call(all: open.map { requests[$0] }, timeout: Self.patience).map { result in
                 result.flatMapError { $0.isLongList ? .success(.failed(.longList)) : result }
             }
-            for (place, result) in zip(open, results) { responses[place] = try? result.get() }
-            for case .failure(let error) in results where error.mayHaveHappened {
-                self.hasStrayWrite.store(true, ordering: .relaxed)
+            var clusterError: GyreError?
+            for (place, result) in zip(open, results) {
+                if case .failure(let error) = result {
+                    if error.mayHaveHappened { self.hasStrayWrite.store(true, ordering: .relaxed) }
+                    guard error.concernsOneKey else {
+                        clusterError = clusterError ?? error
+                        continue
+                    }
+                }
+                settled[place] = result
             }
-            for case .failure(let error) in results { throw error }
+            if let clusterError { throw clusterError }
         }
-        return responses.compactMap(\.self)
+        return settled.compactMap(\.self)
     }
 
     private static func patiently<Value>(_ body: () async throws -> Value) async throws -> Value {
@@ -206,6 +219,11 @@ final class RedisDatabases: Sendable {
     private static func name(_ key: SourceKey) throws -> ObjectName {
         try ObjectName(bucket: Database.buckets[key.database], key: key.key)
     }
+}
+
+extension GyreError {
+    /// Whether the cluster may still serve other keys, while trying this one again does not help.
+    var concernsOneKey: Bool { [.tooLarge, .badRequest, .corrupt].contains(self.code) }
 }
 
 extension SourceKey {

@@ -1,0 +1,62 @@
+/// Checks that an export is written in the format that the name of its file says. Pure value.
+package struct ExportName {
+    /// The extensions of compressed files and archives, each with the program that makes one from a stream, if there is one.
+    private static let compressors: [String: String?] = [
+        "gz": "gzip", "gzip": "gzip", "bz2": "bzip2", "xz": "xz", "lzma": "lzma", "zst": "zstd", "zstd": "zstd",
+        "lz4": "lz4", "lz": "lzip", "lzo": "lzop", "br": "brotli", "z": "compress", "snappy": nil, "zip": nil,
+        "7z": nil,
+        "rar": nil, "tar": nil, "tgz": nil, "tbz2": nil, "txz": nil,
+    ]
+    /// The extensions of other formats for data, none of which an export writes.
+    private static let foreign: Set<String> = [
+        "xlsx", "xlsm", "xlsb", "xls", "ods", "numbers", "parquet", "avro", "orc", "arrow", "feather", "xml", "yaml",
+        "yml", "toml", "html", "htm", "pdf", "sql", "sqlite", "sqlite3", "bson", "msgpack", "cbor", "aof", "resp",
+    ]
+    private static let rdb = "rdb"
+
+    private let path: String
+    /// The extensions of the file's name in lower case, the last one first.
+    private let extensions: [String]
+
+    /// Takes the path as it was typed.
+    package init(_ path: String) {
+        let name = path.split(separator: "/").last ?? ""
+        self.path = path
+        self.extensions = name.split(separator: ".", omittingEmptySubsequences: false).dropFirst().reversed().map {
+            $0.lowercased()
+        }
+    }
+
+    /// Why a file of this name must not be written in `style`, which is nil for RDB. Nil if it may.
+    package func objection(to style: TableStyle?, isFormatGiven: Bool) -> String? {
+        guard let last = self.extensions.first else { return nil }
+        if let compressor = Self.compressors[last] { return self.objectionToCompression(by: compressor, style) }
+        if Self.foreign.contains(last) {
+            return "cannot write \(self.path): an export cannot be a .\(last) file; name it *.rdb, *.jsonl or *.csv"
+        }
+        if last == Self.rdb || TableFormat(fileExtension: last) != nil {
+            if TableFormat(fileExtension: last) != style?.format, isFormatGiven {
+                return "the name \(self.path) contradicts --format; change one of them"
+            }
+            if last == "tsv", let delimiter = style?.delimiter, delimiter != UInt8(ascii: "\t") {
+                return "the name \(self.path) contradicts --delimiter; name the file *.csv"
+            }
+        }
+        guard style == nil, let format = self.innerFormat else { return nil }
+        return "\(self.path) would be an RDB file; add --format \(format.rawValue), or name it *.rdb"
+    }
+
+    /// The format that the last known extension says, as in `keys.csv.tmp`; nil for RDB and for none.
+    private var innerFormat: TableFormat? {
+        self.extensions.prefix { $0 != Self.rdb }.compactMap(TableFormat.init(fileExtension:)).first
+    }
+
+    private func objectionToCompression(by compressor: String?, _ style: TableStyle?) -> String {
+        let refusal = "cannot write \(self.path): an export is not compressed; "
+        guard let compressor else { return refusal + "export to a *.rdb, *.jsonl or *.csv file, and pack that" }
+        guard let format = style?.format ?? self.innerFormat else {
+            return refusal + "export to a *.rdb file, and run \(compressor) on it"
+        }
+        return refusal + "use a pipe: gyre export - --format \(format.rawValue) | \(compressor) >\(self.path)"
+    }
+}

@@ -1,0 +1,59 @@
+import ArgumentParser
+import GyreBackup
+import GyreBase
+import GyreClient
+import GyreReports
+import NIOCore
+
+/// How a restore or an import reports the keys and buckets that the cluster did not take.
+extension LoadFailures {
+    /// How many keys a terminal is shown.
+    private static let terminalKeysMax = 20
+
+    var lines: [String] {
+        var lines = self.buckets.map { bucket in
+            let what = bucket.keyCount > 0 ? "\(bucket.keyCount) keys" : "the properties"
+            return "\(what) of bucket \(KeyText(bucket.name).word): \(bucket.error.reason)"
+        }
+        let keys = self.keys.sorted { $0.name < $1.name }
+        let shown = StandardStreams.isTerminal ? keys.prefix(Self.terminalKeysMax) : keys[...]
+        lines += shown.map { key in
+            "key \(KeyText(key.name.key).word) of bucket \(KeyText(key.name.bucket).word): \(key.error.reason)"
+        }
+        let more = UInt64(keys.count - shown.count) + self.unlistedCount
+        if more > 0 { lines.append("\(more) more keys; a pipe or --json gets up to \(Self.keysMax) of them") }
+        return lines.map { "failed   " + $0 }
+    }
+
+    var jsonFields: [(String, JSONText)] {
+        let keys = self.keys.map { JSONText.object($0.name.jsonFields + $0.error.jsonFields) }
+        let buckets = self.buckets.map { bucket in
+            let name = JSONText.text(String(buffer: bucket.name))
+            return JSONText.object([("bucket", name), ("keys", .unsigned(bucket.keyCount))] + bucket.error.jsonFields)
+        }
+        return [("failed", .unsigned(self.keyCount)), ("failed_keys", .list(keys)), ("failed_buckets", .list(buckets))]
+    }
+
+    /// Ends the command with a message and an exit code if anything has failed.
+    func exitIfAny(of command: String) throws(ExitCode) {
+        guard !self.isEmpty else { return }
+        StandardStreams.writeError(
+            "gyre: the \(command) is incomplete; fix the causes that are listed as failed, then run it again")
+        throw self.hasTemporary ? ExitCode.quorumMissed : ExitCode.different
+    }
+}
+
+extension GyreError {
+    /// The cause and the remedy. The usual hints address a client that can change its request, which a restore cannot.
+    fileprivate var reason: String {
+        if self.isReadOnly { return "\(self.message); run the command in that region" }
+        switch self.code {
+        case .tooLarge: return "\(self.message); if any node runs a version before 0.11.0, upgrade it first"
+        case .overloaded, .connectionLost:
+            return "\(self.message); for a large value, each node needs a --memory of more than twice its size"
+        default: return self.message
+        }
+    }
+
+    fileprivate var jsonFields: [(String, JSONText)] { [("error", .text(self.name)), ("reason", .text(self.reason))] }
+}
