@@ -36,7 +36,7 @@ struct BenchCommandTests {
         let cases: [(words: [String], loads: Bool)] = [
             ([], true), (["--workload", "b"], true), (["--no-load"], false), (["--workload", "get"], true),
             (["--workload", "c"], true), (["--workload", "c", "--no-load"], false),
-            (["--workload", "a", "--rate", "1000"], true),
+            (["--workload", "a", "--rate", "1000"], true), (["--workload", "d", "--ops", "200"], true),
             (["--rate", "1000"], false), (["--keys", "100001"], false), (["--value-size", "500000"], false),
         ]
         for (index, (words, loads)) in cases.enumerated() {

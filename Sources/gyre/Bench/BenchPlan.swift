@@ -58,6 +58,8 @@ struct KeyChooser {
     private let zipf: Zipf?
     /// Keys that exist by now; grows with YCSB D.
     private(set) var keyCount: UInt64
+    /// The new keys whose puts are in flight, by client. As in YCSB, gets do not choose them or any later key yet.
+    private var adding: [Int: UInt64] = [:]
 
     init(workload: BenchWorkload, distribution: BenchDistribution, keyCount: UInt64) {
         self.workload = workload
@@ -66,16 +68,21 @@ struct KeyChooser {
         self.zipf = distribution == .uniform ? nil : Zipf(count: keyCount)
     }
 
+    /// The put of that client has ended.
+    mutating func endPut(of client: Int) { if !self.adding.isEmpty { self.adding[client] = nil } }
+
     /// The number of the key for the next operation.
-    mutating func next(_ operation: BenchOperation, random: inout SeededRandom) -> UInt64 {
+    mutating func next(_ operation: BenchOperation, of client: Int, random: inout SeededRandom) -> UInt64 {
         if self.workload.addsKeys, operation == .put {
+            self.adding[client] = self.keyCount
             self.keyCount += 1
             return self.keyCount - 1
         }
-        guard let rank = self.zipf?.rank(random: &random) else { return random.below(self.keyCount) }
-        if self.distribution == .latest { return self.keyCount - 1 - rank }
+        let count = self.adding.values.min() ?? self.keyCount
+        guard let rank = self.zipf?.rank(random: &random) else { return random.below(count) }
+        if self.distribution == .latest { return count - 1 - rank }
         // Spread the popular ranks over the key space, so that they do not share a partition.
-        return StableHash.xxh3(rank) % self.keyCount
+        return StableHash.xxh3(rank) % count
     }
 }
 

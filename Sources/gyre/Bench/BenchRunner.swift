@@ -241,7 +241,7 @@ final class BenchRunner {
         } else {
             let reads = self.random.below(100) < self.settings.workload.readPercent
             operation = reads ? .get : self.settings.workload.other
-            key = self.chooser.next(operation, random: &self.random)
+            key = self.chooser.next(operation, of: client, random: &self.random)
         }
         self.issued += 1
         if intended >= self.measuredFrom { self.measured += 1 }
@@ -372,6 +372,7 @@ final class BenchRunner {
         {
             self.endsAt = 0
         }
+        if operation == .put { self.chooser.endPut(of: client) }
         self.running -= 1
         if self.settings.ratePerSecond == nil || !self.settings.isMeasured {
             self.next(client, intended: now)
