@@ -15,7 +15,7 @@ struct RestoreFormatTests {
     }
 
     private static func payload(flags: String) -> [UInt8] {
-        let hex = "0000000000000001 000003e8 01 0000000000000001 02 0162016b 03 \(flags) 00 00 0000 0176"
+        let hex = "0000000000000001 000003e8 01 0000000000000001 0000000000000002 0162016b 03 \(flags) 00 00 0000 0176"
         let digits = hex.compactMap(\.hexDigitValue)
         return stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] * 16 + digits[$0 + 1]) }
     }
