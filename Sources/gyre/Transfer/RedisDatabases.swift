@@ -160,6 +160,7 @@ final class RedisDatabases: Sendable {
         var put = PutRequest(
             id: self.ids.next(), name: name, seen: .given(context), value: ByteBuffer(), metadata: metadata,
             timeToLiveMilliseconds: PutRequest.forever)
+        put.skipsClientLimits = true
         switch value {
         case .string(let bytes): put.value = bytes
         case .collection(var members):
