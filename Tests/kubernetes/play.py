@@ -79,10 +79,14 @@ class Pod:
             (volume / "lost+found").mkdir(mode=0o700)
             os.chown(volume, 0, spec["securityContext"]["fsGroup"])
             volume.chmod(0o2775)
+        # An `emptyDir` may be written by every user.
+        for empty in (folder / one["name"] for one in spec["volumes"] if "emptyDir" in one):
+            empty.mkdir(exist_ok=True)
+            empty.chmod(0o777)
         self.log = (volume.parent / f"{name}.log").open("a")
         self.process = self.start(container["command"][1:], self.log)
 
-    def start(self, arguments, output):
+    def start(self, arguments, output, source=None):
         user = spec["securityContext"]
         return subprocess.Popen(
             [gyre, *arguments],
@@ -91,14 +95,15 @@ class Pod:
             group=user["runAsGroup"],
             extra_groups=[user["fsGroup"]],
             cwd="/",
+            stdin=source,
             stdout=output,
             stderr=self.log,
         )
 
-    def execute(self, line):
+    def execute(self, line, piped=b""):
         """What `kubectl exec` prints for a line that begins with gyre; nothing when that fails."""
-        process = self.start([*shlex.split(line)[1:], "--timeout", "10s"], subprocess.PIPE)
-        printed = process.communicate(timeout=60)[0].decode()
+        process = self.start([*shlex.split(line)[1:], "--timeout", "10s"], subprocess.PIPE, subprocess.PIPE)
+        printed = process.communicate(piped, timeout=60)[0].decode()
         return printed if process.returncode == 0 else ""
 
     def environment(self):
@@ -240,7 +245,7 @@ def mount_secret(commands, folder):
     (folder / "typed").mkdir()
     prelude = 'gyre() { "$0" "$@" >/dev/null; }; kubectl() { printf "%s\\n" "$@"; }\n'
     words = subprocess.check_output(["bash", "-euc", prelude + commands, gyre], cwd=folder / "typed", text=True).split()
-    volume = spec["volumes"][0]
+    volume = next(one for one in spec["volumes"] if "secret" in one)
     claim("the page makes the secret that the pods mount", words[:4] == ["create", "secret", "generic", volume["secret"]["secretName"]])
     files = folder / volume["name"] / "..data"
     files.mkdir(parents=True)
@@ -269,6 +274,8 @@ def play_secure(folder):
     claim("anything else needs a user", ask(first.address, "/metrics", scheme="HTTPS")[0] == 401)
     claim("the page adds one", "gyre_" in first.execute(adding.removeprefix("kubectl exec gyre-0 -- ")))
     claim("and a pod sees a healthy cluster", wait_for(lambda: first.execute("gyre status --check")))
+    first.execute("gyre import - --format jsonl --bucket piped", b'{"key":"k","value":"imported"}\n')
+    claim("a pod imports from a pipe, which needs TMPDIR", first.execute("gyre get --bucket piped k").strip() == "imported")
 
 
 gyre, hosts, folder = sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3])

@@ -94,6 +94,7 @@ spec:
             - name: GYRE_ZONE
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
             - { name: GYRE_DATA, value: /data }
+            - { name: TMPDIR, value: /tmp }
             - { name: GYRE_LISTEN, value: "0.0.0.0:7400" }
             - { name: GYRE_HTTP, value: "0.0.0.0:7401" }
             - { name: GYRE_RESP, value: "0.0.0.0:7402" }
@@ -134,6 +135,10 @@ spec:
             limits: { memory: 2Gi }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        # The root file system is read-only, and gyre import keeps a snapshot in TMPDIR.
+        - { name: tmp, emptyDir: {} }
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -16,4 +16,4 @@
 
 # The whole secret and no subPath, so that renewed files arrive. 288 is the mode 0440.
 - { op: add, path: /spec/template/spec/containers/0/volumeMounts/-, value: { name: certs, mountPath: /certs, readOnly: true } }
-- { op: add, path: /spec/template/spec/volumes, value: [{ name: certs, secret: { secretName: gyre-certs, defaultMode: 288 } }] }
+- { op: add, path: /spec/template/spec/volumes/-, value: { name: certs, secret: { secretName: gyre-certs, defaultMode: 288 } } }
