@@ -124,7 +124,7 @@ cluster: gyre
 # Bytes that clients may make this node keep: requests, and answers that they do not take. A quarter of what it may use unless it is set.
 # memory: 1GiB
 
-# Bytes for the store's caches. Half of `memory` unless it is set, and 128MiB at least.
+# Bytes for the store's caches. Half of `memory` unless it is set, and at least 128MiB if the node may use 1GiB or more.
 # cache: 512MiB
 
 # Threads that read, write and encrypt for Redis clients, 0 to 32. Unless it is set, a quarter of the processors, at most 4; with fewer than 8, none.

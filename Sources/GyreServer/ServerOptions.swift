@@ -42,7 +42,11 @@ package struct ServerOptions: Sendable {
     package var memoryMax: Int?
     /// The most bytes of the store's caches; nil lets them follow `memoryMax`.
     package var cacheMax: Int?
-    var cacheBytes: Int { self.cacheMax ?? max(128 << 20, (self.memoryMax ?? SystemMemory.share) / 2) }
+    var cacheBytes: Int {
+        self.cacheMax
+            ?? SystemMemory.defaultCacheBytes(
+                memoryBytes: self.memoryMax ?? SystemMemory.share, limit: SystemMemory.most)
+    }
     /// Threads that read, write and encrypt for Redis clients; nil for as many as suit the machine.
     package var socketThreads: Int?
     /// More than that would wait for the node's own thread.

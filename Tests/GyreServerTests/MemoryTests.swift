@@ -69,6 +69,19 @@ struct MemoryTests {
         }
     }
 
+    @Test(
+        "and the caches take three eighths of a limit by default",
+        arguments: [(64, 16, 8), (104, 26, 13), (256, 64, 32), (1_024, 256, 128), (8_192, 2_048, 1_024)])
+    func defaults(limit: Int, memory: Int, cache: Int) {
+        #expect(SystemMemory.defaultMemoryBytes(limit: limit << 20) == memory << 20)
+        #expect(SystemMemory.defaultCacheBytes(memoryBytes: memory << 20, limit: limit << 20) == cache << 20)
+    }
+
+    @Test("that is set low does not shrink the caches of a large machine")
+    func lowSetting() {
+        #expect(SystemMemory.defaultCacheBytes(memoryBytes: 32 << 20, limit: 8 << 30) == 128 << 20)
+    }
+
     @Test("is a part of what the control group allows")
     func groups() {
         func limit(_ files: [String: String]) -> Int? { SystemMemory.groupLimit { files[$0] } }

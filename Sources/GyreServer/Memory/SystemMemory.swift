@@ -2,8 +2,17 @@ import Glibc
 
 /// How much memory the process may use.
 package enum SystemMemory {
-    /// What `--memory` is unless it is set: a quarter, so that caches, LevelDB and the system have room beside it.
-    package static let share = max(64 << 20, Self.most / 4)
+    /// What `--memory` is unless it is set.
+    package static let share = Self.defaultMemoryBytes(limit: Self.most)
+
+    /// The default of `--memory` for a process that may use `limit` bytes: a quarter, so that caches, LevelDB and the system have room beside it.
+    /// Requests get half of it, which has to hold the largest value.
+    static func defaultMemoryBytes(limit: Int) -> Int { max(16 << 20, limit / 4) }
+
+    /// The default of `--cache`: half of `--memory`. A small `--memory` does not push it below 128 MiB, or below an eighth of a small limit.
+    static func defaultCacheBytes(memoryBytes: Int, limit: Int) -> Int {
+        max(memoryBytes / 2, min(128 << 20, limit / 8))
+    }
 
     /// What the machine has, or a control group allows.
     package static var most: Int {

@@ -69,7 +69,10 @@ struct ServeCommand: AsyncParsableCommand {
             "Bytes that clients may make the node keep, such as 512MiB: requests, and answers that they do not take. Default: a quarter of the memory that it may use."
     )
     var memory: String?
-    @Option(help: "Bytes for the store's caches, such as 512MiB. Default: half of --memory, 128MiB at least.")
+    @Option(
+        help:
+            "Bytes for the store's caches, such as 512MiB. Default: half of --memory, and at least 128MiB if the node may use 1GiB or more."
+    )
     var cache: String?
     @Option(
         help:
