@@ -118,7 +118,7 @@ struct BadRequestTests {
         }
     }
 
-    @Test("or 503 above the limit of connections, and takes new ones once others are gone")
+    @Test("or 503 above the limit of connections, except to probes, and takes new ones once others are gone")
     func tooMany() async throws {
         var limits = HTTPLimits()
         limits.connectionsMax = 4
@@ -127,11 +127,20 @@ struct BadRequestTests {
             for socket in held { try socket.send("GET /ping HTTP/1.1\r\nHost: t\r\n".utf8) }
             try await Task.sleep(for: .milliseconds(100))
             #expect(try await listener.ask(bytes: []).status == 503)
+            #expect(try await listener.ask("GET", "/stats").status == 503)
+            #expect(try await listener.ask("POST", "/healthz").status == 503)
+            for path in ["/healthz", "/readyz", "/ping", "/healthz?from=kubelet"] {
+                #expect(try await listener.ask("GET", path).status == 200, "\(path)")
+            }
+            #expect(try await listener.ask("HEAD", "/readyz").status == 200)
+            // A probe does not open the connection for other requests.
+            let pipeline = "GET /healthz HTTP/1.1\r\nHost: t\r\n\r\nGET /stats HTTP/1.1\r\nHost: t\r\n\r\n"
+            #expect(try await listener.ask(bytes: Array(pipeline.utf8)).text == "ok\n")
             held.removeAll()
             var status = 0
             for _ in 0..<50 where status != 200 {
                 try await Task.sleep(for: .milliseconds(50))
-                status = try await listener.ask("GET", "/ping").status
+                status = try await listener.ask("GET", "/stats").status
             }
             #expect(status == 200)
         }

@@ -116,10 +116,24 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// How long a connection stays open after its last word, so that the client can read it.
     private static let lastWordTime = TimeAmount.seconds(5)
 
+    /// How long a connection above the limit may take to send the head of a health probe.
+    private static let probeTime = TimeAmount.seconds(2)
+
+    private enum Standing {
+        /// Within the limit of connections.
+        case admitted
+        /// Above it. A full listener is still healthy, so the first request is served if it is a probe.
+        case excess
+        /// Above it, and its probe is arriving.
+        case probing
+        /// Above it, and nothing more is read.
+        case finished
+    }
+
     private let gate: ConnectionGate
     private let memory: MemoryBudget
     private let timeout: TimeAmount
-    private var isRefused = false
+    private var standing = Standing.admitted
     /// Requests whose heads came and whose answers have not ended.
     private var unanswered = 0
     private var arrival: Scheduled<Void>?
@@ -133,7 +147,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
 
     func handlerAdded(context: ChannelHandlerContext) {
         LastRequest.add(to: context.pipeline)
-        self.isRefused = !self.gate.enter(context.channel)
+        self.standing = self.gate.enter(context.channel) ? .admitted : .excess
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
@@ -144,28 +158,45 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
 
     func channelActive(context: ChannelHandlerContext) {
         context.fireChannelActive()
-        guard self.isRefused else { return }
+        guard self.standing == .excess else { return }
+        self.arrival = context.eventLoop.assumeIsolated().scheduleTask(in: Self.probeTime) {
+            self.refuse(.get, context)
+        }
+    }
+
+    private func refuse(_ method: HTTPRequest.Method, _ context: ChannelHandlerContext) {
+        self.standing = .finished
         let refusal = Refusal(
             .serviceUnavailable, "overloaded", "too many connections are open", try: "try again later, or another node")
-        let response = refusal.answer.response(to: .get)
+        let response = refusal.answer.response(to: method)
         var head = response.head
         head.headerFields[.connection] = "close"
         context.write(self.wrapOutboundOut(.head(Self.dated(head))), promise: nil)
-        context.write(self.wrapOutboundOut(.body(refusal.answer.body)), promise: nil)
+        if method != .head { context.write(self.wrapOutboundOut(.body(refusal.answer.body)), promise: nil) }
         context.writeAndFlush(self.wrapOutboundOut(.end(nil)), promise: nil)
         self.closeSoon(context)
     }
 
+    private static func isProbe(_ request: HTTPRequest) -> Bool {
+        guard request.method == .get || request.method == .head, let target = request.path else { return false }
+        return Route.Fixed(rawValue: String(target.prefix { $0 != "?" }))?.isProbe ?? false
+    }
+
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard !self.isRefused else { return }
+        guard self.standing != .finished else { return }
         switch self.unwrapInboundIn(data) {
         case .head(let request):
+            if self.standing == .excess {
+                guard Self.isProbe(request) else { return self.refuse(request.method, context) }
+                self.standing = .probing
+            }
             self.gate.note(request, context.channel)
             self.unanswered += 1
             self.arrival?.cancel()
             self.arrival = self.schedule(self.timeout, context)
         case .body: break
         case .end:
+            if self.standing == .probing { self.standing = .finished }
             self.arrival?.cancel()
             self.arrival = nil
         }
@@ -174,7 +205,9 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         switch self.unwrapOutboundIn(data) {
-        case .head(let head): return context.write(self.wrapOutboundOut(.head(Self.dated(head))), promise: promise)
+        case .head(var head):
+            if self.standing != .admitted { head.headerFields[.connection] = "close" }
+            return context.write(self.wrapOutboundOut(.head(Self.dated(head))), promise: promise)
         case .body(let body) where body.readableBytes > MemoryBudget.shortAnswerBytes:
             // Whoever writes goes on as soon as the channel has it, long before the client does.
             let (memory, bytes) = (self.memory, body.readableBytes)
@@ -187,6 +220,12 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
             self.unanswered = max(0, self.unanswered - 1)
             // The last one was answered before it arrived in full: what is left of it need not be waited for.
             if self.arrival != nil, self.unanswered == 0 { self.closeSoon(context) }
+            if self.standing == .finished {
+                // The response to a probe ends its connection.
+                let written = promise ?? context.eventLoop.makePromise()
+                written.futureResult.whenComplete { [channel = context.channel] _ in channel.close(promise: nil) }
+                return context.write(data, promise: written)
+            }
         }
         context.write(data, promise: promise)
     }

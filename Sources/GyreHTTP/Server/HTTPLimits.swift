@@ -2,7 +2,7 @@ package import GyreBase
 
 /// The limits of the HTTP listener; each answers with a status of its own where an answer is possible.
 package struct HTTPLimits: Sendable {
-    /// Open connections; one more is answered with 503 and closed.
+    /// Open connections. A further one may send one health probe; otherwise it is answered with 503 and closed.
     package var connectionsMax = 1_024
     /// Bytes of a request's line and headers together; more is answered with 400. A causal context is at most 32 KiB of it.
     package var headBytesMax = 64 << 10

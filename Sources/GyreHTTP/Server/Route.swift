@@ -51,6 +51,9 @@ enum Route: Equatable {
         case status = "/v1/status"
         case ring = "/v1/ring"
         case repair = "/v1/repair"
+
+        /// Whether supervisors and balancers ask it to find out if the node is there.
+        var isProbe: Bool { self == .ping || self == .healthz || self == .readyz }
     }
 
     /// Whether it takes no other methods than `GET` and `HEAD`.
