@@ -105,16 +105,17 @@ package struct StoredBackup: Sendable {
     /// Checks the selected records, and finds the one bucket that they are in; nil where nothing is selected and `mayBeEmpty`.
     /// - Throws: `NotInBackup` for a key, a prefix or a bucket without a value; `GyreError` where the keys are in several buckets.
     package func bucket(of selection: KeySelection, mayBeEmpty: Bool = false) throws -> ByteBuffer? {
-        var (buckets, keys, prefixes) = (Set<String>(), selection.keys, selection.prefixes)
+        var (buckets, keys, prefixes) = (Set<ByteBuffer>(), selection.keys, selection.prefixes)
         var found: ByteBuffer?
         try self.forEach(selection) { name, _ in
-            if found != name.bucket { buckets.insert(String(buffer: name.bucket)) }
+            if found != name.bucket { buckets.insert(ByteBuffer(bytes: name.bucket.readableBytesView)) }
             found = name.bucket
             keys.remove(name.key)
             prefixes.removeAll { name.key.readableBytesView.starts(with: $0.readableBytesView) }
         }
         guard buckets.count <= 1 else {
-            throw GyreError(.badRequest, "the keys are in several buckets: \(someOf(buckets))", try: "--bucket NAME")
+            let names = someOf(buckets.map { String(buffer: $0) })
+            throw GyreError(.badRequest, "the keys are in several buckets: \(names)", try: "--bucket NAME")
         }
         guard keys.isEmpty, prefixes.isEmpty, found != nil || mayBeEmpty else {
             var missing = selection

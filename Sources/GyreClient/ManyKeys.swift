@@ -1,6 +1,9 @@
 import NIOCore
 
 /// Many keys of one bucket at once. Each key has a result of its own, and a timeout that begins when its turn comes.
+///
+/// Two keys that differ only in their Unicode normalization are one entry of a dictionary. If a call has both, that entry is an error, and neither
+/// key is touched.
 extension GyreClient {
     /// The most keys that are under way at once for one call.
     private static let keysAtOnce = 256
@@ -52,7 +55,21 @@ extension GyreClient {
     private func each<Input: Sendable, Output: Sendable>(
         _ inputs: [(String, Input)], _ work: @escaping @Sendable (String, Input) async throws(GyreError) -> Output
     ) async -> [String: Result<Output, GyreError>] {
-        var left = Dictionary(inputs) { first, _ in first }.makeIterator()
+        var distinct: [String: Input] = [:]
+        var ambiguous: [String: Result<Output, GyreError>] = [:]
+        for (key, input) in inputs {
+            guard let index = distinct.index(forKey: key) else {
+                distinct[key] = input
+                continue
+            }
+            guard !distinct[index].key.utf8.elementsEqual(key.utf8) else { continue }
+            ambiguous[key] = .failure(
+                GyreError(
+                    .badRequest,
+                    "two of the keys differ only in their Unicode normalization, so they cannot have separate results",
+                    try: "pass them in separate calls"))
+        }
+        var left = distinct.filter { ambiguous[$0.key] == nil }.makeIterator()
         return await withTaskGroup(of: (String, Result<Output, GyreError>).self) { group in
             func startNext() {
                 guard let (key, input) = left.next() else { return }
@@ -63,7 +80,7 @@ extension GyreClient {
                 }
             }
             for _ in 0..<Self.keysAtOnce { startNext() }
-            var results: [String: Result<Output, GyreError>] = [:]
+            var results = ambiguous
             for await (key, result) in group {
                 results[key] = result
                 startNext()

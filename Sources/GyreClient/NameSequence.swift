@@ -25,7 +25,8 @@ public struct NameSequence: AsyncSequence, Sendable {
         private var page: [ByteBuffer] = []
         private var cursor: String?
         private var isLast = false
-        private var seen: Set<String> = []
+        /// Bytes, because two names that differ only in their Unicode normalization are equal as strings.
+        private var seen: Set<[UInt8]> = []
 
         init(pages: @escaping Pages, isDistinct: Bool) {
             self.pages = pages
@@ -42,7 +43,7 @@ public struct NameSequence: AsyncSequence, Sendable {
                             .badRequest, "a name is not UTF-8: \(String(buffer: bytes))",
                             try: "list pages, which have bytes")
                     }
-                    if !self.isDistinct || self.seen.insert(name).inserted { return name }
+                    if !self.isDistinct || self.seen.insert(Array(name.utf8)).inserted { return name }
                 }
                 if self.isLast { return nil }
                 let page = try await self.pages(self.cursor)

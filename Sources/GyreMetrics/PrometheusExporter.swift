@@ -13,9 +13,14 @@ package final class PrometheusExporter: MetricsFactory, Sendable {
     private let seriesMax: Int
     private let table = Mutex(Table())
 
-    private struct Key: Hashable {
+    private struct Key: Hashable, Comparable {
         let name: String
-        let labels: String
+        /// UTF-8. As strings, two labels that differ only in their Unicode normalization would be equal.
+        let labels: [UInt8]
+
+        static func < (a: Self, b: Self) -> Bool {
+            a.name == b.name ? a.labels.lexicographicallyPrecedes(b.labels) : a.name < b.name
+        }
     }
 
     private struct Table {
@@ -81,14 +86,12 @@ package final class PrometheusExporter: MetricsFactory, Sendable {
     /// All series, sorted by name and labels, each family under its `HELP` and `TYPE` lines.
     package var text: String {
         let (series, refused) = self.table.withLock { ($0.series, $0.refused) }
-        let rows = series.map { (name: $0.key.name, labels: $0.key.labels, series: $0.value) }
-            .sorted { ($0.name, $0.labels) < ($1.name, $1.labels) }
         var out = ""
         var previous: String?
-        for row in rows {
-            if row.name != previous { self.writeHead(row.name, row.series.kind, into: &out) }
-            previous = row.name
-            row.series.write(row.name, labels: row.labels, into: &out)
+        for (key, one) in series.sorted(by: { $0.key < $1.key }) {
+            if key.name != previous { self.writeHead(key.name, one.kind, into: &out) }
+            previous = key.name
+            one.write(key.name, labels: String(decoding: key.labels, as: UTF8.self), into: &out)
         }
         let name = MetricCatalogue.seriesRefused.name
         self.writeHead(name, .counter, into: &out)
@@ -120,7 +123,7 @@ package final class PrometheusExporter: MetricsFactory, Sendable {
     private func series<Series: MetricSeries>(
         _ label: String, _ dimensions: [(String, String)], _ make: () -> Series
     ) -> Series? {
-        let key = Key(name: PrometheusText.name(label), labels: PrometheusText.labels(dimensions))
+        let key = Key(name: PrometheusText.name(label), labels: Array(PrometheusText.labels(dimensions).utf8))
         return self.table.withLock { table in
             if let known = table.series[key] {
                 if let series = known as? Series { return series }

@@ -44,6 +44,16 @@ struct CollectionTests {
         }
     }
 
+    @Test("keep fields apart whose names differ only in their Unicode normalization")
+    func normalization() async throws {
+        try await ListenerFixture.with { listener in
+            let path = "/types/maps/buckets/b/datatypes/k?include_context=false&returnbody=true"
+            let change = #"{"update":{"\u00e9_counter":1,"e\u0301_counter":2}}"#
+            let answer = try await listener.ask("POST", path, body: change.utf8)
+            #expect(answer.text.contains(#"_counter":1"#) && answer.text.contains(#"_counter":2"#))
+        }
+    }
+
     @Test("have registers and counters")
     func maps() async throws {
         try await ListenerFixture.with { listener in

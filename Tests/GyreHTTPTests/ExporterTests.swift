@@ -37,6 +37,15 @@ struct ExporterTests {
                 """)
     }
 
+    @Test("keeps labels apart that differ only in their Unicode normalization")
+    func normalization() {
+        let exporter = PrometheusExporter(families: [])
+        exporter.makeCounter(label: "keys", dimensions: [("bucket", "caf\u{E9}")]).increment(by: 1)
+        exporter.makeCounter(label: "keys", dimensions: [("bucket", "cafe\u{301}")]).increment(by: 2)
+        let expected = "# TYPE keys counter\nkeys{bucket=\"cafe\u{301}\"} 2\nkeys{bucket=\"caf\u{E9}\"} 1\n"
+        #expect(exporter.text.utf8.starts(with: expected.utf8))
+    }
+
     @Test("keeps a bounded number of series, counts what it refuses, and gives equal names one series")
     func bounded() {
         let exporter = PrometheusExporter(families: [], seriesMax: 10)

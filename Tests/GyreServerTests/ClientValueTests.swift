@@ -106,6 +106,23 @@ private func withNode(_ body: (GyreClient) async throws -> Void) async throws {
         }
     }
 
+    @Test func namesThatDifferOnlyInTheirNormalizationAreNotMixedUp() async throws {
+        try await withNode { client in
+            let names = ["caf\u{E9}", "cafe\u{301}"]
+            for name in names {
+                try await client.put(bucket: name, key: "k", value: "v")
+                try await client.put(bucket: names[0], key: name, value: "v")
+            }
+            var buckets: [[UInt8]] = []
+            for try await bucket in client.allBucketNames() { buckets.append(Array(bucket.utf8)) }
+            #expect(Set(buckets) == Set(names.map { Array($0.utf8) }))
+            let deleted = await client.delete(bucket: names[0], keys: names + ["k"])
+            await expect(code: .badRequest) { _ = try deleted[names[0]]?.get() }
+            for name in names { #expect(try await client.get(bucket: names[0], key: name).isFound) }
+            #expect(try await !client.get(bucket: names[0], key: "k").isFound)
+        }
+    }
+
     @Test func listingsGoThroughAllPagesByThemselves() async throws {
         try await withNode { client in
             let keys = Set((0..<250).map { "k\($0)" })

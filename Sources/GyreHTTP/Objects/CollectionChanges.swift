@@ -52,8 +52,8 @@ struct CollectionChanges {
             self.updated =
                 try field("update") { value in
                     guard case .object(let all) = value else { throw Misfit() }
-                    var seen: Set<String> = []
-                    return try all.filter { seen.insert($0.0).inserted }.sorted { $0.0 < $1.0 }.map {
+                    var seen: Set<[UInt8]> = []
+                    return try all.filter { seen.insert(Array($0.0.utf8)).inserted }.sorted { $0.0 < $1.0 }.map {
                         ($0.0, try Document($0.1, depth: depth + 1))
                     }
                 } ?? []
