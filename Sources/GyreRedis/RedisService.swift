@@ -134,7 +134,7 @@ package final class RedisService {
         case .subscribers: self.subscriptions.receive(message)
         case .offers: self.sentinel.receive(message, from: node)
         // Older nodes let clients publish there.
-        case nil: if channel != Sentinel.switchChannel { self.subscriptions.deliver(message, on: channel) }
+        case nil: if !SentinelChannels.contains(channel) { self.subscriptions.deliver(message, on: channel) }
         }
     }
 
@@ -176,6 +176,8 @@ package final class RedisService {
 
     /// Hands a message to the subscribers of all members.
     package func publishInRegion(_ message: ByteBuffer, on channel: ByteBuffer) {
+        // Older nodes of other regions let clients publish there.
+        guard !SentinelChannels.contains(channel) else { return }
         let format: FormatVersion = Channel.isShard(channel) ? .streams : .messages
         if NodeChannel(channel) == nil { self.host.send(message, on: channel, to: nil, format: format) }
         self.subscriptions.deliver(message, on: channel)

@@ -118,6 +118,25 @@ struct SentinelTests {
         #expect(listeners.contains { $0.take().contains("+switch-master") } == isUsed)
     }
 
+    @Test(arguments: [
+        "+reboot", "+sdown", "-sdown", "+odown", "+slave", "+sentinel", "+slave-reconf-done", "+replica-reconf-done",
+        "+elected-leader", "+role-change", "switch-master", "failover-end-for-timeout",
+    ])
+    func clientsCannotAnnounceOtherEvents(channel: String) throws {
+        try converse("PUBLISH \(channel) x -> -ERR only Gyre publishes on \(channel)", in: self.cluster)
+        let listener = self.cluster.connect(0)
+        listener.send(["SUBSCRIBE \(channel)"])
+        try self.cluster.wait(.milliseconds(100))
+        #expect(listener.take() != "")
+        self.cluster.receive(ByteBuffer(string: "x"), on: ByteBuffer(string: channel), at: 0)
+        #expect(listener.take() == "")
+    }
+
+    @Test(arguments: ["+15550100", "-1", "reboot", "+rebooted"])
+    func otherChannelsWithASignAreFree(channel: String) throws {
+        try converse("PUBLISH \(channel) x -> :0", in: self.cluster)
+    }
+
     @Test func clientsCannotAnnounceASwitch() throws {
         let listeners = try self.listeners(at: 0)
         try converse("PUBLISH +switch-master x -> -ERR only Gyre publishes on +switch-master", in: self.cluster)

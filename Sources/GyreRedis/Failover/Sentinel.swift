@@ -19,7 +19,6 @@ package struct SentinelSettings: Sendable {
 /// Each node sends its `Offer` when that changes, and with every beat. Silence is counted in the node's own beats, not in time, so that one that was
 /// paused does not take all others for dead.
 final class Sentinel {
-    static let switchChannel = ByteBuffer(string: "+switch-master")
     /// How long a silent node is still named, at most.
     static var downAfter: TimeSpan { Self.beat * Int64(Self.beatsUntilDown) }
     private static let beat = TimeSpan.milliseconds(500)
@@ -119,7 +118,7 @@ final class Sentinel {
         guard !offers.isEmpty, offers != self.announced else { return }
         let (before, names) = (self.announced, self.names)
         self.announced = offers
-        self.service.subscriptions.tell(on: Self.switchChannel, byPatterns: self.isAsked) { client in
+        self.service.subscriptions.tell(on: SentinelChannels.switchMaster, byPatterns: self.isAsked) { client in
             let host = client.connection?.remoteHost ?? ""
             guard let old = before.choice(for: host)?.address, let new = offers.choice(for: host)?.address, old != new
             else { return [] }

@@ -18,8 +18,9 @@ enum Channel {
     static func target(of arguments: Arguments) throws(ReplyError) -> ByteBuffer {
         try Self.check(arguments[1])
         if arguments.keyword(0) == "SPUBLISH" { return Self.shard(arguments[1]) }
-        // Its subscribers would take their passwords to any address.
-        if arguments[1] == Sentinel.switchChannel { throw ReplyError("ERR only Gyre publishes on +switch-master") }
+        if SentinelChannels.contains(arguments[1]) {
+            throw ReplyError("ERR only Gyre publishes on \(String(buffer: arguments[1]))")
+        }
         return arguments[1]
     }
 
