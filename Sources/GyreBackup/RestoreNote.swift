@@ -13,8 +13,8 @@ struct RestoreNote: Hashable, Sendable {
     private static let version: UInt8 = 1
     /// With the longest name behind it, a page is still a small value.
     private static let pageBytes = 11 << 10
-    private static let bucket = "gyre"
-    private static let keyStart = "restored/"
+    private static let bucket = RestoreNoteKeys.bucket
+    private static let keyStart = RestoreNoteKeys.prefix
     /// Its pages have the notes about properties of buckets. No ring has a partition of that number.
     static let partitionOfBuckets = Int(UInt32.max)
 

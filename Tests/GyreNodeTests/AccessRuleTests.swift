@@ -111,8 +111,10 @@ private func grant(_ text: String) throws -> Grant { try #require(Grant(text: te
             (try UserName("nobody"), .nothing, true),
         ]
         for (user, need, isAllowed) in cases {
-            #expect(try table(.off).decision(for: user, need) == .allowed)
             let strict = try table(.on).decision(for: user, need)
+            // While logins are optional, only a user that exists is held to its rights.
+            let isLoggedIn = user != nil && user?.description != "nobody"
+            #expect(try table(.off).decision(for: user, need) == (isLoggedIn ? strict : .allowed))
             #expect((strict == .allowed) == isAllowed, "\(String(describing: user)) \(need)")
             guard case .denied(let reason) = strict else { continue }
             #expect(try table(.audit).decision(for: user, need) == .allowedButWouldBeDenied(reason))

@@ -60,6 +60,31 @@ struct AllowanceTests {
         #expect((refusal == nil) == isAllowed)
     }
 
+    @Test(arguments: [
+        ("gyre:list-segments", "0123456789abcdef/0123456789abcdef", false, false),
+        ("gyre:list-segments", "0123456789abcdef", false, false), ("gyre", "restored/1/0", false, false),
+        ("gyre", "other", true, true), ("redis:functions", "libraries", true, false),
+        ("redis:scripts", "0a", true, false), ("carts", "restored/1/0", true, true),
+    ])
+    func patternsDoNotOpenInternalBuckets(bucket: String, key: String, mayRead: Bool, mayWrite: Bool) throws {
+        let bucket = ByteBuffer(string: bucket)
+        let key = ByteBuffer(string: key)
+        func allowance(_ rules: String) throws -> Allowance {
+            var rights = try Self.rights(rules)
+            _ = try rights.apply(.grant(Grant([.read, .write, .list], on: .all)))
+            return try Self.allowance(rights)
+        }
+        let limited = try allowance("~0* ~restored/* ~lib* +@all")
+        #expect((limited.objection(to: .bucket(.read, bucket), key: key) == nil) == mayRead)
+        #expect((limited.objection(to: .bucket(.write, bucket), key: key) == nil) == mayWrite)
+        #expect(limited.visible([key], in: bucket) == (mayRead ? [key] : []))
+        if !mayWrite { #expect(limited.objection(to: .bucket([.write, .list], bucket)) != nil) }
+        let reader = try allowance("~0* %R~* +@all")
+        #expect(reader.objection(to: .bucket(.read, bucket), key: key) == nil)
+        #expect((reader.objection(to: .bucket(.write, bucket), key: key) == nil) == mayWrite)
+        #expect(try allowance("~* &news +@all").objection(to: .bucket([.read, .write], bucket), key: key) == nil)
+    }
+
     @Test func aSingleCommandBringsNoOtherOne() throws {
         let first: Set = ["auth", "hello", "quit", "reset"]
         for name in try Self.allowed(Self.rights("~* +@all"), "1") {

@@ -28,10 +28,10 @@ SECRET = "gyre_" + "5e" * 32
 class Node:
     """A node with the user `ops`, who may do everything, and with access on."""
 
-    def __init__(self, home, name, *flags):
+    def __init__(self, home, name, *flags, audited=True):
         self.home, self.data, self.audit_path = home, f"{home}/{name}", f"{home}/{name}.audit"
         places = [f"--{kind}=127.0.0.1:0" for kind in ("listen", "resp", "http")]
-        audit = [f"--audit={self.audit_path}", "--audit-bucket=redis", "--audit-keys=on"]
+        audit = [f"--audit={self.audit_path}", "--audit-bucket=redis", "--audit-keys=on"] if audited else []
         with open(f"{self.data}.log", "w") as log:
             self.process = subprocess.Popen(
                 ["setpriv", "--pdeathsig=KILL", GYRE, "serve", f"--name={name}", f"--data={self.data}", "--partitions=8", "--replicas=1"]
@@ -402,7 +402,107 @@ def files_need_grants_on_their_bucket(node):
     assert [node.gyre("import", *words, user=user)[0] for user in ("saver", "loader")] == [64, 0]
 
 
+def a_login_counts_while_logins_are_optional(other):
+    # Without an audit log, a node checks nothing of anonymous clients.
+    with Node(other.home, "optional", audited=False) as node:
+        settle(GYRE, [node])
+        anybody = Client(node.ports["resp"])
+        assert anybody("ACL", "SETUSER", "reader", "on", f">{SECRET}", "~app:*", "+@read", "+eval_ro", "+multi", "+exec") == "OK"
+        assert anybody("MSET", "app:1", "a", "other", "b") == "OK"
+        reader = node.login("reader")
+        verdicts(reader, "GET app:1", "SET app:1 x|GET other|FLUSHALL|ACL SETUSER reader +@all|GYRE.PUT carts k v")
+        assert reader("KEYS", "*") == ["app:1"]
+        assert is_error(reader("EVAL_RO", "return redis.call('GET', 'other')", 0), "NOPERM")
+        assert is_error(reader.multi(["SET", "app:1", "x"]), "EXECABORT")
+        for method, key, status in ("GET", "app:1", 200), ("GET", "other", 403), ("PUT", "app:1", 403), ("DELETE", "app:1", 403):
+            assert node.http("reader", method, f"/buckets/redis/keys/{key}")[0] == status, (method, key)
+        assert json.loads(node.http("reader", "GET", "/buckets/redis/keys?keys=true")[1])["keys"] == ["app:1"]
+        assert node.http("reader", "GET", "/buckets/redis/keys/other", secret="wrong")[0] == 401
+        assert node.http("no-user", "GET", "/buckets/redis/keys/other") == (200, "b")
+        assert node.gyre("keys", "--bucket=redis", user="reader")[1].split() == ["app:1"]
+        for command in "put --bucket=redis app:1 x", "get --bucket=redis other", "user remove reader":
+            assert node.gyre(*command.split(), user="reader")[0] == 64, command
+        assert anybody("MGET", "app:1", "other") == ["a", "b"]
+
+        assert node.gyre("auth", "audit")[0] == 0
+        assert reader("SET", "app:1", "x") == "OK"
+        assert node.http("reader", "PUT", "/buckets/redis/keys/app:1", "y")[0] == 204
+        assert node.gyre("put", "--bucket=redis", "app:1", "z", user="reader")[0] == 0
+        assert node.gyre("auth", "off")[0] == 0
+        verdicts(reader, "GET app:1", "SET app:1 x")
+        for logout in ["RESET"], ["AUTH", "default", "anything"]:
+            assert node.login("reader").pipeline([logout, ["SET", "other", "c"]])[1] == "OK"
+
+
+def the_keys_of_the_feed_are_in_the_audit_log(node):
+    node.user("follower", "~fed:* +@read")
+    assert node.gyre("user", "grant", "follower", "list:*")[0] == 0
+    ops = node.login("ops")
+    with contextlib.ExitStack() as stack:
+        web = stack.enter_context(contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.ports["http"], timeout=30)))
+        web.request("GET", "/v1/changes", headers={"Authorization": "Basic " + base64.b64encode(f"follower:{SECRET}".encode()).decode()})
+        events = web.getresponse()
+        line = ["timeout", "60", GYRE, "watch", "--bucket=redis", f"--node=127.0.0.1:{node.ports['listen']}", "--user=follower"]
+        watch = stack.enter_context(subprocess.Popen(line, env={**os.environ, "GYRE_SECRET": SECRET}, stdout=subprocess.PIPE))
+        stack.callback(watch.terminate)
+        assert events.readline() and watch.stdout.readline()
+        assert ops.pipeline([["SET", "unfed", "v"], ["SET", "fed:1", "v"]]) == ["OK", "OK"]
+        for stream in events, watch.stdout:
+            assert any(b"fed:1" in text for text in stream)
+        for listener in "http", "gyre":
+            node.audit(operation="watch", user="follower", listener=listener, category="read", bucket="redis", key="fed:1")
+        assert not [line for line in node.audit(user="follower") if line.get("key") == "unfed"]
+        watch.terminate()
+        assert node.gyre("user", "revoke", "follower", "list:*")[0] == 0
+        node.audit(operation="watch", user="follower", listener="http", result="denied")
+
+
+def long_lists_stay_with_their_users(other):
+    with Node(other.home, "lists") as node:
+        settle(GYRE, [node])
+        node.lock()
+        app, ops = node.user("app", "~app:* +@all"), node.login("ops")
+        assert node.gyre("user", "grant", "app", "read,write,list:*")[0] == 0
+
+        def fill(client, key):
+            assert [client("RPUSH", key, *[f"{key} " * ((1 << 20) // 6)] * 7) for _ in range(5)][-1] == 35
+
+        fill(ops, "other")
+        foreign = node.gyre("keys", "--bucket=gyre:list-segments")[1].split()
+        fill(app, "app:q")
+        # The shortest name is that of the registry, which has the names of the lists.
+        for key in min(foreign, key=len), max(foreign, key=len):
+            verdicts(app, "", f"GYRE.GET gyre:list-segments {key}|GYRE.PUT gyre:list-segments {key} x")
+            for method in "GET", "PUT", "DELETE":
+                assert node.http("app", method, f"/buckets/gyre:list-segments/keys/{key}")[0] == 403, (method, key)
+            for command in "get", "collection", "explain", "delete":
+                code, text = node.gyre(command, "--bucket=gyre:list-segments", key, user="app")
+                assert code != 0 and "has no permissions" in text, (command, key, text[:200])
+        assert "has no permissions" in node.gyre("bucket", "clear", "gyre:list-segments", user="app")[1]
+        assert node.gyre("keys", "--bucket=gyre:list-segments", user="app")[1].split() == []
+
+        assert app("LINDEX", "app:q", 17).startswith("app:q")
+        assert (said := node.gyre("export", f"{other.home}/own.rdb", user="app"))[0] == 0, said
+        with open(f"{other.home}/own.rdb", "rb") as file:
+            exported = file.read()
+        assert exported.count(b"app:q " * ((1 << 20) // 6)) == 35 and b"other" not in exported
+        assert app("LPOP", "app:q").startswith("app:q")
+        assert node.http("app", "DELETE", "/buckets/redis/keys/app:q")[0] == 204
+        assert ops("LINDEX", "other", 17).startswith("other")
+
+
+def no_client_publishes_sentinel_events(node):
+    ops = node.login("ops")
+    assert is_error(ops("PUBLISH", "+reboot", "master gyre 127.0.0.1 1"), "ERR only Gyre")
+    assert "only Gyre" in ops("EVAL", "return redis.call('PUBLISH', '+sdown', 'x')", 0)
+    assert "only Gyre" in str(ops.multi(["PUBLISH", "+slave", "x"]))
+
+
 TESTS = [
+    a_login_counts_while_logins_are_optional,
+    the_keys_of_the_feed_are_in_the_audit_log,
+    long_lists_stay_with_their_users,
+    no_client_publishes_sentinel_events,
     files_need_grants_on_their_bucket,
     only_who_may_change_all_keys_changes_functions,
     a_monitor_may_see_everything,

@@ -41,7 +41,7 @@ struct BrowserRoutes: Sendable {
         }
         let grants = self.users.grants(of: requester)
         let named = grants.compactMap { if case .bucket(let name) = $0.scope { name } else { nil as BucketName? } }
-        let hasNoOthers = self.users.mode == .on && requester.user != nil && named.count == grants.count
+        let hasNoOthers = self.users.mode(for: requester) == .on && requester.user != nil && named.count == grants.count
         let rows = Set(named).union(counts.keys).sorted().map { name in
             JSONText.object([
                 JSONText.field("bucket", name.bytes), ("keys", counts[name].map { .integer(Int64($0)) } ?? .null),

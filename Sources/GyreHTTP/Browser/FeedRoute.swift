@@ -10,11 +10,11 @@ import NIOCore
 /// `GET /v1/changes`: the change feed as server-sent events. Sendable.
 struct FeedRoute: Sendable {
     let objects: ObjectRoutes
-    let server: GyreServer
+    let access: HTTPAccess
 
-    func answer(_ bucket: BucketName?, _ query: Query, _ request: Request, for requester: Requester)
-        async throws(Refusal) -> Answer
-    {
+    func answer(
+        _ bucket: BucketName?, _ query: Query, _ request: Request, for requester: Requester, _ channel: any Channel
+    ) async throws(Refusal) -> Answer {
         // A browser that connects again asks for the same address, and names the last event.
         let given = try query.text("from")
         let token = HTTPField.Name("Last-Event-ID").flatMap { request.headers[$0] } ?? given
@@ -23,7 +23,7 @@ struct FeedRoute: Sendable {
         (answer.fields[.contentType], answer.fields[.cacheControl]) = ("text/event-stream", "no-store")
         do throws(GyreError) {
             var events = try ChangeFeed(bucket: bucket, prefix: prefix, from: token) { request throws(GyreError) in
-                try await self.ask(request, for: requester)
+                try await self.ask(request, for: requester, channel)
             }.makeAsyncIterator()
             let first = try await events.next()
             answer.stream = { [events] out in
@@ -44,20 +44,19 @@ struct FeedRoute: Sendable {
         return answer
     }
 
-    /// Grants are looked at for each request, since they may be taken away while the answer goes on.
-    private func ask(_ request: ClientRequest, for requester: Requester) async throws(GyreError) -> ClientResponse {
-        if case .denied(let reason) = self.server.access.decision(
-            for: requester, request.accessNeed, key: request.name?.key, isDelete: false)
-        {
+    private func ask(
+        _ request: ClientRequest, for requester: Requester, _ channel: any Channel
+    ) async throws(GyreError) -> ClientResponse {
+        if let reason = self.access.refusal(ofFeed: request, by: requester, channel) {
             throw GyreError(Failure.denied(reason))
         }
-        guard !self.server.isStopping,
+        guard !self.access.server.isStopping,
             let response = try? await self.objects.local.submit(request, timeout: .seconds(5), trace: nil).get()
         else {
             throw GyreError(.closed, "the node stops", try: "go on from the last token, at any node")
         }
         if case .failed(let failure) = response { throw GyreError(failure, isRead: true) }
-        return self.server.access.readable(inFeed: response, by: requester)
+        return self.access.delivered(feed: response, to: requester, channel)
     }
 }
 

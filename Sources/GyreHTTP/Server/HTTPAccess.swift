@@ -21,8 +21,7 @@ struct HTTPAccess: Sendable {
             channel.close(promise: nil)
             throw Self.unauthorized("the CA of the certificate is trusted no more")
         }
-        let mode = self.server.access.mode
-        guard mode != .off || self.server.audit != nil, use.need != .nothing else { return .unknown }
+        guard use.need != .nothing else { return .unknown }
         let requester = try await self.requester(request, channel)
         switch self.server.access.decision(for: requester, use.need, key: use.key, isDelete: request.method == .delete)
         {
@@ -47,11 +46,35 @@ struct HTTPAccess: Sendable {
         return requester
     }
 
+    // MARK: - The change feed
+
+    /// Checks one of the requests that a running feed makes. The user's rights may be taken away while the response goes on.
+    /// - Returns: why it is refused; nil if it is not.
+    func refusal(ofFeed request: ClientRequest, by requester: Requester, _ channel: any Channel) -> String? {
+        let use = HTTPUse(request.accessNeed, "watch", key: request.name?.key)
+        guard
+            case .denied(let reason) = self.server.access.decision(
+                for: requester, use.need, key: use.key, isDelete: false)
+        else { return nil }
+        self.note(.denied, use, requester, channel, result: "denied")
+        return reason
+    }
+
+    /// A page of the change feed as a client gets it, with its keys noted in the audit log; any other response as it is.
+    func delivered(feed response: ClientResponse, to requester: Requester, _ channel: any Channel) -> ClientResponse {
+        let page = self.server.access.readable(inFeed: response, by: requester)
+        self.server.audit?.note(
+            feed: page, as: self.event(.read, HTTPUse(.login, "watch"), requester, channel, result: "ok"))
+        return page
+    }
+
     // MARK: - Who asks
 
     private func requester(_ request: Request, _ channel: any Channel) async throws(Refusal) -> Requester {
         guard let header = request.headers[.authorization] else { return self.gate.certified(channel, self.server.tls) }
         guard let (user, secret) = Self.credentials(header) else {
+            // A proxy may add a header of its own, which does no harm while logins are optional.
+            if self.server.access.mode == .off { return self.gate.certified(channel, self.server.tls) }
             throw Self.unauthorized("the Authorization header must be Basic, with a user and its secret")
         }
         let result = await self.server.access.check(user, secret)
@@ -68,8 +91,9 @@ struct HTTPAccess: Sendable {
             throw Refusal(Failure.overloaded)
         case .wrong:
             word = "wrong"
-            // Clients that always sent something here go on doing so until there are users.
-            if self.server.access.mode != .on { return .unknown }
+            // While logins are optional, a name that is not a user's is ignored. A wrong secret must not lift the rules of a user.
+            let claimed = self.server.access.loggedName(user).map(Requester.user) ?? .unknown
+            if self.server.access.mode(for: claimed) != .on { return self.gate.certified(channel, self.server.tls) }
             throw Self.unauthorized("there is no such user, or it is disabled, or the secret is wrong")
         }
     }

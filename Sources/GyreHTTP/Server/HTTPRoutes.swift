@@ -40,8 +40,8 @@ struct HTTPRoutes: Sendable {
         self.admin = AdminRoutes(
             objects: objects, server: server, client: client, own: own, board: board, exporter: exporter, gate: gate)
         self.browser = BrowserRoutes(buckets: self.buckets, panels: PanelRoutes(own), users: server.access)
-        self.feed = FeedRoute(objects: objects, server: server)
         self.access = HTTPAccess(server: server, gate: gate)
+        self.feed = FeedRoute(objects: objects, access: self.access)
         self.limits = limits
         self.trace = RequestTrace(tracer: server.tracer)
         self.budget = BodyBudget(most: limits.bodiesBytesMax, of: server.memory)
@@ -135,7 +135,7 @@ struct HTTPRoutes: Sendable {
         case .bucketPage: return await self.browser.names(requester)
         case .keyPage(let bucket): return try await self.browser.keys(of: bucket, query, visible)
         case .keyDocument(let name): return try await self.browser.key(name, query)
-        case .changes(let bucket): return try await self.feed.answer(bucket, query, request, for: requester)
+        case .changes(let bucket): return try await self.feed.answer(bucket, query, request, for: requester, channel)
         case .panel(let panel): return try await self.browser.panels.answer(panel)
         case .repairProgress(let id):
             switch request.method {

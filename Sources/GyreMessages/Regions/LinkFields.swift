@@ -30,8 +30,9 @@ package struct LinkHello: Field, Hashable, Sendable {
     package var partitions: UInt64
     /// What its program reads.
     package var format: UInt64
+    /// What the other end has to read.
     package var diskFormat: UInt64
-    /// The mode of access; empty where none was ever set.
+    /// The text of its `LinkAccess`.
     package var access: String
     /// The last ones, this one at the end.
     package var lives: [NodeLife]

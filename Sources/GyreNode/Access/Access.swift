@@ -214,7 +214,10 @@ extension Node {
     private mutating func reportAccess(_ records: [AccessRecord], since before: AccessTable) {
         let table = self.access.spread.table
         guard before.hash != table.hash else { return }
-        if before.mode != table.mode { self.event(.accessMode(table.mode)) }
+        if before.mode != table.mode {
+            self.event(.accessMode(table.mode))
+            self.checkAccessOfLinks()
+        }
         for case .user(let record) in records {
             let rights = table.rights(of: record.name)
             guard rights != before.rights(of: record.name) else { continue }

@@ -76,6 +76,9 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
     /// What the cluster has agreed on.
     var clusterMode: AccessMode { self.modeRecord?.mode ?? .off }
 
+    /// What nodes of other regions compare with their own mode.
+    var linkAccess: LinkAccess { LinkAccess(stored: self.modeRecord?.mode, least: self.leastMode) }
+
     /// The record of a user, also of one that was removed.
     package subscript(_ name: UserName) -> UserRecord? {
         guard case .user(let record)? = self.known[.user(name)] else { return nil }
@@ -111,11 +114,20 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
 
     // MARK: - Decisions
 
-    /// Whether somebody has the grants for something; `user` is nil for whoever has not said who it is. Costs one comparison while the mode is off.
+    /// The mode that applies to a connection; `user` is nil if it has not logged in.
+    ///
+    /// Mode `off` makes logins optional, but a user that has logged in is still held to its rights. A certificate that names a user who was never
+    /// added is not a login, so that clients can have certificates before the cluster has users.
+    package func mode(for user: UserName?) -> AccessMode {
+        guard self.mode == .off, let user, self.rights[user] != nil else { return self.mode }
+        return .on
+    }
+
+    /// Whether a connection has the grants for something; `user` is nil if it has not logged in.
     package func decision(for user: UserName?, _ need: AccessNeed) -> AccessDecision {
-        if self.mode == .off { return .allowed }
-        guard let reason = self.objection(to: user, need) else { return .allowed }
-        return self.mode == .audit ? .allowedButWouldBeDenied(reason) : .denied(reason)
+        let mode = self.mode(for: user)
+        guard mode != .off, let reason = self.objection(to: user, need) else { return .allowed }
+        return mode == .audit ? .allowedButWouldBeDenied(reason) : .denied(reason)
     }
 
     private func objection(to user: UserName?, _ need: AccessNeed) -> String? {

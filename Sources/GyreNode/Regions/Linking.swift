@@ -84,12 +84,15 @@ extension Node {
 
     private func hello(over connection: FarConnection, invites: String = "") -> LinkHello {
         let own = self.ownRecord
+        let access = self.access.spread.table.linkAccess
+        // An older program would accept a new link without looking at `--auth`.
+        let needed = invites.isEmpty || access.least == .off ? self.diskFormat : max(self.diskFormat, .safeguards)
         return LinkHello(
             node: self.me, region: own.name,
             table: self.regions.staged.records + (self.regions.own == nil ? [own] : []),
             invites: invites, partitions: UInt64(self.options.partitionCount),
             format: UInt64(self.membership.me.format.rawValue),
-            diskFormat: UInt64(self.diskFormat.rawValue), access: self.access.spread.table.modeRecord?.mode.text ?? "",
+            diskFormat: UInt64(needed.rawValue), access: access.text,
             lives: self.regions.lives, lot: connection.lot)
     }
 
@@ -127,7 +130,7 @@ extension Node {
     mutating func admits(_ hello: LinkHello, over connection: FarConnection) -> Bool {
         let record = self.regions.table[hello.region]
         let known = self.regions[hello.region]?.note.nodes.first { $0.member.node == hello.node }
-        var reason = self.hello(over: connection).difference(from: hello)
+        var reason = self.hello(over: connection).difference(from: hello) ?? self.objection(toAccessOf: hello)
         if self.regions.isRemoved {
             reason = "region \(self.regions.name) was removed"
         } else if let record, record.isRemoved {
@@ -145,6 +148,28 @@ extension Node {
         return reason == nil
     }
 
+    /// The mode in force has changed: closes the connections to nodes whose `--auth` is now stricter than this node.
+    mutating func checkAccessOfLinks() {
+        for connection in self.regions.far.flatMap(\.connections) {
+            guard let hello = connection.hello, let reason = self.objection(toAccessOf: hello) else { continue }
+            self.refuse(connection, reason)
+        }
+    }
+
+    private func objection(toAccessOf hello: LinkHello) -> String? {
+        let isNewLink = !hello.invites.isEmpty
+        // An older program does not report its `--auth`. Its existing links stay, or every rolling upgrade would cut them.
+        guard isNewLink || hello.format >= FormatVersion.safeguards.rawValue else { return nil }
+        let own = self.access.spread.table.linkAccess
+        let region = hello.table.first { $0.name == hello.region }?.region ?? "(unknown)"
+        guard let theirs = LinkAccess(text: hello.access) else {
+            return "region \(region) has an auth mode that region \(self.regions.name) does not know; upgrade that"
+        }
+        return isNewLink
+            ? own.objection(in: self.regions.name, toLinking: theirs, in: region)
+            : own.objection(in: self.regions.name, to: theirs, in: region)
+    }
+
     private mutating func onInvitation(_ hello: LinkHello, over connection: FarConnection) {
         let (state, own) = (self.regions, self.hello(over: connection, invites: hello.invites))
         guard connection.dialled == nil else {
@@ -158,7 +183,7 @@ extension Node {
             self.learn(hello.table + [record])
             return self.answerWhenKept(invitation.target)
         }
-        var reason = own.difference(from: hello) ?? own.objection(toJoining: hello)
+        var reason = own.difference(from: hello) ?? own.objection(toJoining: hello) ?? self.objection(toAccessOf: hello)
         if reason == nil { reason = self.objectionToLinks ?? self.refusalOfRegions }
         if self.isNoMember || self.isOut || self.ringChange.state.version == 0 {
             reason = "it is no member of a cluster that has formed"
@@ -212,8 +237,6 @@ extension LinkHello {
         {
             return "at most \(RegionRecord.linkedMax) regions can be linked, and \(RegionRecord.countMax) over time"
         }
-        let differ = !self.access.isEmpty && !other.access.isEmpty && self.access != other.access
-        return differ
-            ? "auth is \(self.access) there and \(other.access.prefix(8)) here; make them the same first" : nil
+        return nil
     }
 }

@@ -1,4 +1,5 @@
 package import GyreBase
+import GyreCausality
 package import GyreMessages
 package import NIOCore
 
@@ -67,9 +68,25 @@ package final class Allowance: Rights {
     /// Why the patterns keep the user from a key, or from all keys where `key` is nil; nil if they do not.
     private func objection(to permissions: Permissions, on key: ByteBuffer?, in bucket: ByteBuffer) -> String? {
         let missing = permissions.intersection([.read, .write]).subtracting(self.onAllKeys)
-        guard !missing.isEmpty, Database.scopes.contains(where: { $0.covers(bucket) }) else { return nil }
+        guard !missing.isEmpty else { return nil }
+        if Self.concernsAllKeys(missing, on: key, in: bucket) {
+            return self.lacks("access all keys, which \(BucketScope.text(of: bucket)) requires")
+        }
+        guard Self.isDatabase(bucket) else { return nil }
         guard let key else { return self.lacks("access all keys of a database") }
         return self.matches(key, missing) ? nil : self.lacks("access one of the keys used as arguments")
+    }
+
+    private static func isDatabase(_ bucket: ByteBuffer) -> Bool { Database.scopes.contains { $0.covers(bucket) } }
+
+    /// Whether an object of Gyre's own, or a whole bucket where `key` is nil, gives access to other keys, so that its name must not be matched
+    /// against patterns: the elements of long lists, the names of restored keys, and code that runs with the rights of its caller.
+    private static func concernsAllKeys(_ permissions: Permissions, on key: ByteBuffer?, in bucket: ByteBuffer) -> Bool
+    {
+        if bucket.readableBytesView.elementsEqual(RestoreNoteKeys.bucket.utf8) {
+            return key?.readableBytesView.starts(with: RestoreNoteKeys.prefix.utf8) ?? true
+        }
+        return bucket == SegmentID.bucket || Self.holdsCode(bucket) && permissions.contains(.write)
     }
 
     private func matches(_ key: ByteBuffer, _ permissions: Permissions) -> Bool {
@@ -90,6 +107,7 @@ package final class Allowance: Rights {
     package func visible(_ keys: [ByteBuffer], in bucket: ByteBuffer) -> [ByteBuffer] {
         guard self.lack(of: .bucket(.list, bucket)) == nil else { return [] }
         guard self.objection(to: .read, on: nil, in: bucket) != nil else { return keys }
+        guard Self.isDatabase(bucket) else { return keys.filter { !Self.concernsAllKeys(.read, on: $0, in: bucket) } }
         return keys.filter { self.matches($0, .read) }
     }
 
@@ -111,7 +129,7 @@ package final class Allowance: Rights {
     private func objectionOfRules(
         to permissions: Permissions, on key: ByteBuffer?, in bucket: ByteBuffer, isDelete: Bool
     ) -> String? {
-        guard Database.scopes.contains(where: { $0.covers(bucket) }) else { return nil }
+        guard Self.isDatabase(bucket) || Self.concernsAllKeys(permissions, on: key, in: bucket) else { return nil }
         let all: [(Permissions, String)] = [(.read, "get"), (.write, isDelete ? "del" : "set"), (.list, "scan")]
         let commands =
             permissions == [.write, .list] ? ["flushdb"] : all.filter { permissions.contains($0.0) }.map(\.1)

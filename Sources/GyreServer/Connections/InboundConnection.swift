@@ -245,15 +245,17 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         if case .admin = request, let reason = self.shell.refusalOfHashes(request, self.access, self.origin) {
             return self.reply(self.refusal(reason), to: address.request)
         }
-        let isPlain = !self.shell.watchesAccess || self.shell.audit == nil && self.access.allows(request.accessNeed)
-        guard isPlain else { return self.deliverIfAllowed(address, request, timeout: timeout) }
+        let isWatched = self.shell.watches(self.access.requester)
+        guard !isWatched || self.shell.audit == nil && self.access.allows(request.accessNeed) else {
+            return self.deliverIfAllowed(address, request, timeout: timeout)
+        }
         self.shell.take(request, for: address, timeout: timeout)
     }
 
     private func onCommit(_ commit: ClientCommit, _ request: UInt64) {
-        var parts = self.shell.watchesAccess ? commit.parts : []
+        var parts = self.shell.watches(self.access.requester) ? commit.parts : []
         // The audit log must not show the other keys of a refused transaction as written.
-        if self.shell.access.mode == .on,
+        if self.shell.accessMode(for: self.access.requester) == .on,
             let denied = parts.first(where: { self.access.objection(to: $0) != nil })
         {
             parts.insert(denied, at: 0)
@@ -274,17 +276,14 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     // MARK: - Who asks
 
     private func deliverIfAllowed(_ address: ReplyAddress, _ request: ClientRequest, timeout: TimeSpan) {
-        switch self.shell.admission(of: request, from: self.access, self.origin) {
-        case .taken:
-            if case .admin(.compare) = request.unrelayed { self.noteBackup() }
-            self.shell.take(request, for: address, timeout: timeout)
-        case .refused(let reason): self.reply(self.refusal(reason), to: address.request)
-        case .recorded(let event):
-            let bound = NIOLoopBound(self, eventLoop: self.shell.loop)
-            self.shell.record(event) { failure in
-                if let failure { return bound.value.reply(.failed(.badRequest(failure)), to: address.request) }
-                bound.value.shell.take(request, for: address, timeout: timeout)
+        self.shell.admit(request, from: self.access, self.origin, timeout: timeout) { failure in
+            guard let failure else {
+                if case .admin(.compare) = request.unrelayed { self.noteBackup() }
+                return self.shell.take(request, for: address, timeout: timeout)
             }
+            // A connection that has closed has given back the bytes of its requests.
+            guard case .client(let version) = self.phase else { return }
+            self.reply(ClientResponse.failed(failure).spoken(in: version), to: address.request)
         }
     }
 
@@ -333,7 +332,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
 
     /// An answer without what the client may not see, or could not read.
     private func shown(_ response: ClientResponse, for entry: InFlight) -> ClientResponse {
-        if entry.isFeed { return self.shell.accessSnapshot.readable(inFeed: response, by: self.access.requester) }
+        if entry.isFeed { return self.shell.delivered(feed: response, to: self.access, self.origin) }
         if let bucket = entry.listed, case .listed(var page) = response {
             page.names = self.shell.accessSnapshot.visible(page.names, in: bucket, to: self.access.requester)
             return .listed(page)

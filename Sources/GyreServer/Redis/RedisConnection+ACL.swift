@@ -53,7 +53,8 @@ extension RedisConnection {
 
     /// Refuses whoever may not administer the cluster.
     func needAdministrator(_ operation: String) throws(ReplyError) {
-        guard self.shell.access.mode == .on, let reason = self.access.allowance.objection(to: .everywhere(.admin))
+        guard self.shell.accessMode(for: self.access.requester) == .on,
+            let reason = self.access.allowance.objection(to: .everywhere(.admin))
         else { return }
         self.shell.noteDenied(reason, operation, nil, self.access, self.origin, isRefused: true)
         throw ReplyError("NOPERM \(reason)")

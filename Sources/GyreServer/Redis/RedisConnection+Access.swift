@@ -43,10 +43,11 @@ extension RedisConnection {
         let (shell, address) = (self.shell, self.context?.remoteAddress)
         self.client.user = User(
             requester.user,
-            rights: { [unowned shell] in shell.access.mode == .on ? shell.accessSnapshot.allowance(of: requester) : nil
+            rights: { [unowned shell] in
+                shell.accessMode(for: requester) == .on ? shell.accessSnapshot.allowance(of: requester) : nil
             },
             note: { [unowned shell] command, arguments, database in
-                guard shell.watchesAccess else { return }
+                guard shell.watches(requester) else { return }
                 var access = ConnectionAccess()
                 access.become(requester, shell.accessSnapshot)
                 let origin = AccessOrigin(listener: "resp", address: address?.text ?? "unknown")
@@ -73,6 +74,7 @@ extension RedisConnection {
             guard self.shell.access.mode != .on, login.user == Login.standardUser, !self.hasStandardUser else {
                 return .error("WRONGPASS invalid username-password pair or user is disabled.")
             }
+            self.become(self.certified)
         }
         guard let version = login.version else { return .ok }
         return self.client.state.welcome(version, login.name)
@@ -89,11 +91,10 @@ extension NodeShell {
         of command: Command, _ arguments: Arguments, in database: ByteBuffer, from access: ConnectionAccess,
         _ origin: @autoclosure () -> AccessOrigin
     ) -> Reply? {
-        if self.access.mode != .off,
-            let (reason, bucket) = access.allowance.objection(to: command, arguments, in: database)
-        {
-            self.noteDenied(reason, command.name, bucket, access, origin(), isRefused: self.access.mode == .on)
-            if self.access.mode == .on { return access.allowance.refusal(reason) }
+        let mode = self.accessMode(for: access.requester)
+        if mode != .off, let (reason, bucket) = access.allowance.objection(to: command, arguments, in: database) {
+            self.noteDenied(reason, command.name, bucket, access, origin(), isRefused: mode == .on)
+            if mode == .on { return access.allowance.refusal(reason) }
         }
         if command.name == "monitor" {
             self.audit?.log.note(self.event(.admin, command.name, nil, access, origin(), result: "ok"))

@@ -219,7 +219,9 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         if command == nil, name == "POST" || name == "HOST:" { return self.refuseBrowser() }
         client.begin(command, at: self.shell.now.instant)
         if self.shell.sheds(behind: client.pendingCount), command?.permissions != nil { return self.shed(command) }
-        if self.shell.watchesAccess, let command, let refusal = self.refusal(of: command, self.parser.arguments) {
+        if self.shell.watches(self.access.requester), let command,
+            let refusal = self.refusal(of: command, self.parser.arguments)
+        {
             self.parser.consume()
             return client.refuse(refusal)
         }

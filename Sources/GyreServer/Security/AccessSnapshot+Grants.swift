@@ -8,7 +8,7 @@ extension AccessSnapshot {
 
     /// A page of the change feed without the keys that somebody may not list and read; any other answer as it is.
     package func readable(inFeed response: ClientResponse, by requester: Requester) -> ClientResponse {
-        guard self.mode == .on, case .inquired(let body) = response else { return response }
+        guard self.mode(for: requester) == .on, case .inquired(let body) = response else { return response }
         guard var page = try? FeedPage(fieldBytes: body) else { return .failed(.corrupt) }
         let allowance = self.allowance(of: requester)
         page.names.removeAll { one in

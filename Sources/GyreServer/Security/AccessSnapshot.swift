@@ -25,6 +25,9 @@ package final class AccessSnapshot: Sendable {
     /// The mode of the cluster.
     package var mode: AccessMode { self.table.withLock { $0.mode } }
 
+    /// The mode that applies to a connection.
+    package func mode(for requester: Requester) -> AccessMode { self.table.withLock { $0.mode(for: requester.user) } }
+
     func update(_ table: AccessTable) {
         self.allowances.withLock { allowances in
             self.table.withLock { $0 = table }
@@ -48,7 +51,7 @@ package final class AccessSnapshot: Sendable {
     package func decision(
         for requester: Requester, _ need: AccessNeed, key: ByteBuffer?, isDelete: Bool
     ) -> AccessDecision {
-        let mode = self.mode
+        let mode = self.mode(for: requester)
         guard mode != .off, let reason = self.allowance(of: requester).objection(to: need, key: key, isDelete: isDelete)
         else { return .allowed }
         return mode == .audit ? .allowedButWouldBeDenied(reason) : .denied(reason)
@@ -56,7 +59,7 @@ package final class AccessSnapshot: Sendable {
 
     /// Those keys of a bucket that a listing may show to somebody.
     package func visible(_ keys: [ByteBuffer], in bucket: ByteBuffer, to requester: Requester) -> [ByteBuffer] {
-        self.mode == .on ? self.allowance(of: requester).visible(keys, in: bucket) : keys
+        self.mode(for: requester) == .on ? self.allowance(of: requester).visible(keys, in: bucket) : keys
     }
 
     /// The name under which a login may be logged; nil for one that is no user's, since it may be a secret in the wrong place.

@@ -27,6 +27,19 @@ package struct AuditTrail: Sendable {
 
     /// Whether reads and writes of a bucket are in it.
     package func covers(_ bucket: ByteBuffer) -> Bool { self.buckets.contains { $0.covers(bucket) } }
+
+    /// Notes the keys of a page of the change feed, each in a line like `event`. A log without keys gets one line for each bucket.
+    package func note(feed response: ClientResponse, as event: AuditEvent) {
+        guard case .inquired(let body) = response, let page = try? FeedPage(fieldBytes: body) else { return }
+        var event = event
+        var noted: Set<ByteBuffer> = []
+        for name in page.names.lazy.map(\.name) where self.covers(name.bucket) {
+            guard self.log.hasKeys || noted.insert(name.bucket).inserted else { continue }
+            event.bucket = AuditText(name.bucket)
+            event.key = self.log.hasKeys ? AuditText(name.key, bytesMax: AuditText.keyBytesMax) : nil
+            self.log.note(event)
+        }
+    }
 }
 
 extension ClientRequest {
@@ -44,7 +57,7 @@ extension ClientRequest {
     var auditCategory: AuditEvent.Category? {
         switch self {
         case .write: .write
-        case .get, .list: .read
+        case .get, .list, .admin(.explain): .read
         case .admin: nil
         }
     }

@@ -40,6 +40,12 @@ struct ConnectionAccess: Sendable {
         return allowed.isSuperset(of: permissions)
     }
 
+    /// Whether there is at least one key, and the user may read each of them.
+    func mayRead(allOf names: [ObjectName]) -> Bool {
+        !names.isEmpty
+            && names.allSatisfy { self.allowance.objection(to: .bucket(.read, $0.bucket), key: $0.key) == nil }
+    }
+
     /// Why somebody may not ask for something; nil if it may.
     func objection(to request: ClientRequest) -> String? {
         // A backup needs the properties of all buckets, and shows the name of every key anyway.

@@ -41,18 +41,49 @@ struct AccessOrigin: Sendable {
 
 /// Who may ask for what (docs/internals/access.md).
 extension NodeShell {
-    /// Whether a request has to be looked at before the node gets it.
-    ///
-    /// Most clusters begin without users and without an audit log, and then a request pays for this one look.
+    /// Notes whether the requests of all connections have to be checked before the node gets them.
     func updateWatch() { self.watchesAccess = self.access.mode != .off || self.audit != nil }
 
-    /// What becomes of a request.
-    func admission(of request: ClientRequest, from access: ConnectionAccess, _ origin: AccessOrigin) -> Admission {
+    /// Whether the requests of one connection have to be checked. Without a login and an audit log, a request costs only this test.
+    func watches(_ requester: Requester) -> Bool {
+        if case .user = requester { true } else { self.watchesAccess }
+    }
+
+    /// The mode that applies to a connection.
+    func accessMode(for requester: Requester) -> AccessMode { self.access.mode(for: requester.user) }
+
+    /// Checks a request and writes it to the audit log; `then` gets nil if it may go to the node. It is called at once, unless the audit log has
+    /// to be synced or the lists that share a segment have to be read.
+    func admit(
+        _ request: ClientRequest, from access: ConnectionAccess, _ origin: AccessOrigin, timeout: TimeSpan,
+        then: @escaping (Failure?) -> Void
+    ) {
+        func decide(lists: [ObjectName]) {
+            switch self.admission(of: request, from: access, origin, lists: lists) {
+            case .taken: then(nil)
+            case .refused(let reason): then(.denied(reason))
+            case .recorded(let event): self.record(event) { reason in then(reason.map { .badRequest($0) }) }
+            }
+        }
+        guard let segment = self.segmentBehindPatterns(request, from: access) else { return decide(lists: []) }
+        self.lists(sharing: segment, timeout: timeout) { result in
+            switch result {
+            case .success(let lists): decide(lists: lists)
+            case .failure(let failure): then(failure)
+            }
+        }
+    }
+
+    /// What becomes of a request. For a read of a segment, `lists` are the long lists that share it.
+    func admission(
+        of request: ClientRequest, from access: ConnectionAccess, _ origin: AccessOrigin, lists: [ObjectName] = []
+    ) -> Admission {
         let answerer = if case .admin(.relay(let node, _)) = request { node } else { self.identity.node }
         let request = request.unrelayed
         let operation = request.auditName
-        if self.access.mode != .off, let reason = self.objection(to: request, from: access) {
-            let isRefused = self.access.mode == .on
+        let mode = self.accessMode(for: access.requester)
+        if mode != .off, let reason = self.objection(to: request, from: access), !access.mayRead(allOf: lists) {
+            let isRefused = mode == .on
             self.noteDenied(reason, operation, request.bucket, access, origin, isRefused: isRefused)
             if isRefused { return .refused(reason) }
         }
@@ -73,6 +104,14 @@ extension NodeShell {
             audit.log.note(event)
         }
         return .taken
+    }
+
+    /// A page of the change feed as a connection gets it. Its keys are noted in the audit log.
+    func delivered(feed response: ClientResponse, to access: ConnectionAccess, _ origin: AccessOrigin) -> ClientResponse
+    {
+        let page = self.accessSnapshot.readable(inFeed: response, by: access.requester)
+        self.audit?.note(feed: page, as: self.event(.read, "watch", nil, access, origin, result: "ok"))
+        return page
     }
 
     /// Why somebody may not do something; nil if it may, whatever the mode is.

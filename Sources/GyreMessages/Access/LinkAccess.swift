@@ -1,0 +1,57 @@
+/// What a node tells a node of another region about its access mode. Pure value.
+///
+/// Linked regions share their keys, their users and the stored mode. The setting `--auth` does not cross a link, so a node that is closed only by
+/// that setting must not exchange anything with a node that is less strict.
+package struct LinkAccess: Hashable, Sendable {
+    /// The mode that `gyre auth` has set; nil if it was never set.
+    package let stored: AccessMode?
+    /// The mode that the node's `--auth` requires at least.
+    package let least: AccessMode
+
+    /// Joins the two.
+    package init(stored: AccessMode?, least: AccessMode) {
+        self.stored = stored
+        self.least = least
+    }
+
+    /// The mode that the node enforces.
+    package var inForce: AccessMode { max(self.stored ?? .off, self.least) }
+
+    /// The form in a `LinkHello`: the stored mode, which may be empty, followed by a colon and `least` unless that is `off`.
+    package var text: String {
+        (self.stored?.text ?? "") + (self.least == .off ? "" : ":\(self.least.text)")
+    }
+
+    /// Reads `text`; nil for any other spelling.
+    package init?(text: String) {
+        let parts = text.split(separator: ":", omittingEmptySubsequences: false).map { AccessMode(text: String($0)) }
+        self.init(stored: parts[0], least: parts.count > 1 ? parts[1] ?? .off : .off)
+        guard self.text == text else { return nil }
+    }
+
+    /// Why this node, which is in `region`, must not be connected to a node of `otherRegion`; nil if it may be.
+    ///
+    /// Stored modes may differ, because they are exchanged over the connection. The text is true at both ends.
+    package func objection(in region: String, to other: LinkAccess, in otherRegion: String) -> String? {
+        self.shortfall(in: region, from: other, in: otherRegion)
+            ?? other.shortfall(in: otherRegion, from: self, in: region)
+    }
+
+    /// The same for a new link, which also must not replace a mode that an operator has set.
+    package func objection(in region: String, toLinking other: LinkAccess, in otherRegion: String) -> String? {
+        if let reason = self.objection(in: region, to: other, in: otherRegion) { return reason }
+        // Either stored mode may win. That changes nothing if `--auth` overrides both at both ends.
+        guard let own = self.stored, let theirs = other.stored, own != theirs,
+            max(own, theirs) > min(self.least, other.least)
+        else { return nil }
+        return "'gyre auth' is set to \(own.text) in region \(region) and to \(theirs.text) in region \(otherRegion); "
+            + "make them the same first"
+    }
+
+    private func shortfall(in region: String, from other: LinkAccess, in otherRegion: String) -> String? {
+        guard self.inForce < other.least else { return nil }
+        let mode = other.least.text
+        return "auth is \(self.inForce.text) in region \(region), but region \(otherRegion) runs with --auth \(mode); "
+            + "run 'gyre auth \(mode)' in \(region), or start its nodes with --auth \(mode)"
+    }
+}

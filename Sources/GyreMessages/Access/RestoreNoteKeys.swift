@@ -1,0 +1,7 @@
+/// Where restores note the names of the keys that they have written (docs/internals/storage-format.md).
+package enum RestoreNoteKeys {
+    /// The bucket, which clients may also use for other keys.
+    package static let bucket = "gyre"
+    /// What the keys of the notes begin with.
+    package static let prefix = "restored/"
+}

@@ -1,0 +1,36 @@
+import GyreBase
+import GyreCausality
+import GyreData
+import GyreMessages
+import GyreRedis
+import NIOCore
+
+/// A user with key patterns may read the segments of its own long lists, which `gyre export` does (docs/internals/access.md).
+extension NodeShell {
+    /// The segment that a request reads, if the user has the grant for that and only its key patterns stand against it.
+    func segmentBehindPatterns(_ request: ClientRequest, from access: ConnectionAccess) -> SegmentID? {
+        guard case .get(let get) = request, get.name.bucket == SegmentID.bucket,
+            self.accessMode(for: access.requester) != .off, access.objection(to: request) != nil,
+            access.allowance.rights.allows(.read, on: SegmentID.bucket)
+        else { return nil }
+        return SegmentID(key: get.name.key)
+    }
+
+    /// Finds the lists that may have elements in a segment.
+    func lists(sharing segment: SegmentID, timeout: TimeSpan, then: @escaping (Result<[ObjectName], Failure>) -> Void) {
+        let registry = SegmentID.registry(of: segment.family)
+        let get = GetRequest(name: registry, reads: .quorum, primaryReads: .matching)
+        self.calls.ask(.get(get), timeout: timeout) { response in
+            if case .failed(let failure) = response { return then(.failure(failure)) }
+            guard var key = try? KeyState(response, registry, at: self.now.wall),
+                let fields = try? key.collection(.hash)
+            else { return then(.failure(.corrupt)) }
+            var lists: [ObjectName] = []
+            fields.forEach(at: self.now.wall.milliseconds) { field, value in
+                if let list = ObjectName(registryField: field, value: value) { lists.append(list) }
+                return true
+            }
+            then(.success(lists))
+        }
+    }
+}
