@@ -20,6 +20,20 @@ struct DataCommandTests {
         try converse("BITFIELD k SET u8 0 65 SET u8 #8388608 1 | EXISTS k -> -TOOLARGE above the limit of 8388608 :0")
     }
 
+    @Test func denseHyperLogLogsMergeIntoThatOfAllElements() throws {
+        let cluster = try RedisCluster()
+        let connection = cluster.connect()
+        for first in stride(from: 0, to: 12_000, by: 1_000) {
+            let elements = (first..<first + 1_000).map(String.init).joined(separator: " ")
+            try cluster.ask(connection, ["PFADD \(first < 6_000 ? "a" : "b") \(elements)", "PFADD all \(elements)"])
+        }
+        try converse(
+            """
+            STRLEN a | STRLEN b | PFMERGE merged a b -> :12304 :12304 +OK
+            BITOP XOR difference merged all | BITCOUNT difference -> :12304 :0
+            """, in: cluster)
+    }
+
     @Test func hyperLogLogsWaitForTheUpgrade() throws {
         let cluster = try RedisCluster(nodes: 3, isUpgraded: false)
         let came = try cluster.ask(cluster.connect(), ["PFADD k a", "EXISTS k"])

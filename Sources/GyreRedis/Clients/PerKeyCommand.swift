@@ -9,8 +9,10 @@ final class PerKeyCommand {
     fileprivate let command: Command
     fileprivate let arguments: Arguments
     fileprivate let names: [ObjectName]
-    /// The places among `names` that are run. Of several writes of one key only the last counts.
+    /// The places among `names` that are run. A key that is named several times is read once, and only its last write counts.
     private let parts: [Int]
+    /// How often a read names each key; empty where it names none twice.
+    private let counts: [ObjectName: Int]
     private let client: Client
     private let watch: Watch?
     private var replies: [Reply] = []
@@ -29,9 +31,9 @@ final class PerKeyCommand {
         )
         self.reservation = Reservation(in: client.service.memory)
         var seen: Set<ObjectName> = []
-        self.parts =
-            command.flags.contains(.write)
-            ? names.indices.reversed().filter { seen.insert(names[$0]).inserted }.reversed() : Array(names.indices)
+        self.parts = names.indices.reversed().filter { seen.insert(names[$0]).inserted }.reversed()
+        let repeatsReads = !command.flags.contains(.write) && seen.count < names.count
+        self.counts = repeatsReads ? Dictionary(names.map { ($0, 1) }, uniquingKeysWith: +) : [:]
     }
 
     /// Whether its reply is the values of its keys.
@@ -110,7 +112,7 @@ final class PerKeyCommand {
         if case .array(let one) = reply { reply = one[0] }
         if self.command.flags.contains(.write), reply != .integer(0) { self.hasWritten = true }
         guard self.refusal == nil, self.errors.isEmpty else { return 0 }
-        let bytes = self.listsValues ? reply.bytesExpected : 0
+        let bytes = self.listsValues ? reply.bytesExpected * (self.counts[self.names[self.parts[part]]] ?? 1) : 0
         if reply.isError {
             self.refusal = reply
         } else if self.reservation.bytes + bytes > RedisService.replyBytesMax {
@@ -140,9 +142,14 @@ final class PerKeyCommand {
     }
 
     private var joined: Reply {
-        if self.listsValues { return .array(self.replies) }
-        guard case .integer = self.replies[0] else { return self.replies[0] }
-        return .count(self.replies.count { $0 == .integer(1) })
+        var replies = self.replies
+        if !self.counts.isEmpty {
+            let byName = Dictionary(uniqueKeysWithValues: zip(self.parts.map { self.names[$0] }, self.replies))
+            replies = self.names.compactMap { byName[$0] }
+        }
+        if self.listsValues { return .array(replies) }
+        guard case .integer = replies[0] else { return replies[0] }
+        return .count(replies.count { $0 == .integer(1) })
     }
 }
 

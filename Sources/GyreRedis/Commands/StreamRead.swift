@@ -7,6 +7,9 @@ import NIOCore
 struct StreamRead {
     static let commands = [Self.command("xread", arity: -4, .readOnly), Self.command("xreadgroup", arity: -7, .write)]
 
+    /// The most entries, pending ones included, that one command goes through in streams that it has named before.
+    private static let repeatedWorkMax = 100_000
+
     /// Where the reading of one stream begins.
     private enum Start {
         case after(EntryID)
@@ -24,6 +27,8 @@ struct StreamRead {
     /// The positions of its keys among the arguments.
     private var keys = 0..<0
     private var starts: [Start] = []
+    /// How many pending entries the reading of the last stream has passed over.
+    private var passedCount = 0
 
     private static func command(_ name: String, arity: Int, _ flags: Command.Flags) -> Command {
         Command(
@@ -95,9 +100,22 @@ struct StreamRead {
         // The same key may be named many times, and entries must not become pending for a reply that is refused.
         let before = transaction.count > 1 && self.reader != nil ? transaction : nil
         var (found, bytes): ([(Reply, Reply)], Int) = ([], 0)
+        var named: Set<ObjectName> = []
+        var repeatedWork = 0
         do {
             for key in 0..<transaction.count where !hasWaited || transaction[key].kind == .stream {
-                guard let entries = try self.entries(of: key, in: &transaction).map(Reply.array) else { continue }
+                self.passedCount = 0
+                let read = try self.entries(of: key, in: &transaction)
+                if transaction.count > 1, !named.insert(transaction[key].name).inserted {
+                    repeatedWork += 1 + self.passedCount + (read?.count ?? 0)
+                }
+                guard repeatedWork <= Self.repeatedWorkMax else {
+                    throw ReplyError(
+                        limit:
+                            "TOOLARGE a read goes through at most \(Self.repeatedWorkMax) entries of streams that it names again; name each stream once"
+                    )
+                }
+                guard let entries = read.map(Reply.array) else { continue }
                 found.append((.bulk(transaction[key].name.key), entries))
                 bytes += entries.bytesExpected
                 guard found.count == 1 || bytes <= 2 * RedisService.replyBytesMax else {
@@ -151,14 +169,18 @@ struct StreamRead {
         return entries.isEmpty ? nil : entries
     }
 
-    private func repeatPending(_ key: Int, after id: EntryID, to reader: GroupReader, in transaction: inout Transaction)
+    private mutating func repeatPending(
+        _ key: Int, after id: EntryID, to reader: GroupReader, in transaction: inout Transaction
+    )
         throws -> [Reply]
     {
         let now = transaction.key.now
         var entries: [Reply] = []
+        var lookedCount = 0
         try reader.change(key, in: &transaction) { stream, group in
             let own = stream.pending(in: group.name, from: id).first(self.most) {
-                $0.id > id && $0.consumer == reader.consumer
+                lookedCount += 1
+                return $0.id > id && $0.consumer == reader.consumer
             }
             entries = own.map { Reply($0.id, of: stream) }
             for var pending in own where stream.contains(pending.id) {
@@ -167,6 +189,7 @@ struct StreamRead {
             }
             return false
         }
+        self.passedCount = lookedCount - entries.count
         return entries
     }
 }
