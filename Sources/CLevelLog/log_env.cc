@@ -45,7 +45,7 @@ class ServingEnv final : public leveldb::EnvWrapper {
             *result = new GrownLog(name, descriptor, step_, is_lost_, shortage_);
             logs_.fetch_add(1, std::memory_order_relaxed);
         } else if (Ends(name, ".ldb")) {
-            *result = new SteadyTable(name, descriptor, rest_, shortage_);
+            *result = new SteadyTable(name, descriptor, rest_, *merged_, shortage_);
         } else {
             *result = new PlainFile(name, descriptor, shortage_);
         }
@@ -63,6 +63,8 @@ class ServingEnv final : public leveldb::EnvWrapper {
     Status RemoveFile(const std::string &name) override {
         int logs = logs_.load(std::memory_order_relaxed);
         if (Ends(name, ".log") && logs > 1) logs_.fetch_sub(1, std::memory_order_relaxed);
+        uint64_t bytes = 0;
+        if (isTableThread && GetFileSize(name, &bytes).ok()) merged_->subtract(bytes);
         return target()->RemoveFile(name);
     }
 
@@ -72,10 +74,12 @@ class ServingEnv final : public leveldb::EnvWrapper {
 
     TableRest &rest() { return rest_; }
 
+    uint64_t mergedBytes() const { return merged_->count(); }
+
     /// LevelDB's thread for tables gives way to the threads that serve: while it and they want the processors, clients would wait
     /// several slices of time for each step of their requests. It keeps a share, as writers wait for tables in the end.
     void Schedule(void (*function)(void *), void *argument) override {
-        auto *work = new (std::nothrow) Work{function, argument};
+        auto *work = new (std::nothrow) Work{function, argument, merged_};
         if (work == nullptr) return EnvWrapper::Schedule(function, argument);
         EnvWrapper::Schedule(&ServingEnv::Run, work);
     }
@@ -84,6 +88,7 @@ class ServingEnv final : public leveldb::EnvWrapper {
     struct Work {
         void (*function)(void *);
         void *argument;
+        std::shared_ptr<MergedBytes> merged;
     };
 
     static void Run(void *argument) {
@@ -93,6 +98,7 @@ class ServingEnv final : public leveldb::EnvWrapper {
         isTableThread = true;
         std::unique_ptr<Work> work(static_cast<Work *>(argument));
         work->function(work->argument);
+        work->merged->reset();
     }
 
     static constexpr int kNice = 5;
@@ -107,6 +113,8 @@ class ServingEnv final : public leveldb::EnvWrapper {
     Shortage shortage_;
     std::atomic<bool> is_lost_{false};
     TableRest rest_;
+    /// Shared with the work, since the database may be closed as soon as its last merge has returned.
+    const std::shared_ptr<MergedBytes> merged_ = std::make_shared<MergedBytes>();
     std::atomic<int> logs_{0};
 };
 
@@ -148,5 +156,7 @@ void gyre_log_env_write_ends(leveldb_env_t *env) { serving(env).rest().writeEnds
 void gyre_log_env_set_behind(leveldb_env_t *env, bool is_behind) { serving(env).rest().setBehind(is_behind); }
 
 bool gyre_log_env_is_flushing(leveldb_env_t *env) { return serving(env).isFlushing(); }
+
+uint64_t gyre_log_env_merged_bytes(leveldb_env_t *env) { return serving(env).mergedBytes(); }
 
 void gyre_log_env_set_waits(leveldb_env_t *env, bool waits) { serving(env).shortage().setWaits(waits); }

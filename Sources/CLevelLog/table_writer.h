@@ -1,6 +1,8 @@
 #ifndef GYRE_TABLE_WRITER_H
 #define GYRE_TABLE_WRITER_H
 
+#include <algorithm>
+
 #include "files.h"
 #include "include/clevellog.h"
 
@@ -38,14 +40,28 @@ class TableRest {
 /// Whether this thread is the one that LevelDB merges tables on. Others that write one, as when a store is opened, never rest.
 inline thread_local bool isTableThread = false;
 
+/// The bytes by which the merge under way has made the store larger. Its inputs are removed when it ends. Only the thread for tables
+/// changes it; any thread reads it.
+class MergedBytes {
+  public:
+    void add(uint64_t bytes) { bytes_.fetch_add(bytes, std::memory_order_relaxed); }
+    void subtract(uint64_t bytes) { bytes_.fetch_sub(std::min(bytes, count()), std::memory_order_relaxed); }
+    void reset() { bytes_.store(0, std::memory_order_relaxed); }
+    uint64_t count() const { return bytes_.load(std::memory_order_relaxed); }
+
+  private:
+    std::atomic<uint64_t> bytes_{0};
+};
+
 /// A table whose bytes go to the disk while it is written. Left to its end, a sync would send many MiB at once, and the syncs of
 /// the log, for which clients wait, would stand behind them.
 class SteadyTable final : public leveldb::WritableFile {
   public:
-    SteadyTable(std::string name, int descriptor, const TableRest &rest, Shortage &shortage)
+    SteadyTable(std::string name, int descriptor, const TableRest &rest, MergedBytes &merged, Shortage &shortage)
         : name_(std::move(name)),
           descriptor_(descriptor),
           rest_(rest),
+          merged_(merged),
           shortage_(shortage),
           worked_(monotonicMicroseconds()) {}
 
@@ -80,6 +96,7 @@ class SteadyTable final : public leveldb::WritableFile {
         if (waiting_.empty()) return Status::OK();
         Status status = writeAll(descriptor_, name_, waiting_.data(), waiting_.size(), end_, shortage_);
         if (!status.ok()) return status;
+        if (isTableThread) merged_.add(waiting_.size());
         end_ += waiting_.size();
         waiting_.clear();
         if (end_ - begun_ < kStepBytes) return status;
@@ -114,6 +131,7 @@ class SteadyTable final : public leveldb::WritableFile {
     const std::string name_;
     int descriptor_;
     const TableRest &rest_;
+    MergedBytes &merged_;
     Shortage &shortage_;
     /// When the piece of work under way began.
     int64_t worked_;

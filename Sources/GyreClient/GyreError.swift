@@ -84,7 +84,7 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
         case .diskFull:
             self.init(
                 .unavailable, "the disks that the key belongs on are full; nothing was changed",
-                try: "make room or add a node; deletes still work", needed: 0, got: 0)
+                try: "make room or add a node; deletes and removals of members still work", needed: 0, got: 0)
         case .unavailable(let needed, let got):
             self.init(
                 .unavailable, "needed \(needed) replicas, reached \(got); nothing was changed",

@@ -149,13 +149,18 @@ package final class NodeConnection {
                 return self.loop.assumeIsolated().execute { completion(.success(.failed(.badRequest(text)))) }
             }
         }
+        // The form of such a put depends on the node's version.
+        if self.state != .open, request.diskNeed != .addition {
+            return self.held.append((request, deadline, completion))
+        }
         let place = self.freePlaces.popLast() ?? self.calls.count
         self.generation = (self.generation + 1) & 0xFFFF_FFFF
         let tag = self.generation << 32 | UInt64(place)
         do {
             // The node gets a little less, so that its own account of a missed deadline arrives before ours passes.
             let milliseconds = UInt32(clamping: max(1, (left - min(left / 10, Self.answerMarginMax)) / 1_000_000))
-            try FrameEncoder.encode(request, tag: tag, timeoutMilliseconds: milliseconds, into: &self.out)
+            try FrameEncoder.encode(
+                request.spoken(in: self.version), tag: tag, timeoutMilliseconds: milliseconds, into: &self.out)
         } catch {
             if place < self.calls.count { self.freePlaces.append(place) }
             return self.later(completion, .unencodable(error))

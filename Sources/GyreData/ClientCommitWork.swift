@@ -53,6 +53,7 @@ private final class ClientCommitWork: Work {
                 transaction.notify(.generic, "del")
                 continue
             }
+            transaction.noteAddition()
             let now = transaction.key.now
             let expiry = write.timeToLiveMilliseconds.map { now + min($0, UInt64.max - now) }
             do { try transaction.key.put(value, expiry: expiry, metadata: write.metadata) } catch { return .abandoned }

@@ -13,6 +13,7 @@ extension Execution {
             if isPut, error == nil { self.locks = [] }
             let isSlow = error != nil && self.executor.store.instant.since(began) >= Self.slowFailure
             let refused = isSlow ? self.queue?.waiting.takeAll() ?? [] : []
+            if isSlow { self.queue?.repeatedCount = 0 }
             self.end(error)
             for job in refused { job.work.finish(.notRun) }
         }

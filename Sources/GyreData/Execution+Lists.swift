@@ -119,7 +119,9 @@ extension Execution {
             self.transaction.key.replaceMembers(with: sealing.head)
             return then()
         }
-        let put = id.put(value, self.executor.nextID(), writes: self.executor.store.safeWrites(like: name))
+        let put = id.put(
+            value, self.executor.nextID(), writes: self.executor.store.safeWrites(like: name),
+            need: self.transaction.additions == 0 ? .update : .addition)
         self.executor.segments.ask(put) { response in
             self.forwardAt = self.executor.store.instant
             if case .stored = response { self.seal(name, sealing, then: then) } else { self.giveUpSealing() }

@@ -42,6 +42,8 @@ package final class Execution {
     private let isPlain: Bool
     /// Whether lists may get segments, and how often it has asked for some.
     var (maySeal, segmentReads) = (false, 0)
+    /// See `Transaction.allowsUndo`.
+    private var allowsUndo = false
     private(set) var way: Way
     /// Where its work comes from, and further work waits.
     let queue: Executor.Queue?
@@ -151,14 +153,15 @@ package final class Execution {
         self.begin()
     }
 
-    /// Whoever has come until now takes part, as far as what was read serves it.
-    private func takeQueued() {
-        guard let queue = self.queue else { return }
-        let other = self.mode.contains(.headOnly) ? queue.waiting.firstIndex { !$0.mode.contains(.headOnly) } : nil
-        guard let other else { return swap(&self.jobs, &queue.waiting) }
-        self.jobs = Array(queue.waiting[..<other])
-        queue.waiting.removeFirst(other)
+    /// Undoes all work and runs it again with `Transaction.allowsUndo`: paused work has to take back a command.
+    package func beginAgainAllowingUndo() {
+        precondition(!self.allowsUndo, "work that can undo its command has not done so")
+        self.allowsUndo = true
+        self.beginAgain()
     }
+
+    /// Whoever has come until now takes part, as far as what was read serves it.
+    private func takeQueued() { self.jobs = self.queue?.takeJobs(servedBy: self.mode) ?? [] }
 
     /// The same for transactions whose keys are all locked here. Not soon after a flush: the dots that came with the locks may be older than the
     /// flush, which would then delete what was written after it.
@@ -166,14 +169,7 @@ package final class Execution {
         guard let queue = self.queue, !queue.waiting.isEmpty, !self.mode.contains(.alone),
             self.executor.store.lastFlush.map({ self.beganAt.since($0) > Self.stuckAfter }) ?? true
         else { return }
-        let locked = Set(self.names)
-        let jobs = Array(
-            queue.waiting.prefix(Executor.joinedMax).prefix { job in
-                job.mode.isSuperset(of: self.mode) && job.mode.subtracting(self.mode).isSubset(of: .headOnly)
-                    && locked.isSuperset(of: job.names)
-            })
-        self.jobs += jobs
-        queue.waiting.removeFirst(jobs.count)
+        self.jobs += queue.takeJobs(joining: self.mode, within: Set(self.names))
     }
 
     private func read(_ place: Int, waits: Bool, then: @escaping (Result<KeyState, Failure>) -> Void) {
@@ -319,6 +315,7 @@ package final class Execution {
             wantsEvents: self.executor.wantsEvents)
         (transaction.format, transaction.node) = (self.executor.store.diskFormat, self.executor.store.nodeID)
         transaction.maySeal = self.maySeal
+        transaction.allowsUndo = self.allowsUndo
         for key in keys { transaction.add(key) }
         (self.transaction, self.applied, self.appliedAt) = (transaction, 0, self.forwardAt)
         guard self.executor.store.isTurnOver else { return self.resume() }
@@ -349,7 +346,10 @@ package final class Execution {
     /// Runs the work, or goes on with it after a pause.
     package func resume() {
         while self.applied < self.jobs.count {
-            switch self.jobs[self.applied].work.apply(to: &self.transaction) {
+            let additions = self.transaction.additions
+            let progress = self.jobs[self.applied].work.apply(to: &self.transaction)
+            if self.transaction.additions > additions { self.jobs[self.applied].addsData = true }
+            switch progress {
             case .done:
                 self.applied += 1
                 if let queue = self.queue, self.executor.store.instant.since(self.appliedAt) >= Self.turnMost {
@@ -389,7 +389,10 @@ package final class Execution {
     // MARK: - Committing
 
     /// All writes leave through here.
-    private func commit() { if !self.preparesLists(then: self.write) { self.write() } }
+    private func commit() {
+        if self.way != .unlocked { self.transaction.allowReserve() }
+        if !self.preparesLists(then: self.write) { self.write() }
+    }
 
     private func write() {
         switch self.way {
@@ -445,6 +448,7 @@ package final class Execution {
         // The next execution changes a cached collection in place only if no copy of it is left.
         self.transaction = Transaction(at: self.transaction.time)
         guard let queue = self.queue, !self.isPlain else {
+            if error == .failed(.diskFull) { self.queue?.repeatRemovals(among: &self.jobs) }
             for job in self.jobs { job.work.finish(error) }
             if let queue = self.queue { self.executor.advance(queue, self.names) }
             return

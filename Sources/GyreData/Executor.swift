@@ -92,11 +92,15 @@ package final class Executor {
         let work: any Work
         let names: [ObjectName]
         let mode: Mode
+        /// Whether it has run a command that a full disk refuses.
+        var addsData = false
     }
 
     /// The work that waits for an execution.
     final class Queue {
         var waiting: [Job] = []
+        /// So many at the front were refused for the sake of others, and run again without those behind them.
+        var repeatedCount = 0
         /// The keys under which transactions find it.
         fileprivate var names: [ObjectName] = []
         /// How many executions are to begin; more than one while one ends within its own beginning.

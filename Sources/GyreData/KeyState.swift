@@ -64,6 +64,10 @@ package struct KeyState: Sendable {
     var isSegment = false
     /// Whether it is written for the write's sake.
     private var isTouched = false
+    /// Whether a command has changed its members without making it smaller.
+    private var hasGrown = false
+    /// Whether its commands are of those that Redis runs when it is full.
+    var mayUseReserve = false
     /// That of a string which was put.
     private var metadata = VersionMetadata.none
 
@@ -212,6 +216,7 @@ package struct KeyState: Sendable {
         var other = other
         guard let kind = other.kind else { return try self.put(other.value ?? ByteBuffer(), expiry: other.expiry) }
         self.members = try other.collection(kind, byName: true).copied
+        self.hasGrown = true
         (self.value, self.expiry, self.kind) = (ByteBuffer(), other.expiry, kind)
         (self.edit, self.changedAt, self.gainedAt) = (.members, self.access, self.access)
         (self.isReplaced, self.hasNewLife) = (true, other.expiry != nil)
@@ -242,6 +247,7 @@ package struct KeyState: Sendable {
         var members = (self.exists ? self.members.take() : nil) ?? Collection(kind)
         let before = members.changeCount
         let putCount = members.putCount
+        let extent = members.extent
         let result = body(&members)
         if members.changeCount == before {
             if self.exists { self.members = members }
@@ -249,6 +255,7 @@ package struct KeyState: Sendable {
             self.remove()
         } else {
             if members.putCount != putCount { self.gainedAt = self.access }
+            if members.extent >= extent { self.hasGrown = true }
             (self.value, self.kind, self.members) = (ByteBuffer(), kind, members)
             (self.edit, self.changedAt) = (.members, self.access)
         }
@@ -308,6 +315,12 @@ package struct KeyState: Sendable {
     var journal: CollectionJournal? { self.stored?.journal }
     var changedMembers: Collection? { self.hasOtherMembers ? self.members : nil }
     var hasOtherMembers: Bool { if case .members = self.edit { true } else { false } }
+    /// How much of a full disk's reserve its write may use. Removing members is allowed over every protocol.
+    private var diskNeed: DiskNeed {
+        let hasShrunk = self.hasOtherMembers && !self.hasGrown
+        if hasShrunk, self.mayUseReserve || self.gainedAt == 0 { return .removal }
+        return self.mayUseReserve ? .update : .addition
+    }
     /// Whether blocked clients should look: a list, sorted set or stream has come into being, or a stream has news or is gone.
     package var isFilled: Bool {
         if self.concernsReaders || self.removedAt > 0 && self.stored?.version.collectionKind == .stream { return true }
@@ -327,6 +340,7 @@ package struct KeyState: Sendable {
             id: id, name: self.name, seen: .given(self.context), value: self.value ?? ByteBuffer(),
             timeToLiveMilliseconds: self.ttl.map { max(1, $0) } ?? (self.isTouched ? PutRequest.forever : nil),
             writes: writes, primaryWrites: primaryWrites)
+        if self.exists { put.diskNeed = self.diskNeed }
         var intent = Intent(expiry: self.expiry)
         if !self.exists, byRules {
             put.metadata = Counter.ending
@@ -421,6 +435,9 @@ extension Failure {
 }
 
 extension Collection {
+    /// A measure that every removal lowers. The head of a long list has as many bytes after a pop as before.
+    fileprivate var extent: Int { self.kind == .list ? self.length : self.bytes }
+
     /// Adds to a field, which begins at 0 and keeps its TTL; returns the sum.
     @discardableResult
     package mutating func increment(_ field: ByteBuffer, by change: Int64, at now: UInt64) throws(KeyError) -> Int64 {

@@ -68,12 +68,15 @@ extension Failure {
 
 extension SegmentID {
     /// The request that stores it on so many owners.
-    package func put(_ value: ByteBuffer, _ id: RequestID, writes: QuorumSize) -> ClientRequest {
-        .put(
-            PutRequest(
-                id: id, name: self.name, seen: .overwrite, value: Collection(segmentBytes: value).encoded,
-                metadata: Collection.Kind.hash.metadata, timeToLiveMilliseconds: PutRequest.forever,
-                writes: writes, primaryWrites: .matching))
+    package func put(_ value: ByteBuffer, _ id: RequestID, writes: QuorumSize, need: DiskNeed = .addition)
+        -> ClientRequest
+    {
+        var put = PutRequest(
+            id: id, name: self.name, seen: .overwrite, value: Collection(segmentBytes: value).encoded,
+            metadata: Collection.Kind.hash.metadata, timeToLiveMilliseconds: PutRequest.forever,
+            writes: writes, primaryWrites: .matching)
+        put.diskNeed = need
+        return .put(put)
     }
 }
 

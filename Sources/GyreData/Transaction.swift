@@ -55,6 +55,10 @@ package struct Transaction: Sendable {
     /// Whether a list may pass the limit of a collection, since the commit can seal it.
     package internal(set) var maySeal = false
     var segments = SegmentsRead()
+    /// How many commands have run that a full disk refuses.
+    private(set) var additions = 0
+    /// Whether work should keep a copy of it, by which it can undo a command. The copy slows down changes of collections.
+    package internal(set) var allowsUndo = false
     /// All keys that were read.
     package private(set) var keys: [KeyState] = []
     /// By how much commands have made them grow: in the bytes that they are stored in, and in memory.
@@ -150,6 +154,14 @@ package struct Transaction: Sendable {
 
     /// Whether its keys have grown by more than one transaction writes. No further command should run then.
     package var isTooLarge: Bool { self.growth.bytes > TransactionLimits.bytesMax }
+
+    /// Notes a command that may add data. A full disk refuses the transaction then.
+    package mutating func noteAddition() { self.additions += 1 }
+
+    /// Lets its writes use the reserve of a full disk, unless a command may have added data.
+    mutating func allowReserve() {
+        for place in self.keys.indices { self.keys[place].mayUseReserve = self.additions == 0 }
+    }
 
     /// Whether anything has to be written.
     package var hasWrites: Bool { self.keys.indices.contains { self.keys[$0].needsWrite } }

@@ -211,6 +211,7 @@ extension ClientResponse {
     /// Whether a put that appends to a journal has done nothing, where one of the whole value could succeed.
     package var refusesAppending: Bool {
         switch self {
+        case .failed(.diskFull): false
         case .failed(.exists), .failed(.unavailable): true
         default: false
         }
@@ -218,6 +219,10 @@ extension ClientResponse {
 }
 
 extension Failure {
+    /// The disks of all owners that could be asked are full but for a reserve; nothing was changed. To programs that know no such failure
+    /// it is one of too few replicas.
+    package static let diskFull = Failure.unavailable(needed: 0, got: 0)
+
     /// What a get of a long list is answered, unless its reader knows journals. Programs compare its text, which is therefore frozen.
     package static let longList = Failure.badRequest(
         "the list has passed 32 MiB and lies in segments; read it with LRANGE of a Redis client")

@@ -56,6 +56,8 @@ package struct PutRequest: Hashable, Sendable {
     package var primaryWrites: QuorumSize
     /// The date of the version, where a node has read the object for its client first; nil for the coordinator's own.
     package var time: HybridTime?
+    /// How much of a full disk's reserve it may use.
+    package var diskNeed = DiskNeed.addition
 
     /// A put with the cluster's default quorum.
     package init(
@@ -241,6 +243,10 @@ package enum ClientRequest: Hashable, Sendable {
 
     /// Whether it brings a value.
     package var isPut: Bool { if case .write(.put) = self { !self.metadata.isEnding } else { false } }
+    /// That of a put; `addition` for any other request.
+    package var diskNeed: DiskNeed {
+        @inline(never) get { if case .write(.put(let put)) = self { put.diskNeed } else { .addition } }
+    }
     /// Whether it appends to a journal.
     package var isAppending: Bool { self.metadata.isAppending }
     /// That of the value that it brings. Whoever takes the put out to look at it has all of it copied.

@@ -37,7 +37,7 @@ package enum FetchOutcome: Hashable, Sendable {
 /// Messages may be lost, repeated and reordered; every one of them is safe to receive twice.
 package enum PeerMessage: Hashable, Sendable {
     /// Merge this canonical record and say when it is durable.
-    case replicate(tag: UInt64, name: ObjectName, record: ByteBuffer)
+    case replicate(tag: UInt64, name: ObjectName, record: ByteBuffer, need: DiskNeed = .addition)
     /// The answer to `replicate`.
     case replicated(tag: UInt64, ReplicateOutcome)
     /// Read an object; `whole` asks for the record, otherwise for the digest.
@@ -96,7 +96,7 @@ package enum PeerMessage: Hashable, Sendable {
     /// The tag of a question that a trace may follow to other nodes: those that puts, gets and their forwards ask.
     package var tracedTag: UInt64? {
         switch self {
-        case .replicate(let tag, _, _), .fetch(let tag, _, _), .forward(let tag, _, _), .hint(let tag, _, _, _),
+        case .replicate(let tag, _, _, _), .fetch(let tag, _, _), .forward(let tag, _, _), .hint(let tag, _, _, _),
             .fetchHint(let tag, _, _, _), .fetchTail(let tag, _, _):
             tag
         default: nil

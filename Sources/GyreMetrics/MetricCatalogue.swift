@@ -63,6 +63,9 @@ package enum MetricCatalogue {
         counter("reads_answered", "reads", "Gets coordinated here that reached R replicas."),
         counter(
             "unavailable", "requests", "Quorum shortfalls: requests refused because too few replicas could be reached."),
+        counter(
+            "disk_full_refusals", "writes",
+            "Writes of this node's clients, and copies from other nodes, refused because disks are full."),
         counter("timeouts", "requests", "Requests whose deadline passed."),
         counter("overloaded", "requests", "Requests refused because a limit of this node was reached."),
         counter("forwards", "requests", "Requests handed to an owner of their key."),

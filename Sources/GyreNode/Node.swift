@@ -267,9 +267,9 @@ package struct Node: ~Copyable {
             guard case .membership = message else { return }
         }
         switch message {
-        case .replicate(let tag, let name, let record):
+        case .replicate(let tag, let name, let record, let need):
             self.observe(record)
-            self.onReplicate(from: node, tag, name, record)
+            self.onReplicate(from: node, tag, name, record, need: need)
         case .replicated(let tag, let outcome):
             self.onReplicated(from: node, tag, outcome)
         case .fetch(let tag, let name, let whole):
@@ -408,7 +408,9 @@ package struct Node: ~Copyable {
         case .clear(let tag, let place):
             self.clearAnswers.append(ClearAnswer(tag: tag, place: place, response: response))
         case .region(let tag, let place): self.onInboxAnswer(tag, place, response)
-        case .client(let address): self.effects.append(.reply(address, response))
+        case .client(let address):
+            if case .failed(.diskFull) = response { self.counters.diskFull += 1 }
+            self.effects.append(.reply(address, response))
         case .peer(let node, let tag): self.send(node, .forwarded(tag: tag, response))
         }
     }

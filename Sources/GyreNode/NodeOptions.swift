@@ -127,6 +127,8 @@ package struct NodeCounters: Sendable, Equatable {
     package var readsAnswered: UInt64 = 0
     /// Operations refused because too few replicas could be reached.
     package var unavailable: UInt64 = 0
+    /// Writes of this node's clients, and copies from other nodes, that were refused because disks are full.
+    package var diskFull: UInt64 = 0
     /// Operations refused because a limit was reached.
     package var overloaded: UInt64 = 0
     /// Operations that ran out of time.
@@ -199,7 +201,8 @@ package struct NodeCounters: Sendable, Equatable {
     package var named: [(name: String, value: UInt64)] {
         [
             ("checkpoints_refused", self.checkpointsRefused), ("corrupt_records", self.corruptRecords),
-            ("deduplicated", self.deduplicated), ("exchange_bytes", self.exchangeBytes),
+            ("deduplicated", self.deduplicated), ("disk_full_refusals", self.diskFull),
+            ("exchange_bytes", self.exchangeBytes),
             ("exchanges_done", self.exchangesDone), ("exchanges_failed", self.exchangesFailed),
             ("exchanges_in_sync", self.exchangesInSync),
             ("forwards", self.forwards), ("healed", self.healed), ("hedges", self.hedges),

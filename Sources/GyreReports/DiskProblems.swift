@@ -1,5 +1,6 @@
+package import GyreBase
 import GyreMembership
-package import GyreMessages
+import GyreMessages
 
 extension StatusSummary {
     /// Disks that will be full, or are. Equal replicas fill up together, so this comes long before anything is refused.

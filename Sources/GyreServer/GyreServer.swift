@@ -371,7 +371,7 @@ extension GyreServer {
         shell.copyCached = { engine.copyCached($0, into: &$1) }
         shell.storageFigures = { EngineSample(engine) }
         shell.usage.sizes = engine.collectionSizes
-        shell.diskRoom = { DiskRoom(engine) }
+        shell.diskRoom = { engine.room }
         shell.backupNote = BackupNote(in: directory, log)
         shell.notes = DirectoryNotes(
             storeWasPutBack: { try directory.noteStoreWasPutBack() },

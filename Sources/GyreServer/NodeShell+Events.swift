@@ -22,7 +22,8 @@ extension NodeShell {
             self.log.warning("corrupt record found, fetching it from other replicas", metadata: ["token": "\(token)"])
         case .diskFull(let isFull):
             if isFull {
-                self.log.error("disk is full, and writes are refused: make room or add a node; deletes still work")
+                self.log.error(
+                    "disk is full, and writes are refused: make room or add a node; deletes and removals still work")
             } else {
                 self.log.notice("disk has room again, writes are accepted")
             }

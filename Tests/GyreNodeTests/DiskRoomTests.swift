@@ -6,7 +6,7 @@ import Testing
 
 /// What a node does when its disk fills up.
 @Suite struct DiskRoomTests {
-    private let full = DiskRoom(freeBytes: 200 << 20, sizeBytes: 100 << 30)
+    private let full = DiskRoom(freeBytes: 300 << 20, sizeBytes: 100 << 30)
     private let ample = DiskRoom(freeBytes: 50 << 30, sizeBytes: 100 << 30)
 
     @Test func putsGoToOwnersWithRoomAndAreRefusedWithoutAny() throws {
@@ -41,11 +41,28 @@ import Testing
         #expect(cluster.nodes[0].events.filter { $0 == .diskFull(true) || $0 == .diskFull(false) }.count == 2)
     }
 
-    @Test func theReserveIsSmallAndLeftWithAMargin() {
-        #expect(self.full.reserveBytes == 256 << 20)
-        #expect(DiskRoom(freeBytes: 0, sizeBytes: 1 << 30).reserveBytes == 64 << 20)
-        #expect(DiskRoom(freeBytes: 0, sizeBytes: 64 << 20).reserveBytes == 16 << 20)
-        let justEnough = DiskRoom(freeBytes: 257 << 20, sizeBytes: 100 << 30)
+    @Test func eachKindOfWriteStopsAtItsOwnPartOfTheReserve() {
+        let cases: [(freeMiB: UInt64, copied: [DiskNeed])] = [
+            (300, [.addition, .update, .removal]), (230, [.update, .removal]), (100, [.removal]), (1, []),
+        ]
+        for (free, copied) in cases {
+            let room = DiskRoom(freeBytes: free << 20, sizeBytes: 100 << 30)
+            for need in [DiskNeed.addition, .update, .removal] {
+                #expect(room.takesCopy(need, bytes: 1 << 20) == copied.contains(need))
+                #expect(room.coordinates(need, bytes: 1 << 20) == (copied.contains(need) && need != .addition))
+            }
+        }
+    }
+
+    @Test func theReserveCoversACompactionAndIsLeftWithAMargin() {
+        #expect(self.full.reserveBytes == 328 << 20)
+        #expect(DiskRoom(freeBytes: 0, sizeBytes: 1 << 30).reserveBytes == 120 << 20)
+        #expect(DiskRoom(freeBytes: 0, sizeBytes: 64 << 20).reserveBytes == 24 << 20)
+        for mebibytes: UInt64 in [128, 130, 700, 2_048, 4_096, 1 << 20] {
+            let room = DiskRoom(freeBytes: 0, sizeBytes: mebibytes << 20)
+            #expect(room.compactionBytes >= 25 * room.tableBytes)
+        }
+        let justEnough = DiskRoom(freeBytes: 329 << 20, sizeBytes: 100 << 30)
         #expect(!justEnough.refusesPuts(already: false))
         #expect(justEnough.refusesPuts(already: true))
         #expect(DiskRoom(freeBytes: 14 << 30, sizeBytes: 100 << 30).isScant)

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreMessages
 import GyreRedis
 import GyreSimulator
 import NIOCore
@@ -29,6 +30,61 @@ struct LimitTests {
         #expect(came.prefix(100) == Self.overloaded)
         try converse("EXISTS a -> :0", in: cluster)
         #expect(cluster.memory(of: 0) == 0)
+    }
+
+    @Test func aWriteIsUndoneWhenItsReplyHasNoRoom() throws {
+        let cluster = try RedisCluster()
+        let value = self.letters(200_000)
+        try converse(
+            "RPUSH l \(value) | SADD s \(value) | ZADD z 1 \(value) | XADD x 1-1 f \(value) | XGROUP CREATE x g 0",
+            in: cluster)
+        cluster.takeMemory(256 << 20, of: 0)
+        for command in ["LPOP l", "SPOP s", "ZPOPMIN z", "XREADGROUP GROUP g c STREAMS x >", "BLPOP l 0.1"] {
+            #expect(try cluster.ask(cluster.connect(), [command]).prefix(100) == Self.overloaded, "\(command)")
+        }
+        // Commands that share the write of a refused one take effect once.
+        try converse("RPUSH l a | LPOP l | RPUSH l b -> :2 \(Self.overloaded) :3", in: cluster)
+        try converse("LLEN l | SCARD s | ZCARD z | XPENDING x g -> :3 :1 :1 *4 :0 $-1 $-1 *-1", in: cluster)
+    }
+
+    @Test func blockedConsumersTakeTurnsInTheMemory() throws {
+        let cluster = try RedisCluster()
+        let consumers = (0..<12).map { _ in cluster.connect() }
+        for (group, consumer) in consumers.enumerated() {
+            try converse("XGROUP CREATE x g\(group) 0 MKSTREAM", in: cluster)
+            try cluster.send(consumer, "XREADGROUP GROUP g\(group) c BLOCK 0 STREAMS x >")
+        }
+        cluster.takeMemory(255 << 20, of: 0)
+        var most = 0
+        cluster.connect().send(["XADD x 1-1 f " + self.letters(200_000)])
+        try cluster.wait(.seconds(5)) {
+            most = max(most, cluster.memory(of: 0))
+            return false
+        }
+        #expect(most > 255 << 20 + 700_000 && most <= 256 << 20 + 100_000)
+        for consumer in consumers { #expect(consumer.take().hasPrefix("*1 *2 $1 x *1 *2 $3 1-1 *2 $1 f $200000")) }
+    }
+
+    @Test func aStreamThatIsNamedAgainCountsByItsWork() throws {
+        let cluster = try RedisCluster()
+        let connection = cluster.connect()
+        try cluster.ask(
+            connection,
+            (1...500).map { "XADD x \($0)-1 f v" } + ["XGROUP CREATE x g 0", "XREADGROUP GROUP g other STREAMS x >"])
+        func read(times: Int) throws -> String {
+            let streams = String(repeating: " x", count: times) + String(repeating: " 0", count: times)
+            return try cluster.ask(connection, ["XREADGROUP GROUP g c STREAMS" + streams])
+        }
+        #expect(try read(times: 8_000).prefix(60).hasPrefix("-TOOLARGE a read goes through at most 100000 entries"))
+        #expect(try read(times: 2) == "*2 *2 $1 x *0 *2 $1 x *0")
+    }
+
+    @Test func aKeyThatIsNamedAgainIsReadOnce() throws {
+        let cluster = try RedisCluster()
+        try converse("MSET a 1 b 2", in: cluster)
+        _ = cluster.takeRequests()
+        try converse("MGET a b none a a | EXISTS a b none a -> *5 $1 1 $1 2 $-1 $1 1 $1 1 :3", in: cluster)
+        #expect(cluster.takeRequests().count { $0.request.name == (try? name("a")) } == 2)
     }
 
     @Test func aReplyIsWholeOrAnError() throws {

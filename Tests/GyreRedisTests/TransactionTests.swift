@@ -51,6 +51,14 @@ struct TransactionTests {
         #expect(try Self.stages(of: ["MULTI"] + commands.split(separator: "|").map(String.init) + ["EXEC"]) == expected)
     }
 
+    @Test func goOnAfterARestoreOntoAnExistingKey() throws {
+        try converse(
+            """
+            SET k v | MULTI | INCR n | RESTORE k 0 payload | EXEC -> +OK +OK +QUEUED +QUEUED *2 :1 -BUSYKEY Target key name already exists.
+            GET n -> $1 1
+            """)
+    }
+
     @Test func thatRunKeyByKeyPushNothingAfterAFailedWrite() throws {
         try converse(
             "MULTI | SETRANGE job 9000000 x | RPUSH queue job | EXEC | LLEN queue -> +OK +QUEUED +QUEUED *2 -TOOLARGE above the limit of 8388608 "

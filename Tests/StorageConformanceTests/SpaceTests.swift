@@ -89,6 +89,17 @@ struct SpaceTests {
         #expect(stored > 0 && engine.counters.liveBytes.load(ordering: .relaxed) == stored)
     }
 
+    @Test func aFullDiskGetsEvenALittleGarbageBackWhereTheMergeFits() {
+        typealias Rule = SpaceState.Rule
+        let large = DiskRoom(freeBytes: 300 << 20, sizeBytes: 100 << 30)
+        #expect(Rule.isDue(tables: 99 << 30, live: 98 << 30, onFull: large))
+        #expect(!Rule.isDue(tables: 99 << 30, live: 99 << 30, onFull: large))
+        #expect(Rule.hasRoom(on: large, live: 98 << 30))
+        let small = DiskRoom(freeBytes: 5 << 20, sizeBytes: 130 << 20)
+        #expect(!Rule.hasRoom(on: small, live: 80 << 20))
+        #expect(Rule.hasRoom(on: small, live: 1 << 20))
+    }
+
     @Test func aRoundIsDueWhenMuchIsGarbageAndNotAgainForWhatCannotBeWon() {
         typealias Rule = SpaceState.Rule
         let unit: Int64 = 1 << 20

@@ -8,6 +8,7 @@ tests:
       - { series: 'gyre_unavailable_total{instance="a"}', values: "0x150" }
       - { series: 'gyre_writes_unknown_total{instance="a"}', values: "0+1x150" }
       - { series: 'gyre_hints_refused_total{instance="a"}', values: "0+1x150" }
+      - { series: 'gyre_disk_full_refusals_total{instance="a"}', values: "0+1x150" }
       - { series: 'gyre_members{job="gyre",instance="a",state="down"}', values: "1x150" }
       - { series: 'gyre_members{job="gyre",instance="b",state="down"}', values: "0x150" }
       - { series: 'gyre_replication_lag_seconds{job="gyre",instance="a",target="c"}', values: "61x150" }
@@ -32,6 +33,7 @@ tests:
           - { labels: '{alertname="GyreNodeDown"}', value: 1 }
           - { labels: '{alertname="GyreNodeLags"}', value: 1 }
           - { labels: '{alertname="GyreDiskFillsUp"}', value: 1 }
+          - { labels: '{alertname="GyreDiskFull"}', value: 1 }
           - { labels: '{alertname="GyreDiskDamaged"}', value: 1 }
           - { labels: '{alertname="GyreDiskSlow"}', value: 1 }
           - { labels: '{alertname="GyreLoopLate"}', value: 1 }
@@ -45,6 +47,7 @@ tests:
       - { series: 'gyre_unavailable_total{instance="a"}', values: "7x150" }
       - { series: 'gyre_writes_unknown_total{instance="a"}', values: "7x150" }
       - { series: 'gyre_hints_refused_total{instance="a"}', values: "7x150" }
+      - { series: 'gyre_disk_full_refusals_total{instance="a"}', values: "7x150" }
       - { series: 'gyre_members{job="gyre",instance="a",state="down"}', values: "0x150" }
       - { series: 'gyre_members{job="gyre",instance="a",state="removed"}', values: "1x150" }
       - { series: 'gyre_replication_lag_seconds{job="gyre",instance="a",target="c"}', values: "60x150" }

@@ -18,7 +18,7 @@ from contextlib import contextmanager, suppress
 from functools import cache, partial
 from pathlib import Path
 
-from nodes import cluster, encoded, is_error, together
+from nodes import cluster, encoded, is_error, together, until
 from servers import BinaryClient
 
 MEMORY = 256 << 20
@@ -295,6 +295,45 @@ def many_members(node):
     assert node.client()("SCARD", "members") == 30_000
 
 
+def many_consumers(node):
+    client, consumers = node.client(), [node.client() for _ in range(200)]
+    for group, consumer in enumerate(consumers):
+        client("XGROUP", "CREATE", "fanned", group, 0, "MKSTREAM")
+        consumer.send([["XREADGROUP", "GROUP", group, "c", "BLOCK", 0, "STREAMS", "fanned", ">"]])
+    until(lambda: f"blocked_clients:{len(consumers)}" in client("INFO", "clients"), "all consumers are blocked")
+    client("XADD", "fanned", "1-1", "field", b"x" * (7 << 20))
+    # It comes after the first replies, so these pile up unread.
+    client("XACK", "fanned", 0, "0-1")
+
+    def receive(consumer):
+        reply = consumer.reply()
+        consumer.close()
+        return reply if is_error(reply, "") else len(reply[0][1][0][1][1])
+
+    sizes = together(*(partial(receive, consumer) for consumer in consumers))
+    # On a very busy machine a consumer gives up waiting for memory, and then it has taken nothing.
+    for group, size in enumerate(sizes):
+        assert size == 7 << 20 or (is_error(size, "OVERLOADED") and client("XPENDING", "fanned", group)[0] == 0), size
+    client("DEL", "fanned")
+
+
+def repeated_stream(node):
+    client = node.client()
+    client.multi(*(["XADD", "pending", "*", "field", 1] for _ in range(MEMBERS)), ["XGROUP", "CREATE", "pending", "group", 0])
+    assert len(client("XREADGROUP", "GROUP", "group", "other", "STREAMS", "pending", ">")[0][1]) == MEMBERS
+    for command in ["XREADGROUP", "GROUP", "group", "c"], ["XREAD"]:
+        assert is_error(client(*command, "STREAMS", *["pending"] * 8_000, *[0] * 8_000), "TOOLARGE")
+
+
+def many_counters(node):
+    client, keys = BinaryClient(node.ports["resp"]), [f"counter:{number}" for number in range(8_000)]
+    _, count, dense = client.do(["PFADD", "counter", *range(20_000)], "PFCOUNT counter", "GET counter")
+    for first in range(0, len(keys), 500):
+        client.do(*(["SET", key, dense] for key in keys[first : first + 500]))
+    assert client("PFCOUNT", *keys) == count
+    client("DEL", *keys)
+
+
 def deep_map(node):
     process = Path(f"/proc/{node.process.pid}")
 
@@ -316,7 +355,7 @@ def deep_map(node):
 
 CASES = [
     replies_of_a_transaction, replies_that_nobody_reads, drawn_members, growing_keys, many_patterns, many_messages, many_watches, many_bits,
-    many_searches, many_members, deep_map,
+    many_searches, many_members, many_consumers, repeated_stream, many_counters, deep_map,
 ]  # fmt: skip
 
 

@@ -18,6 +18,13 @@ groups:
           summary: "{{ $labels.instance }} reaches too few replicas for some requests"
           description: Clients are refused, or do not know what became of a write. Run gyre status and start the nodes that it names.
 
+      - alert: GyreDiskFull
+        expr: rate(gyre_disk_full_refusals_total[5m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes because disks are full"
+          description: gyre status names the full disks. Delete or consume data, make room on them, or add a node.
+
       - alert: GyreHintsRefused
         expr: rate(gyre_hints_refused_total[5m]) > 0
         labels: { severity: critical }
@@ -47,7 +54,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left"
-          description: With less than a twentieth left (64 to 256 MiB), puts are refused. Make room or add a node. Replicas fill up together.
+          description: With only the reserve left (up to 328 MiB), writes that add data are refused. Make room or add a node. Replicas fill up together.
 
       - alert: GyreDiskDamaged
         expr: increase(gyre_corrupt_records_total[1h]) > 0

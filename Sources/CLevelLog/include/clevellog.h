@@ -49,6 +49,9 @@ void gyre_log_env_set_behind(leveldb_env_t *env, bool is_behind);
 /// Whether a full memory table is still being written out, for which the next full one would wait. Any thread.
 bool gyre_log_env_is_flushing(leveldb_env_t *env);
 
+/// Bytes of the tables that the merge under way has written so far. It frees at least about as much when it ends. Any thread.
+uint64_t gyre_log_env_merged_bytes(leveldb_env_t *env);
+
 /// The checksum CRC-32C (RFC 3720, Appendix B.4) of what `crc` is the checksum of, followed by `count` bytes.
 uint32_t gyre_crc32c(uint32_t crc, const void *bytes, size_t count);
 

@@ -101,6 +101,7 @@ package final class DataDirectory: Sendable {
         self.storeSetAside = try Self.setAside(store, in: path)
         var options = options
         options.spareFile = path + "/spare"
+        if let room = Files.room(path) { options.fit(to: DiskRoom(freeBytes: room.free, sizeBytes: room.size)) }
         let hasStore = Files.exists(store + "/CURRENT")
         if !hasStore, Files.holdsTables(store) { throw .storeIncomplete(path: store) }
         switch (noted, hasStore) {

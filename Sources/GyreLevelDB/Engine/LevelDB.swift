@@ -157,6 +157,9 @@ final class LevelDB: @unchecked Sendable {
         if let environment = self.environment { gyre_log_env_set_behind(environment, isBehind) }
     }
 
+    /// Bytes that the merge under way has written, and will free again by removing its input.
+    var mergedBytes: UInt64 { self.environment.map { gyre_log_env_merged_bytes($0) } ?? 0 }
+
     /// How many tables wait in level 0 to be merged.
     var levelZeroTables: Int { self.property("leveldb.num-files-at-level0").flatMap { Int($0) } ?? 0 }
 
@@ -184,6 +187,13 @@ final class LevelDB: @unchecked Sendable {
                 leveldb_compact_range(self.database, Self.chars(first), first.count, Self.chars(last), last.count)
             }
         }
+    }
+
+    /// Writes the memory table out, and removes the files that are no longer needed; blocks until done. Any thread.
+    func flush() {
+        // No table has such a key, so nothing is merged.
+        let beyond = ByteBuffer(bytes: [.max, .max])
+        self.compact(from: beyond, to: beyond)
     }
 
     /// Rewrites everything into as few tables as possible; blocks until done. For tests and measurements.

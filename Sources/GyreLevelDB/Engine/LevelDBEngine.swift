@@ -48,8 +48,12 @@ package final class LevelDBEngine: Sendable {
     package var bytesCutOff: Int { self.database.bytesCutOff }
     private let path: String
 
-    /// What is left on the disk for this process, and the size of the file system; nil when the system does not say.
-    package var room: (free: UInt64, size: UInt64)? { Files.room(self.path) }
+    /// What is left on the disk for this process; nil when the system does not say. What a merge under way has written counts as free,
+    /// or each merge would use up the reserve that is kept for it.
+    package var room: DiskRoom? {
+        let merged = self.database.mergedBytes
+        return Files.room(self.path).map { DiskRoom(freeBytes: $0.free + merged, sizeBytes: $0.size) }
+    }
 
     /// Opens or creates the store of `owner` in the directory `path`.
     ///

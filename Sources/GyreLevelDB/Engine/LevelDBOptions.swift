@@ -1,3 +1,4 @@
+import GyreBase
 import GyreStorage
 
 /// How much an acknowledged write has survived.
@@ -22,6 +23,9 @@ package enum FilterChoice: Hashable, Sendable {
 
 /// Settings of one LevelDB store; the defaults are the ones measured best (docs/internals/storage.md).
 package struct LevelDBOptions: Sendable {
+    /// LevelDB keeps no more files open.
+    private static let openFilesLimit = 50_000
+
     /// What a reply to a write promises.
     package var durability = Durability.always
     /// Whether updates are told of before their sync.
@@ -57,6 +61,11 @@ package struct LevelDBOptions: Sendable {
     package var queueMax = 65_536
     /// Requests served in one group commit, at most, so that one commit does not hold the others up.
     package var commitMax = 4_096
+    /// A commit takes no further request from this many bytes of records on. All of it goes into one table.
+    var commitBytesMax = CommitWriter.commitBytesMax
+    /// Whether the writer waits while tables pile up in level 0. Small tables come faster than `TablePace` can slow them down, and
+    /// the merge of twelve with the level below would not fit into the reserve.
+    var waitsForMerges = false
 
     /// Whether records of more than `storeBytesMax` lie in files beside LevelDB's. `LevelDBEngine.keepValueFiles` turns it on later.
     package var keepsValueFiles = false
@@ -72,9 +81,20 @@ package struct LevelDBOptions: Sendable {
     package mutating func share(cacheBytes: Int) {
         self.recordCacheBytes = cacheBytes / 4
         self.largeCacheBytes = min(256 << 20, cacheBytes / 8)
-        // Index and filter have some 45 bytes for each block. LevelDB takes no more than 50,000 files.
+        // Index and filter have some 45 bytes for each block.
         let each = self.tableBytes / self.blockBytes * 45
-        self.openFilesMax = min(50_000, (cacheBytes - self.recordCacheBytes - self.largeCacheBytes) / each)
+        self.openFilesMax = min(Self.openFilesLimit, (cacheBytes - self.recordCacheBytes - self.largeCacheBytes) / each)
+    }
+
+    /// Makes tables so small that the reserve of that disk covers their merges.
+    mutating func fit(to disk: DiskRoom) {
+        let bytes = Int(disk.tableBytes)
+        guard bytes < self.tableBytes else { return }
+        self.openFilesMax = min(Self.openFilesLimit, self.openFilesMax * self.tableBytes / bytes)
+        self.tableBytes = bytes
+        self.writeBufferBytes = min(self.writeBufferBytes, bytes)
+        self.commitBytesMax = bytes
+        self.waitsForMerges = true
     }
 
     /// The defaults.

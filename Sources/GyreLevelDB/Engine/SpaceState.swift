@@ -20,6 +20,16 @@ struct SpaceState {
             return garbage >= self.garbageMin && garbage >= tables / 4
         }
 
+        /// The same on a disk that is full, where any garbage counts that is worth a table.
+        static func isDue(tables: Int64, live: Int64, onFull disk: DiskRoom) -> Bool {
+            tables - live >= disk.tableBytes
+        }
+
+        /// Whether a slice can be merged. A merge that runs out of room would stop all writes, but it writes no more than what lives.
+        static func hasRoom(on disk: DiskRoom, live: Int64) -> Bool {
+            disk.freeBytes >= min(disk.compactionBytes / 2, UInt64(clamping: live) + 2 * disk.tableBytes)
+        }
+
         /// What lives, after a round that left `tables` and in which `made` bytes became garbage. All else that is left cannot be won, so
         /// it counts as alive: otherwise one round would follow the other. And no more can live than there is, but for what has not
         /// come to the tables yet.
@@ -33,8 +43,11 @@ struct SpaceState {
     static let sliceInterval: Int64 = 50_000_000
     /// After a round, the next one waits this many times as long as it took.
     private static let restFactor: Int64 = 4
-    /// A slice takes a piece of about so many bytes of the tables, and for a while as much room on the disk.
-    private static let sliceBytes: Int64 = 32 << 20
+    /// A slice takes about so many tables, and for a while as much room on the disk.
+    private static let sliceTables: Int64 = 4
+    /// How often a store on a full disk is flushed while it is written to, and while it is not.
+    private static let flushInterval: Int64 = 3_000_000_000
+    private static let idleFlushInterval: Int64 = 60_000_000_000
     /// No round begins while more is written between two looks: LevelDB merges then by itself.
     private static let calmBytes: Int64 = 1 << 20
     /// So much room on the disk lasts for some seconds, whatever is written.
@@ -45,8 +58,12 @@ struct SpaceState {
     private var slices: [(first: ByteBuffer, last: ByteBuffer)] = []
     private var madeBefore: Int64 = 0
     private var began: Int64 = 0
+    /// Whether the round began on a full disk. Clients may still be deleting then, so the next round follows without a rest.
+    private var isUrgent = false
     private var restsUntil: Int64 = 0
     private var writtenBefore: Int64
+    private var flushedAt: Int64 = 0
+    private var commitsAtFlush: UInt64 = 0
 
     /// For a store that is open as long as this is used.
     init(_ engine: LevelDBEngine) {
@@ -56,31 +73,54 @@ struct SpaceState {
 
     /// Looks, or does one slice, and says how long to wait until the next call, in nanoseconds.
     mutating func step() -> Int64 {
+        let room = self.engine.room
         // A disk that cannot be read is found out by those who need it.
-        try? self.engine.sweepValues(mayWait: self.engine.room.map { $0.free >= Self.plentyBytes } ?? false)
+        try? self.engine.sweepValues(mayWait: room.map { $0.freeBytes >= Self.plentyBytes } ?? false)
         let database = self.engine.database
-        if self.slices.isEmpty { self.beginRoundIfDue() }
+        let fullDisk = room.flatMap { $0.refusesPuts(already: true) ? $0 : nil }
+        let live = self.engine.counters.liveBytes.load(ordering: .relaxed)
         // LevelDB's own merges come first, and a disk that is nearly full has no room for both versions of a table.
-        guard database.levelZeroTables <= TablePace.levelZeroCalm, self.hasRoom, let slice = self.slices.popLast()
-        else { return Self.lookInterval }
+        let mayMerge =
+            database.levelZeroTables <= TablePace.levelZeroCalm && room.map { Rule.hasRoom(on: $0, live: live) } ?? true
+        if fullDisk != nil, mayMerge { self.flushIfDue() }
+        if self.slices.isEmpty { self.beginRoundIfDue(on: fullDisk) }
+        guard mayMerge, let slice = self.slices.popLast() else { return Self.lookInterval }
+        // Clients wait for the room, so the thread for tables does not rest.
+        if fullDisk != nil { database.setTablesBehind(true) }
         database.compact(from: slice.first, to: slice.last)
         if self.slices.isEmpty { self.endRound() }
         return Self.sliceInterval
     }
 
-    private mutating func beginRoundIfDue() {
+    /// Frees what LevelDB keeps until its memory table is full, which on a full disk may never happen: the log, and the input of a
+    /// merge that a reader was using when the merge ended.
+    private mutating func flushIfDue() {
+        let commits = self.engine.counters.commits.load(ordering: .relaxed)
+        let interval = commits == self.commitsAtFlush ? Self.idleFlushInterval : Self.flushInterval
+        guard Mailbox.clock - self.flushedAt >= interval else { return }
+        self.engine.database.flush()
+        self.flushedAt = Mailbox.clock
+        self.commitsAtFlush = commits
+    }
+
+    private mutating func beginRoundIfDue(on fullDisk: DiskRoom?) {
         let counters = self.engine.counters
         let live = counters.liveBytes.load(ordering: .relaxed)
         let made = counters.garbageMade.load(ordering: .relaxed)
         // What was ever written either lives or has become garbage.
         let isCalm = live + made - self.writtenBefore <= Self.calmBytes
         self.writtenBefore = live + made
-        guard isCalm, Mailbox.clock >= self.restsUntil else { return }
+        guard fullDisk != nil || isCalm && Mailbox.clock >= self.restsUntil else { return }
         let tables = self.engine.database.tableBytes
-        guard Rule.isDue(tables: tables, live: live) else { return }
+        guard
+            fullDisk.map({ Rule.isDue(tables: tables, live: live, onFull: $0) })
+                ?? Rule.isDue(tables: tables, live: live)
+        else { return }
         self.madeBefore = made
         self.began = Mailbox.clock
-        self.slices = Self.slices(count: Int(tables / Self.sliceBytes) + 1)
+        self.isUrgent = fullDisk != nil
+        let sliceBytes = Self.sliceTables * Int64(self.engine.options.tableBytes)
+        self.slices = Self.slices(count: Int(tables / sliceBytes) + 1)
     }
 
     private mutating func endRound() {
@@ -93,10 +133,8 @@ struct SpaceState {
         // The writer goes on counting meanwhile.
         counters.liveBytes.wrappingAdd(corrected - live, ordering: .relaxed)
         let now = Mailbox.clock
-        self.restsUntil = now + (now - self.began) * Self.restFactor
+        self.restsUntil = self.isUrgent ? now : now + (now - self.began) * Self.restFactor
     }
-
-    private var hasRoom: Bool { self.engine.room.map { Int64(clamping: $0.free) >= Self.sliceBytes * 4 } ?? true }
 
     /// The whole store, the objects in `count` runs of tokens; the first slice last.
     private static func slices(count: Int) -> [(first: ByteBuffer, last: ByteBuffer)] {

@@ -166,8 +166,22 @@ package final class StorageThreads: Sendable {
             self.answer(replies)
             let delay = writer.takeDelay() - (ended - began)
             if delay > 0, !self.isClosing.load(ordering: .relaxed) { usleep(UInt32(delay / 1_000)) }
+            if self.engine.options.waitsForMerges, writer.takeMergeCheck() { self.awaitMerges() }
         }
         requests.removeAll(keepingCapacity: true)
+    }
+
+    /// The writer waits no longer for a merge, so that deletes go on beside one that is slow.
+    private static let mergeWaitMax: Int64 = 1_000_000_000
+
+    private func awaitMerges() {
+        let end = Mailbox.clock + Self.mergeWaitMax
+        while self.engine.database.levelZeroTables > TablePace.levelZeroCalm, Mailbox.clock < end,
+            !self.isClosing.load(ordering: .relaxed)
+        {
+            self.engine.database.setTablesBehind(true)
+            usleep(2_000)
+        }
     }
 
     // MARK: - On the thread for large writes

@@ -32,6 +32,8 @@ package struct CommitWriter: ~Copyable {
     private var entryScratch = ByteBuffer()
     var batchBytes = 0
     private var tablePace: TablePace
+    /// Written since `takeMergeCheck` was last true.
+    private var uncheckedBytes = 0
     private var hasUnsynced = false
     private var unnotedBytes = 0
     private static let liveBytesStep = 1 << 20
@@ -51,7 +53,7 @@ package struct CommitWriter: ~Copyable {
     /// The cache is told of so many writes ahead.
     private static let expectedMost = 32
 
-    /// A commit takes no further request from this many bytes of records on; LevelDB's own batches end at 4 GiB.
+    /// The default of `LevelDBOptions.commitBytesMax`; LevelDB's own batches end at 4 GiB.
     package static let commitBytesMax = 8 << 20
 
     /// A writer of `engine`, which must have no other.
@@ -86,7 +88,7 @@ package struct CommitWriter: ~Copyable {
         self.batchBytes = 0
         try self.lookAhead(requests[start..<end])
         var lookedAhead = start
-        while index < end, self.batchBytes < Self.commitBytesMax {
+        while index < end, self.batchBytes < self.engine.options.commitBytesMax {
             if (index - start).isMultiple(of: Self.expectedMost) {
                 self.engine.cache.expect(requests.writtenTokens(in: (index..<end).prefix(Self.expectedMost)))
             }
@@ -139,6 +141,7 @@ package struct CommitWriter: ~Copyable {
         counters.committedWrites.wrappingAdd(UInt64(self.batch.count), ordering: .relaxed)
         // Keys and what LevelDB adds to each entry, besides the values.
         let written = self.batchBytes - self.values.bytes + self.batch.count * 64
+        self.uncheckedBytes += written
         self.values.end()
         if !self.runsChanged.isEmpty { self.runsChanged = [] }
         self.batch.clear()
@@ -150,6 +153,13 @@ package struct CommitWriter: ~Copyable {
         if !self.overlay.isEmpty { self.overlay.removeAll(keepingCapacity: self.overlay.count <= 1_024) }
         // A scratch that one huge record has made large is not kept for ever.
         if self.entryScratch.capacity > 1 << 20 { self.entryScratch = ByteBuffer() }
+    }
+
+    /// True each time that half a memory table has been written.
+    mutating func takeMergeCheck() -> Bool {
+        guard self.uncheckedBytes >= self.engine.options.writeBufferBytes / 2 else { return false }
+        self.uncheckedBytes = 0
+        return true
     }
 
     /// `TablePace.takeDelay`.

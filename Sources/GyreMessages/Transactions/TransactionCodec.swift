@@ -15,6 +15,25 @@ extension TransactionID {
     }
 }
 
+extension DiskNeed {
+    /// Appends it as the last field of a message. An addition has no byte, which is the form that older programs read.
+    package func encodeLast(into writer: inout ByteWriter) {
+        if self != .addition { writer.writeInteger(self.rawValue) }
+    }
+
+    /// Reads what `encodeLast` wrote.
+    package init(decodingLast reader: inout ByteReader) throws(DecodeError) {
+        guard reader.readableBytes > 0 else {
+            self = .addition
+            return
+        }
+        guard let need = DiskNeed(rawValue: try reader.readFixed()), need != .addition else {
+            throw .invalid(field: "disk need")
+        }
+        self = need
+    }
+}
+
 extension TransactionMessage {
     private enum Kind: UInt8 {
         // On the wire; never renumber.
@@ -55,17 +74,22 @@ extension TransactionMessage {
             writer.writeInteger(keep)
             writer.list(names) { $1.encode(into: &$0) }
             writer.writeInteger(waits ? 1 : 0 as UInt8)
-        case .locked(let round, let count, let grant, let dot):
+        case .locked(let round, let count, let grant, let dot, let fullDisk):
             writer.writeInteger(round)
             writer.writeInteger(count)
             writer.writeInteger(grant)
             writer.writeInteger(dot?.counter ?? 0)
             if let dot { writer.writeInteger(dot.node.rawValue) }
+            if let fullDisk {
+                writer.writeInteger(fullDisk.freeBytes)
+                writer.writeInteger(fullDisk.sizeBytes)
+            }
         case .check(let number), .probed(let number): writer.writeInteger(number)
-        case .prepare(let grant, let parties, let records):
+        case .prepare(let grant, let parties, let records, let need):
             writer.writeInteger(grant)
             writer.put(parties)
             writer.put(records)
+            need.encodeLast(into: &writer)
         case .recover(let parties, let ballot):
             writer.put(parties)
             writer.put(ballot)
@@ -90,12 +114,15 @@ extension TransactionMessage {
                 round: reader.readFixed(), keep: reader.readFixed(), names: reader.names(), waits: reader.flag())
         case .locked:
             self = try .locked(
-                round: reader.readFixed(), count: reader.readFixed(), grant: reader.readFixed(), dot: reader.dot())
+                round: reader.readFixed(), count: reader.readFixed(), grant: reader.readFixed(), dot: reader.dot(),
+                fullDisk: reader.fullDisk())
         case .refused: self = .refused
         case .renew: self = .renew
         case .release: self = .release
         case .check: self = try .check(grant: reader.readFixed())
-        case .prepare: self = try .prepare(grant: reader.readFixed(), reader.parties(), reader.records())
+        case .prepare:
+            self = try .prepare(
+                grant: reader.readFixed(), reader.parties(), reader.records(), need: DiskNeed(decodingLast: &reader))
         case .yes: self = .yes
         case .recover: self = try .recover(reader.parties(), reader.ballot())
         case .promised: self = try .promised(reader.ballot(), accepted: reader.proposal())
@@ -208,6 +235,11 @@ extension ByteWriter {
 }
 
 extension ByteReader {
+    fileprivate mutating func fullDisk() throws(DecodeError) -> DiskRoom? {
+        guard self.readableBytes > 0 else { return nil }
+        return try DiskRoom(freeBytes: self.readFixed(), sizeBytes: self.readFixed())
+    }
+
     fileprivate mutating func list<Item>(_ read: (inout ByteReader) throws(DecodeError) -> Item) throws(DecodeError)
         -> [Item]
     {

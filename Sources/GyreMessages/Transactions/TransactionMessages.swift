@@ -69,8 +69,9 @@ package struct Parties: Hashable, Sendable {
 package enum TransactionMessage: Hashable, Sendable {
     /// Keep the first `keep` locks, and take these in order until one is taken; with `waits`, stand in line for the first.
     case lock(round: UInt32, keep: UInt32, names: [ObjectName], waits: Bool)
-    /// The sender holds `count` locks under the number `grant`. `dot` is for the records of these keys; nil where the disk is full.
-    case locked(round: UInt32, count: UInt32, grant: UInt64, dot: Dot?)
+    /// The sender holds `count` locks under the number `grant`. `dot` is for the records of these keys. A sender whose disk is full
+    /// says how much room it has left; before format 17 it gives no dot instead.
+    case locked(round: UInt32, count: UInt32, grant: UInt64, dot: Dot?, fullDisk: DiskRoom? = nil)
     /// The sender holds no locks for the transaction, and has not prepared it.
     case refused
     /// The coordinator is still at work.
@@ -80,7 +81,7 @@ package enum TransactionMessage: Hashable, Sendable {
     /// Say `yes` if the locks still stand; for a transaction that writes nothing.
     case check(grant: UInt64)
     /// Put the locks and these records on disk, and say `yes`.
-    case prepare(grant: UInt64, Parties, [NamedRecord])
+    case prepare(grant: UInt64, Parties, [NamedRecord], need: DiskNeed = .addition)
     /// The answer to `check` and `prepare`.
     case yes
     /// Promise to accept no lower ballot.

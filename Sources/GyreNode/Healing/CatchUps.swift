@@ -62,7 +62,8 @@ extension Node {
         guard ReadOptions(headOnly: false, journal: mark).isMet(by: record) else {
             return self.readForCatchUp(lag, tag, after: nil)
         }
-        self.send(lag.node, .replicate(tag: tag, name: lag.name, record: record))
+        let need = self.puts.index(of: tag).map { self.puts[$0].request.diskNeed } ?? .addition
+        self.send(lag.node, .replicate(tag: tag, name: lag.name, record: record, need: need))
     }
 
     /// Notes that an owner has missed the tail of a journal.

@@ -302,6 +302,13 @@ extension Node {
     }
 
     private mutating func merge(_ index: Int, _ records: [NamedRecord]) {
+        // A change of the ring may use the reserve, because adding a node is a way out of a full disk.
+        guard self.hasRoom(for: records, need: self.healing.exchanges[index].purpose.isRingChange ? .update : .addition)
+        else {
+            self.counters.diskFull += 1
+            let next = self.healing.exchanges[index].machine.onFailure(.noAnswer)
+            return self.follow(index, next)
+        }
         self.healing.exchanges[index].deadline = self.now.instant.advanced(by: self.options.exchange.timeout)
         for entry in records where entry.record.readableBytes > 0 {
             self.healing.exchanges[index].pending += 1

@@ -97,6 +97,10 @@ extension Node {
             self.readOn(index)
         case .merge(let records):
             guard !records.isEmpty else { return }
+            guard self.hasRoom(for: records) else {
+                self.counters.diskFull += 1
+                return self.answer(asker, .overloaded)
+            }
             self.healing.mergesServed += records.count
             let served = self.healing.served.insert(
                 ServedExchange(

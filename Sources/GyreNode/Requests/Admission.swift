@@ -73,7 +73,7 @@ extension Node {
         let isSloppy = !request.isAppending && self.allowsFallbacks(in: name.bucket)
         let isRead = if case .get = request { true } else { false }
         let replicas = self.replicaSet(of: name.token, isSloppy: isSloppy, isRead: isRead)
-        guard let ownPlace = self.ownPlace(in: replicas, for: name.token, lacksRoom: self.disk.isFull && request.isPut)
+        guard let ownPlace = self.ownPlace(in: replicas, for: name.token, lacksRoom: self.disk.refuses(request))
         else {
             return self.forward(
                 request, target, replicas: replicas, needed: UInt8(needs.all.most), deadline: deadline)
@@ -125,9 +125,9 @@ extension Node {
     /// Hands the operation to the first owner that can be reached, or else to a fallback; it is not handed on again.
     mutating func forward(
         _ request: ClientRequest, _ target: ReplyTarget, replicas: ReplicaSet, needed: UInt8, deadline: Instant,
-        besides refuser: NodeID? = nil
+        besides refuser: NodeID? = nil, isRefuserFull: Bool = false
     ) {
-        let isFull = self.disk.isFull && request.isPut
+        let isFull = self.disk.refuses(request)
         if case .peer(let node, _) = target {
             if isFull { return self.answer(target, .failed(.diskFull)) }
             // One of the two does not know the ring of today.
@@ -147,9 +147,11 @@ extension Node {
         }
         let now = self.now.instant
         guard let owner = candidates.first(where: { !self.peers.quiet.contains($0) }) ?? candidates.first else {
+            if isRefuserFull || isFull && replicas.place(of: self.me) != nil {
+                return self.answer(target, .failed(.diskFull))
+            }
             self.counters.unavailable += 1
-            return self.answer(
-                target, .failed(isFull ? .diskFull : .unavailable(needed: needed, got: 0)))
+            return self.answer(target, .failed(.unavailable(needed: needed, got: 0)))
         }
         let isWrite = if case .get = request { false } else { true }
         let latest = isWrite ? now.advanced(by: self.options.resendMost) : deadline
@@ -260,7 +262,8 @@ extension Node {
             return self.forward(
                 operation.request, operation.target,
                 replicas: self.replicaSet(of: name.token, isSloppy: false, isRead: !operation.isWrite),
-                needed: operation.needed, deadline: operation.deadline, besides: node)
+                needed: operation.needed, deadline: operation.deadline, besides: node,
+                isRefuserFull: response == .failed(.diskFull))
         }
         let isDone = if case .failed = response { false } else { true }
         self.noteSlow(operation, isDone: isDone)

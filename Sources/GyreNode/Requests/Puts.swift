@@ -111,7 +111,7 @@ extension Node {
             let node = self.puts[index].replicas.node(at: place)
             guard self.isReachable(node) else { continue }
             self.puts[index].early.sent.insert(place)
-            self.send(node, .replicate(tag: reply.tag.rawValue, name: self.puts[index].name, record: record))
+            self.sendCopy(index, record, to: node)
         }
     }
 
@@ -164,8 +164,13 @@ extension Node {
             if Siblings.isTail(stored.record) { return self.onPlaceFailed(index, place) }
             self.send(node, .hint(tag: tag, target: target, name: name, record: stored.record))
         } else {
-            self.send(node, .replicate(tag: tag, name: name, record: stored.record))
+            self.sendCopy(index, stored.record, to: node)
         }
+    }
+
+    private mutating func sendCopy(_ index: Int, _ record: ByteBuffer, to owner: NodeID) {
+        let need = self.puts[index].request.diskNeed
+        self.send(owner, .replicate(tag: self.puts.tag(index), name: self.puts[index].name, record: record, need: need))
     }
 
     /// Whoever was asked for `place` will not acknowledge: another node stands in if there is one, and otherwise this node keeps

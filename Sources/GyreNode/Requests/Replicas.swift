@@ -9,11 +9,13 @@ import NIOCore
 /// Work for other coordinators: merging their records and reading for them.
 extension Node {
     /// Merges a record another node coordinated or repaired. Tag 0 wants no answer.
-    mutating func onReplicate(from node: NodeID, _ tag: UInt64, _ name: ObjectName, _ record: ByteBuffer) {
-        guard self.inFlight < self.options.inFlightMax, self.writes.recordBytes < self.options.recordBytesMax,
-            self.hasRoom(for: record)
+    mutating func onReplicate(
+        from node: NodeID, _ tag: UInt64, _ name: ObjectName, _ record: ByteBuffer, need: DiskNeed = .addition
+    ) {
+        let hasRoom = self.hasRoom(for: record, need: need)
+        guard hasRoom, self.inFlight < self.options.inFlightMax, self.writes.recordBytes < self.options.recordBytesMax
         else {
-            self.counters.overloaded += 1
+            if hasRoom { self.counters.overloaded += 1 } else { self.counters.diskFull += 1 }
             if tag != 0 { self.send(node, .replicated(tag: tag, .overloaded)) }
             return
         }
@@ -22,9 +24,14 @@ extension Node {
         self.store(.merge(work, name, record: record))
     }
 
-    /// Whether a copy from another node fits on the disk. What is deleted always does: merges of tables free its room.
-    func hasRoom(for record: ByteBuffer) -> Bool {
-        !(self.disk.room?.refusesCopies ?? false) || Siblings.isEnded(record)
+    /// Whether a copy from another node fits on the disk.
+    func hasRoom(for record: ByteBuffer, need: DiskNeed = .addition) -> Bool {
+        self.disk.roomIfFull?.takes([record], need) ?? true
+    }
+
+    /// The same for records that are taken all or none.
+    func hasRoom(for records: [NamedRecord], need: DiskNeed = .addition) -> Bool {
+        self.disk.roomIfFull?.takes(records.map(\.record), need) ?? true
     }
 
     /// Reads for another node.

@@ -1,5 +1,7 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
+import NIOCore
 
 // Small parts of a node's state.
 
@@ -42,4 +44,30 @@ struct DiskSpace {
     var isFull = false
     /// Whether large records may lie in files of their own, here and everywhere.
     var keepsValueFiles = false
+
+    /// What is left while the disk is full; nil while it is not.
+    var roomIfFull: DiskRoom? { self.isFull ? self.room : nil }
+
+    /// Whether the records of a transaction fit, also where the disk is not full yet.
+    func fits(transaction records: [NamedRecord]) -> Bool { self.room?.fits(transaction: records) ?? true }
+
+    /// Whether the node lacks the room to coordinate a request.
+    func refuses(_ request: ClientRequest) -> Bool {
+        guard let room = self.roomIfFull, request.isPut else { return false }
+        return !room.coordinates(request.diskNeed, bytes: request.valueBytes)
+    }
+}
+
+extension DiskRoom {
+    /// For a moment they are on the disk three times: the prepared entry in the log and in a table, and the records themselves.
+    func fits(transaction records: [NamedRecord]) -> Bool {
+        let bytes = records.reduce(0) { $0 + $1.record.readableBytes }
+        return 3 * bytes <= self.freeBytes || records.allSatisfy { Siblings.isEnded($0.record) }
+    }
+
+    /// Whether this full disk takes copies of records. What is deleted always fits, since compaction frees its room.
+    func takes(_ records: [ByteBuffer], _ need: DiskNeed) -> Bool {
+        let living = records.filter { !Siblings.isEnded($0) }
+        return living.isEmpty || self.takesCopy(need, bytes: living.reduce(0) { $0 + $1.readableBytes })
+    }
 }

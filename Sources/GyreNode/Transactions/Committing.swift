@@ -9,6 +9,10 @@ extension Node {
     mutating func commit(_ own: Coordination, _ writes: [WriteRequest]) {
         do { for write in writes { try self.makeRecord(of: write, in: own) } } catch { return self.abort(own, error) }
         guard own.isCarried(by: { own.holder($0) != nil }) else { return self.failForOwners(own) }
+        let full = own.holders.filter { !self.hasRoom(at: $0, for: own) }
+        guard
+            full.isEmpty || own.isCarried(by: { node in own.holder(node) != nil && !full.contains { $0.node == node } })
+        else { return self.abort(own, .diskFull) }
         if let first = own.keys.first(where: { $0.record != nil })?.replicas {
             own.parties = Parties(holders: own.holders.map(\.node), deciders: first.readPlaces.map(first.node))
         }
@@ -16,12 +20,21 @@ extension Node {
         own.deadline = self.now.instant.advanced(by: Self.waitMost).advanced(by: own.transferTime * 2)
         guard !own.holders.isEmpty else { return self.end(own, .transacted) }
         for holder in own.holders {
-            let records = holder.places.compactMap { place in
-                own.keys[place].record.map { NamedRecord(name: own.keys[place].name, record: $0) }
-            }
+            let records = own.records(of: holder)
             let grant = holder.grant ?? 0
-            self.ask(holder, own, own.parties.map { .prepare(grant: grant, $0, records) } ?? .check(grant: grant))
+            self.ask(
+                holder, own,
+                own.parties.map { .prepare(grant: grant, $0, records, need: own.diskNeed) } ?? .check(grant: grant))
         }
+    }
+
+    /// Whether a holder's disk takes its records, as far as this node knows.
+    private func hasRoom(at holder: Coordination.Holder, for own: Coordination) -> Bool {
+        guard let room = holder.fullDisk else {
+            return holder.node != self.me || self.disk.fits(transaction: own.records(of: holder))
+        }
+        let records = own.records(of: holder)
+        return room.takes(records.map(\.record), own.diskNeed) && room.fits(transaction: records)
     }
 
     /// Applies a write to what all holders have, under the dot of one of them. That one has issued no other dot for the key since it was read.
@@ -37,14 +50,20 @@ extension Node {
         own.keys[place].least = own.keys[place].least.raised(to: needed)
         var update = Update.delete(seen: write.seen)
         if case .put(let put) = self.prepared(write, after: read.record, at: read.at, latest: read.latest) {
-            let holders = replicas.readPlaces.compactMap { own.holder(replicas.node(at: $0)) }.filter { $0.dot != nil }
+            let isEnding = put.metadata.isEnding
+            if !isEnding { own.diskNeed = min(own.diskNeed, put.diskNeed) }
+            let holders = replicas.readPlaces.compactMap { own.holder(replicas.node(at: $0)) }.filter {
+                let hasRoom = $0.fullDisk?.coordinates(put.diskNeed, bytes: put.value.readableBytes) ?? true
+                return $0.dot != nil && (hasRoom || isEnding)
+            }
             if let author = holders.first(where: { $0.node == self.me }) ?? holders.first, let dot = author.dot {
                 if !own.authors.contains(author.node) { own.authors.append(author.node) }
                 update = self.update(for: put, dot)
             } else {
-                // Full disks give no dots, and must still delete. A name that is used once claims no other write.
+                // Older programs give no dots when their disks are full, and must still delete.
+                // A name that is used once claims no other write.
                 let name = NodeID(rawValue: StableHash.xxh3(self.dots.unissued, seed: ~self.me.rawValue) | 1)
-                guard put.metadata.isEnding, let dot = self.dots.issue(as: name) else { throw .diskFull }
+                guard isEnding, let dot = self.dots.issue(as: name) else { throw .diskFull }
                 update = self.update(for: put, dot)
             }
         }
@@ -111,5 +130,14 @@ extension Node {
         }
         own.keys.removeLast(min(own.keys.count, TransactionState.pieceMax))
         if own.keys.isEmpty { self.end(own, .transacted) }
+    }
+}
+
+extension Coordination {
+    /// What is written of a holder's keys.
+    fileprivate func records(of holder: Holder) -> [NamedRecord] {
+        holder.places.compactMap { place in
+            self.keys[place].record.map { NamedRecord(name: self.keys[place].name, record: $0) }
+        }
     }
 }

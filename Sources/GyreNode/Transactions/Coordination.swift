@@ -42,6 +42,8 @@ final class Coordination {
         var isBlocked = false
         var grant: UInt64?
         var dot: Dot?
+        /// What is left on its disk, if that is full.
+        var fullDisk: DiskRoom?
         var round: UInt32 = 0
         /// What it has not answered yet, since when, and when that is sent again.
         var question: TransactionMessage?
@@ -56,6 +58,8 @@ final class Coordination {
     /// The state of the ring that it was begun under.
     let generation: UInt64
     var phase = Phase.locking
+    /// That of the write among its own that a full disk refuses first.
+    var diskNeed = DiskNeed.removal
     /// Who waits for the step under way, and until when.
     var target = ReplyTarget.nobody
     var deadline = Instant.distantFuture

@@ -106,8 +106,8 @@ extension Node {
         case .locking:
             guard let dot = self.dots.issue() else { return self.refuse(part) }
             let answer = TransactionMessage.locked(
-                round: part.round, count: UInt32(part.names.count), grant: part.grant, dot: self.disk.isFull ? nil : dot
-            )
+                round: part.round, count: UInt32(part.names.count), grant: part.grant, dot: dot,
+                fullDisk: self.disk.roomIfFull)
             part.answer = answer
             self.tell(part.id.coordinator, part.id, answer)
         case .checking: self.writeEntry(part)
@@ -133,7 +133,7 @@ extension Node {
 
     // MARK: - Preparing
 
-    mutating func onPrepare(_ part: Participation, _ parties: Parties, _ records: [NamedRecord]) {
+    mutating func onPrepare(_ part: Participation, _ parties: Parties, _ records: [NamedRecord], need: DiskNeed) {
         self.noteCoordinator(of: part)
         switch part.phase {
         case .locking: break
@@ -142,7 +142,8 @@ extension Node {
         case .unlocked: return self.tell(part.id.coordinator, part.id, .refused)
         }
         guard part.answer != nil, self.transactions.preparedBytes < self.options.recordBytesMax,
-            records.allSatisfy({ self.hasRoom(for: $0.record) && self.locks.grants.holder(of: $0.name) === part })
+            self.hasRoom(for: records, need: need), self.disk.fits(transaction: records),
+            records.allSatisfy({ self.locks.grants.holder(of: $0.name) === part })
         else { return self.refuse(part) }
         (part.phase, part.parties, part.since) = (.checking, parties, self.now.instant)
         self.keep(records, in: part)

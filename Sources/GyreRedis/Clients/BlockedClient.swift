@@ -11,6 +11,9 @@ final class BlockedClient: Work {
     static let interval = TimeSpan.seconds(10)
     /// How long it leaves what has come to a client of another node that has waited longer.
     private static let courtesy = TimeSpan.milliseconds(200)
+    /// How long it waits for the memory that its reply needs, and how often it asks for that.
+    private static let memoryWaitMost = TimeSpan.seconds(10)
+    private static let memoryWaitStep = TimeSpan.milliseconds(20)
 
     /// The keys that it takes from, in the order of its arguments.
     let sources: [ObjectName]
@@ -42,12 +45,18 @@ final class BlockedClient: Work {
     /// The source that is being tried, and what came of it.
     private var source = 0
     private var reply: Reply?
+    /// The bytes of that reply, where they are known.
+    private var replyBytes = 0
+    private var reservation: ReplyReservation
+    /// When it stops waiting for memory.
+    private var memoryWaitEnd: Instant?
 
     /// `done` is called once; without a reply when the client has left, or waits for ever and the node stops.
     init(
         _ call: Call, _ names: [ObjectName], read: StreamRead?, seconds: Double, _ service: RedisService,
         done: @escaping (Reply?) -> Void
     ) {
+        self.reservation = ReplyReservation(in: service.memory)
         // Only those with two fixed keys move something.
         let moves = call.command.keys.last == 2
         (self.sources, self.destination) = moves ? ([names[0]], names[1]) : (read == nil ? names : [], nil)
@@ -90,6 +99,7 @@ final class BlockedClient: Work {
     private func look() {
         self.cancelTimer.take()?()
         (self.isLooking, self.isWoken) = (true, false)
+        self.replyBytes = 0
         if self.read == nil { self.look(from: 0) } else { self.readStreams() }
     }
 
@@ -98,13 +108,17 @@ final class BlockedClient: Work {
 
     private func readStreams() {
         CommandWork.run(self.call.command, self.call.arguments, self.streams, self.service) { transaction in
+            // `CommandWork` reserves the memory from here on.
+            self.reservation.release()
             guard !self.isGone else { return .nullArray }
             do {
-                return try self.call.refusal ?? self.read?.run(in: &transaction, hasWaited: self.hasWaited)
-                    ?? .nullArray
+                let reply =
+                    try self.call.refusal ?? self.read?.run(in: &transaction, hasWaited: self.hasWaited) ?? .nullArray
+                self.replyBytes = reply.bytesExpected
+                return reply
             } catch { return Reply(thrown: error) }
         } done: {
-            if $0.reply == .nullArray { self.rest() } else { self.end($0.reply) }
+            if $0.reply == .nullArray { self.rest() } else { self.conclude($0.reply) }
         }
     }
 
@@ -135,9 +149,16 @@ final class BlockedClient: Work {
         if let refusal = self.call.refusal {
             self.reply = refusal
         } else if length == 0 || self.mayTake(from: names[0], length: length) {
-            let reply = self.call.command.apply(self.call.arguments, on: names, in: &transaction)
-            guard transaction.missing.isEmpty else { return .paused { $0.readSegments() } }
-            if reply != .null, reply != .nullArray { self.reply = reply }
+            let outcome = self.reservation.run(in: &transaction, isWrite: true) { transaction in
+                self.call.command.apply(self.call.arguments, on: names, in: &transaction)
+            }
+            switch outcome {
+            case .kept(let reply): if reply != .null, reply != .nullArray { self.reply = reply }
+            case .refused(let refusal, let bytes):
+                self.reply = refusal
+                self.replyBytes = bytes
+            case .paused(let pause): return .paused(pause)
+            }
         }
         self.service.blocked.note(names[0], length: Self.length(of: &transaction.key))
         return self.reply?.isError == true && !names.isOneKey && transaction.isChangedByCommand ? .abandoned : .done
@@ -162,7 +183,10 @@ final class BlockedClient: Work {
     }
 
     /// What it has noted of a pop is not true any more.
-    func restart() { self.service.blocked.note(self.sources[self.source], length: 1) }
+    func restart() {
+        self.reservation.release()
+        self.service.blocked.note(self.sources[self.source], length: 1)
+    }
 
     func finish(_ error: ExecutionError?) {
         let name = self.sources[self.source]
@@ -170,16 +194,40 @@ final class BlockedClient: Work {
             self.service.blocked.note(name, length: 1)
             self.end(Reply(error))
         } else if let reply = self.reply {
-            self.end(reply)
+            self.conclude(reply)
         } else {
             self.service.blocked.wake(name, before: self)
             self.look(from: self.source + 1)
         }
     }
 
+    /// Ends with a reply, unless that only says that there is no memory for what it has found.
+    private func conclude(_ reply: Reply) {
+        guard reply == .overloaded, self.replyBytes > Reservation.freeBytes,
+            self.replyBytes <= self.service.memory.most,
+            self.done != nil
+        else { return self.end(reply) }
+        self.memoryWaitEnd = self.memoryWaitEnd ?? self.service.host.instant.advanced(by: Self.memoryWaitMost)
+        self.waitForMemory()
+    }
+
+    /// Looks again once it has reserved the memory. Without the reservation, all waiting clients would build their replies each time
+    /// that there is room for one.
+    private func waitForMemory() {
+        self.cancelTimer = self.service.host.schedule(after: Self.memoryWaitStep) { [weak self] in
+            guard let self else { return }
+            if let dismissal = self.dismissal { return self.end(dismissal) }
+            let end = min(self.memoryWaitEnd ?? .distantFuture, self.deadline ?? .distantFuture)
+            guard !self.hasLeft, self.service.host.instant < end else { return self.end(.overloaded) }
+            if self.reservation.reserve(self.replyBytes) { self.look() } else { self.waitForMemory() }
+        }
+    }
+
     /// It has found nothing.
     private func rest() {
         self.isLooking = false
+        self.memoryWaitEnd = nil
+        self.reservation.release()
         guard self.done != nil, !self.hasLeft else { return self.end(nil) }
         if let dismissal = self.dismissal { return self.end(dismissal) }
         if self.isWoken { return self.look() }
@@ -195,6 +243,7 @@ final class BlockedClient: Work {
     }
 
     private func end(_ reply: Reply?) {
+        self.reservation.release()
         guard let done = self.done.take() else { return }
         self.cancelTimer.take()?()
         self.service.blocked.remove(self)

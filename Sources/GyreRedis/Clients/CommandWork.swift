@@ -13,13 +13,11 @@ final class CommandWork: Work {
     private let mode: Executor.Mode
     /// Is shown what a read finds.
     private let watch: Watch?
-    private let memory: any Memory
     private let done: (Outcome) -> Void
     private var reply = Reply.null
     /// Runs in the place of the command's handler.
     private var handler: ((inout Transaction) -> Reply)?
-    /// For a long reply, until it is handed over.
-    private var reservation: Reservation?
+    private var reservation: ReplyReservation
 
     private init(
         _ command: Command, _ arguments: Arguments, _ names: [ObjectName], _ watch: Watch?, _ memory: any Memory,
@@ -29,7 +27,8 @@ final class CommandWork: Work {
         var mode: Executor.Mode = !flags.contains(.write) ? .readOnly : names.isOneKey ? [] : .exclusive
         if flags.contains(.headOnly) { mode.insert(.headOnly) }
         (self.command, self.arguments, self.names, self.mode) = (command, arguments, names, mode)
-        (self.watch, self.memory, self.done) = (watch, memory, done)
+        (self.watch, self.done) = (watch, done)
+        self.reservation = ReplyReservation(in: memory)
     }
 
     /// `done` is called once. With `locks` a read takes them at once.
@@ -46,31 +45,23 @@ final class CommandWork: Work {
     func apply(to transaction: inout Transaction) -> Progress {
         let isRead = self.mode.contains(.readOnly)
         if isRead { self.watch?.observe(transaction.keys) }
-        // A command that hands a long value back is not done where there is no memory for that.
         transaction.bind(self.names)
-        var value = transaction.key.kind == nil ? transaction.key.bytes : 0
-        if self.command.flags.contains(.showsMembers) {
-            value = min(transaction.key.bytes * self.arguments.count, ExpiringFields.replyBytesMax)
+        let outcome = self.reservation.run(in: &transaction, isWrite: !isRead) { transaction in
+            self.handler?(&transaction) ?? self.command.apply(self.arguments, on: self.names, in: &transaction)
         }
-        let before = isRead || self.memory.hasRoom(for: value) ? nil : transaction
-        self.reply = self.handler?(&transaction) ?? self.command.apply(self.arguments, on: self.names, in: &transaction)
-        guard transaction.missing.isEmpty else { return .paused { $0.readSegments() } }
-        if isRead || value > Reservation.freeBytes {
-            let bytes = self.reply.bytesExpected
-            if let refusal = self.memory.refusal(ofReply: bytes), isRead || before != nil {
-                self.reply = refusal
-                if let before { transaction = before }
-            } else if !isRead || bytes > Reservation.freeBytes {
-                self.reservation = Reservation(bytes, in: self.memory)
-            }
+        switch outcome {
+        case .kept(let reply), .refused(let reply, _): self.reply = reply
+        case .paused(let pause): return .paused(pause)
         }
         // It may have changed one key before it failed at another.
         return self.reply.isError && self.mode.contains(.exclusive) && transaction.isChangedByCommand
             ? .abandoned : .done
     }
 
+    func restart() { self.reservation.release() }
+
     func finish(_ error: ExecutionError?) {
-        self.reservation = nil
+        self.reservation.release()
         if let error, error != .abandoned { self.done(.failure(error)) } else { self.done(.success(self.reply)) }
     }
 }

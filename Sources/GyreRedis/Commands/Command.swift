@@ -14,6 +14,7 @@ package final class Command: Sendable {
 
         static let write = Flags(rawValue: 1 << 0)
         static let readOnly = Flags(rawValue: 1 << 1)
+        /// It may add data, so a full disk refuses it.
         static let denyOOM = Flags(rawValue: 1 << 2)
         static let pubSub = Flags(rawValue: 1 << 3)
         static let noScript = Flags(rawValue: 1 << 4)
@@ -33,8 +34,6 @@ package final class Command: Sendable {
         static let allDatabases = Flags(rawValue: 1 << 12)
         /// What it finds in its key decides which others it reads (`Transaction.missing`).
         static let readsAnyKey = Flags(rawValue: 1 << 24)
-        /// A write that replies with members which stay, up to `ExpiringFields.replyBytesMax`.
-        static let showsMembers = Flags(rawValue: 1 << 25)
         /// It does not look at values.
         static let headOnly = Flags(rawValue: 1 << 13)
         /// It may hand something to a consumer, who then looks for what was written before it.
@@ -179,10 +178,15 @@ package final class Command: Sendable {
         }
     }
 
-    /// Runs a data handler on `names`, which the transaction has read.
-    func apply(_ arguments: Arguments, on names: [ObjectName], in transaction: inout Transaction) -> Reply {
+    /// Runs a data handler on `names`, which the transaction has read. With `allowsOOM` a full disk takes even what adds data.
+    func apply(
+        _ arguments: Arguments, on names: [ObjectName], in transaction: inout Transaction, allowsOOM: Bool = false
+    ) -> Reply {
         guard case .data(let run) = self.handler else { preconditionFailure("\(self.name) has no data handler") }
         transaction.bind(names)
+        if !allowsOOM, self.flags.contains(.denyOOM), self.flags(for: arguments).isSuperset(of: [.write, .denyOOM]) {
+            transaction.noteAddition()
+        }
         // A command that passes the limit fails by itself, so that others of the same write can still take something out.
         let mayPassLimit =
             !names.isEmpty && self.flags.contains(transaction.key.kind == .stream ? .write : .denyOOM)

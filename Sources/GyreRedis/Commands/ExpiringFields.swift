@@ -4,11 +4,11 @@ import NIOCore
 
 /// `HGETEX` and `HSETEX`: fields of a hash together with their TTLs.
 struct ExpiringFields {
-    /// A field may be named many times, and the reply to a write cannot be refused afterwards.
-    static let replyBytesMax = 64 << 20
+    /// A field may be named many times.
+    private static let replyBytesMax = 64 << 20
 
     static let commands: [Command] = [
-        Command("hgetex", arity: -5, [.write, .fast, .showsMembers]) { arguments, transaction in
+        Command("hgetex", arity: -5, [.write, .fast]) { arguments, transaction in
             let wish = try ExpiringFields(arguments, hasValues: false, at: transaction.key.now)
             let reply = Reply.array(try transaction.key.members(wish.fields, .hash).map(Reply.value))
             guard reply.bytesExpected <= Self.replyBytesMax else {

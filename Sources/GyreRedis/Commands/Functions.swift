@@ -14,7 +14,8 @@ enum Functions {
         refine: { arguments, flags in
             switch arguments.keyword(1) {
             // A function runs with the rights of who calls it. So only who may change every key may change functions.
-            case "LOAD", "DELETE", "FLUSH", "RESTORE": flags.formUnion([.notIsolated, .write, .allDatabases])
+            case "LOAD", "RESTORE": flags.formUnion([.notIsolated, .write, .allDatabases, .denyOOM])
+            case "DELETE", "FLUSH": flags.formUnion([.notIsolated, .write, .allDatabases])
             default: flags.insert(.needsGrant)
             }
         }, handler: .client(Self.run))

@@ -7,7 +7,11 @@ import NIOCore
 /// Consumer groups: `XGROUP`, and acknowledging and claiming entries.
 enum StreamGroups {
     static let commands: [Command] = [
-        Command("xgroup", arity: -2, [.write, .denyOOM, .container], keys: .at(2...2), run: Self.manage),
+        Command(
+            "xgroup", arity: -2, [.write, .denyOOM, .container], keys: .at(2...2),
+            refine: { arguments, flags in
+                if ["DESTROY", "DELCONSUMER", "SETID"].contains(arguments.keyword(1)) { flags.remove(.denyOOM) }
+            }, handler: .data(Self.manage)),
         Command("xack", arity: -4, [.write, .fast]) { arguments, transaction in
             guard try transaction.key.stream().group(arguments[2]) != nil else { return .integer(0) }
             let ids = try arguments.from(3).map { try EntryID($0) }

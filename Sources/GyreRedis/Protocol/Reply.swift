@@ -71,8 +71,13 @@ package enum Reply: Equatable, Sendable {
 
     /// Whether the store has failed or refused. An error in a command's arguments, or a key of another type, is no failure.
     var isFailure: Bool {
-        self.code.map { !["ERR", "WRONGTYPE", "INVALIDOBJ", "NOSCRIPT", "NOGROUP", "BUSYGROUP"].contains($0) } ?? false
+        self.code.map { !Self.commandErrorCodes.contains($0) } ?? false
     }
+
+    /// The codes with which Redis fails one command of a transaction or a script, and goes on with the others.
+    private static let commandErrorCodes: [Substring] = [
+        "ERR", "WRONGTYPE", "INVALIDOBJ", "NOSCRIPT", "NOGROUP", "BUSYGROUP", "BUSYKEY",
+    ]
 
     /// About how many bytes it has when it is written.
     package var bytesExpected: Int {
@@ -235,7 +240,7 @@ extension Reply {
     static func text(of failure: Failure) -> String {
         switch failure {
         // The code that clients know for a store without room.
-        case .diskFull: "OOM the disk is full: make room or add a node; deletes still work"
+        case .diskFull: "OOM the disk is full: make room or add a node; commands that remove or consume data still work"
         case .unavailable(let needed, let got): "UNAVAILABLE needed \(needed) got \(got)"
         case .unknown(let needed, let got): "UNKNOWN needed \(needed) got \(got); the write may yet take effect"
         case .overloaded: "OVERLOADED a limit of the node was reached; try again later"

@@ -14,6 +14,7 @@ struct FunctionLibrary: Sendable {
         let description: ByteBuffer?
 
         var writes: Bool { self.flags & 1 == 0 }
+        var allowsOOM: Bool { self.flags & 2 != 0 }
     }
 
     static let (nameBytesMax, functionsMax, bytesMax) = (255, 1_024, 8 << 20)

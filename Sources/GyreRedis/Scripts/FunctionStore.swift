@@ -42,7 +42,8 @@ final class FunctionStore {
         for call: Call, _ done: @escaping (Reply) -> Void, _ body: @escaping @Sendable (inout KeyState) throws -> Reply
     ) {
         if let refusal = call.refusal { return done(refusal) }
-        let row = Command(call.command.name, arity: -1, [.write, .denyOOM]) { try body(&$1.key) }
+        let flags = call.command.flags(for: call.arguments).intersection([.write, .denyOOM])
+        let row = Command(call.command.name, arity: -1, flags) { try body(&$1.key) }
         CommandWork.run(row, call.arguments, [FunctionCatalog.name], self.service) { done($0.reply) }
     }
 

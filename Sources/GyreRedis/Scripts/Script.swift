@@ -63,7 +63,7 @@ package struct Script: Sendable {
 /// The text of a script, with its `#!lua` line read. Pure value.
 package struct ScriptSource: Sendable {
     /// Flags that ask for what Gyre does anyway, or speak of Redis Cluster.
-    private static let idleFlags: [Substring] = ["allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"]
+    private static let idleFlags: [Substring] = ["allow-stale", "no-cluster", "allow-cross-slot-keys"]
     private static let lineBytesMax = 1_024
 
     /// The SHA-1 of the whole text, in hexadecimal.
@@ -72,6 +72,8 @@ package struct ScriptSource: Sendable {
     package private(set) var code: ByteBuffer
     /// Whether its `#!` line lets it write; nil without such a line.
     private(set) var writes: Bool?
+    /// Whether it has the flag `allow-oom`, with which all its commands run on a full disk.
+    private(set) var allowsOOM = false
     /// Of a library, the function that is called; empty while it is only loaded. Nil for a script.
     package private(set) var function: ByteBuffer?
 
@@ -85,6 +87,7 @@ package struct ScriptSource: Sendable {
     init(_ library: FunctionLibrary, _ function: FunctionLibrary.Function? = nil) {
         (self.hash, self.code) = (library.hash, library.code)
         (self.writes, self.function) = (function?.writes, function?.name ?? ByteBuffer())
+        self.allowsOOM = function?.allowsOOM ?? false
         if let end = self.code.readableBytesView.firstIndex(of: UInt8(ascii: "\n")) {
             self.code.moveReaderIndex(to: end)
         }
@@ -102,8 +105,11 @@ package struct ScriptSource: Sendable {
         for word in words.dropFirst() {
             guard word.hasPrefix("flags=") else { throw ReplyError("ERR Unknown lua shebang option: \(word)") }
             for flag in word.dropFirst("flags=".count).split(separator: ",") where !Self.idleFlags.contains(flag) {
-                guard flag == "no-writes" else { throw ReplyError("ERR Unexpected flag in script shebang: \(flag)") }
-                self.writes = false
+                switch flag {
+                case "no-writes": self.writes = false
+                case "allow-oom": self.allowsOOM = true
+                default: throw ReplyError("ERR Unexpected flag in script shebang: \(flag)")
+                }
             }
         }
     }

@@ -37,6 +37,7 @@ package final class ScriptSession: @unchecked Sendable {
     /// The database that it has selected.
     private(set) var bucket: ByteBuffer
     private var publishedBytes = 0
+    private var hasRunWrite = false
     /// What the transaction had grown by in memory before the script, and what is reserved for the script.
     private var (grownBefore, reservedBytes) = (0, Reservation.freeBytes)
     /// The error of a limit that Redis does not have, or of the store. No script expects it, so none goes on after it.
@@ -157,8 +158,11 @@ package final class ScriptSession: @unchecked Sendable {
             try self.permit(command, arguments, on: names)
             try self.read(names, in: world)
             for name in names where self.used[name] != true { self.used[name] = command.flags.contains(.write) }
+            // As in Redis, the first write of a script without a `#!` line decides whether a full store refuses it.
+            let allowsOOM = self.source.allowsOOM || self.source.writes == nil && self.hasRunWrite
+            if command.flags(for: arguments).contains(.write) { self.hasRunWrite = true }
             while true {
-                let reply = command.apply(arguments, on: names, in: &self.transaction)
+                let reply = command.apply(arguments, on: names, in: &self.transaction, allowsOOM: allowsOOM)
                 guard !self.transaction.missing.isEmpty else { return reply }
                 try self.read(self.transaction.missing.takeAll(), in: world)
             }

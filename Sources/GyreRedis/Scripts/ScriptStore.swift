@@ -153,7 +153,9 @@ final class ScriptStore {
         self.service.host.compile(source, for: user) { error in
             if let error { return done(error) }
             let generation = self.generation
-            let put = PutRequest(id: self.service.executor.nextID(), name: name, seen: .overwrite, value: body)
+            var put = PutRequest(id: self.service.executor.nextID(), name: name, seen: .overwrite, value: body)
+            // Workers load their scripts before they can drain a queue.
+            put.diskNeed = .update
             self.service.ask(.put(put)) { response in
                 if case .failed(let failure) = response { return done(Reply(failure)) }
                 self.noteStored(body, isLoaded: true, in: generation)

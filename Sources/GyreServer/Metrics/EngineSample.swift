@@ -1,7 +1,7 @@
 import CoreMetrics
 import Glibc
+import GyreBase
 import GyreLevelDB
-import GyreMessages
 
 /// What a store has counted since it was opened. Pure value.
 struct EngineSample: Sendable {
@@ -17,16 +17,8 @@ struct EngineSample: Sendable {
         self.commits = engine.commitFigures
         self.filter = engine.filterFigures
         self.cache = engine.cacheFigures
-        self.room = DiskRoom(engine)
+        self.room = engine.room
         self.damage = engine.damage
-    }
-}
-
-extension DiskRoom {
-    /// Nil when the system does not say.
-    init?(_ engine: LevelDBEngine) {
-        guard let room = engine.room else { return nil }
-        self.init(freeBytes: room.free, sizeBytes: room.size)
     }
 }
 

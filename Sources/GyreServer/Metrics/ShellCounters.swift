@@ -40,6 +40,7 @@ enum OutcomeLabel: Int, CaseIterable {
         case .notFound: .notFound
         case .failed(let failure):
             switch failure {
+            case .diskFull: .refused
             case .unavailable: .unavailable
             case .unknown: .unknown
             case .overloaded: .overloaded

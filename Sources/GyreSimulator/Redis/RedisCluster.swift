@@ -59,6 +59,9 @@ package final class RedisCluster {
         for node in self.world.nodes { node.life?.redis?.service.executor.sealingRule = self.world.redis.sealingRule }
     }
 
+    /// Tells a node how much room its disk has.
+    package func setDiskRoom(_ room: DiskRoom, of node: Int) throws { try self.world.feed(node, .room(room)) }
+
     /// A new client of a node that runs.
     package func connect(_ node: Int = 0) -> SimConnection { self.host(node).connect() }
 
@@ -89,6 +92,8 @@ package final class RedisCluster {
     package var clusterTime: WallTime { self.host(0).clusterTime }
     /// The bytes that Redis clients make a node keep.
     package func memory(of node: Int) -> Int { self.host(node).memory.bytes }
+    /// Adds to them, as other clients would.
+    package func takeMemory(_ bytes: Int, of node: Int) { self.host(node).memory.count(bytes) }
 
     /// What nodes were asked for Redis clients since the last call, and when.
     package func takeRequests() -> [(at: Instant, request: ClientRequest)] { self.world.told?.requests.takeAll() ?? [] }

@@ -176,7 +176,9 @@ extension PutRequest {
         static let timeToLive: UInt8 = 0x02
         /// Only from node to node, and to those of `WireLimits.lockVersion`.
         static let time: UInt8 = 0x04
-        static let all = Self.ifAbsent | Self.timeToLive | Self.time
+        /// The two bits of the `DiskNeed`, from `FormatVersion.safeguards` on.
+        static let diskNeed: UInt8 = 0x18
+        static let all = Self.ifAbsent | Self.timeToLive | Self.time | Self.diskNeed
     }
 
     /// Appends id, name, seen, flags, W, PW, time to live in milliseconds and hybrid time if their flags are set, metadata, value.
@@ -187,6 +189,7 @@ extension PutRequest {
         var flags: UInt8 = self.ifAbsent ? Flag.ifAbsent : 0
         if self.timeToLiveMilliseconds != nil { flags |= Flag.timeToLive }
         if self.time != nil { flags |= Flag.time }
+        flags |= self.diskNeed.rawValue << Flag.diskNeed.trailingZeroBitCount
         buffer.writeInteger(flags)
         self.writes.encode(into: &buffer)
         self.primaryWrites.encode(into: &buffer)
@@ -202,7 +205,9 @@ extension PutRequest {
         let name = try ObjectName(decoding: &buffer)
         let seen = try Seen(decoding: &buffer)
         let flags = try buffer.readFixed(as: UInt8.self)
-        guard flags & ~Flag.all == 0 else { throw .invalid(field: "put flags") }
+        guard flags & ~Flag.all == 0,
+            let diskNeed = DiskNeed(rawValue: (flags & Flag.diskNeed) >> Flag.diskNeed.trailingZeroBitCount)
+        else { throw .invalid(field: "put flags") }
         let writes = try QuorumSize(decoding: &buffer)
         let primaryWrites = try QuorumSize(decoding: &buffer)
         var timeToLive: UInt64?
@@ -215,6 +220,7 @@ extension PutRequest {
             ifAbsent: flags & Flag.ifAbsent != 0, writes: writes, primaryWrites: primaryWrites
         )
         self.time = time
+        self.diskNeed = diskNeed
     }
 }
 

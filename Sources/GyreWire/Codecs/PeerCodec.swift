@@ -43,9 +43,10 @@ extension PeerMessage {
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         if let tag = self.tag { buffer.writeInteger(tag) }
         switch self {
-        case .replicate(_, let name, let record):
+        case .replicate(_, let name, let record, let need):
             name.encode(into: &buffer)
             buffer.writeCounted(record)
+            need.encodeLast(into: &buffer)
         case .replicated(_, let outcome):
             buffer.writeInteger(outcome.rawValue)
         case .fetch(_, let name, let whole):
@@ -107,7 +108,7 @@ extension PeerMessage {
 
     private var tag: UInt64? {
         switch self {
-        case .replicate(let tag, _, _), .replicated(let tag, _), .fetch(let tag, _, _), .fetchTail(let tag, _, _),
+        case .replicate(let tag, _, _, _), .replicated(let tag, _), .fetch(let tag, _, _), .fetchTail(let tag, _, _),
             .behind(let tag, _), .fetched(let tag, _), .forward(let tag, _, _), .forwarded(let tag, _),
             .hint(let tag, _, _, _), .fetchHint(let tag, _, _, _), .exchange(let tag, _, _, _),
             .exchanged(let tag, _, _), .inspect(let tag, _), .inspected(let tag, _), .list(let tag, _),
@@ -164,7 +165,7 @@ extension PeerMessage {
         case .replicate:
             let name = try ObjectName(decoding: &buffer)
             let record = try buffer.readCounted(bytesMax: WireLimits.recordFrameBytesMax)
-            return .replicate(tag: tag, name: name, record: record)
+            return .replicate(tag: tag, name: name, record: record, need: try DiskNeed(decodingLast: &buffer))
         case .replicated:
             guard let outcome = ReplicateOutcome(rawValue: try buffer.readFixed()) else {
                 throw .invalid(field: "replicate outcome")

@@ -23,6 +23,18 @@ extension PeerMessage {
         case .forward(_, _, .admin(.ring(.replicas))) where version < FormatVersion.replicas.rawValue: return nil
         case .region where version < FormatVersion.regions.rawValue: return nil
         case .transaction where version < FormatVersion.transactions.rawValue: return nil
+        case .transaction(let id, .locked(let round, let count, let grant, _, _?))
+        where version < FormatVersion.safeguards.rawValue:
+            return .transaction(id, .locked(round: round, count: count, grant: grant, dot: nil))
+        case .transaction(let id, .prepare(let grant, let parties, let records, _))
+        where version < FormatVersion.safeguards.rawValue:
+            return .transaction(id, .prepare(grant: grant, parties, records))
+        case .replicate(let tag, let name, let record, _) where version < FormatVersion.safeguards.rawValue:
+            return .replicate(tag: tag, name: name, record: record)
+        case .forward(let tag, let milliseconds, let request)
+        where version < FormatVersion.safeguards.rawValue && request.diskNeed != .addition:
+            return Self.forward(tag: tag, timeoutMilliseconds: milliseconds, request.spoken(in: version))
+                .spoken(in: version)
         case .tombstones(.finishFor(let round, _)) where version < FormatVersion.transactions.rawValue:
             return Self.tombstones(.finish(round: round)).spoken(in: version)
         case .lock(.renew) where version < FormatVersion.renewals.rawValue: return nil
@@ -49,6 +61,15 @@ extension PeerMessage {
             return .forward(tag: tag, timeoutMilliseconds: milliseconds, .get(get))
         default: return self
         }
+    }
+}
+
+extension ClientRequest {
+    /// What a node that speaks protocol `version` is asked in place of this request. To an older one, every put is an addition.
+    package func spoken(in version: UInt16) -> ClientRequest {
+        guard version < FormatVersion.safeguards.rawValue, case .write(.put(var put)) = self else { return self }
+        put.diskNeed = .addition
+        return .put(put)
     }
 }
 

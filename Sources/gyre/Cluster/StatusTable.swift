@@ -1,3 +1,4 @@
+import GyreBase
 import GyreMembership
 import GyreMessages
 import GyreReports
