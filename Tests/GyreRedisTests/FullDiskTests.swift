@@ -52,7 +52,9 @@ struct FullDiskTests {
             LLEN l | GET j | EXISTS n m -> :36 $1 v :0
             """, in: cluster)
         #expect(try self.counter("unavailable", in: cluster, nodes: nodes) == 0)
-        #expect(try self.counter("disk_full_refusals", in: cluster, nodes: nodes) == 6)
+        // Below 264 MiB a refused read repair counts too.
+        let refusals = try self.counter("disk_full_refusals", in: cluster, nodes: nodes)
+        #expect(freeMiB < 264 ? refusals >= 6 : refusals == 6)
     }
 
     @Test func theFirstWriteOfAScriptDecides() throws {

@@ -34,17 +34,21 @@ struct LimitTests {
 
     @Test func aWriteIsUndoneWhenItsReplyHasNoRoom() throws {
         let cluster = try RedisCluster()
-        let value = self.letters(200_000)
-        try converse(
-            "RPUSH l \(value) | SADD s \(value) | ZADD z 1 \(value) | XADD x 1-1 f \(value) | XGROUP CREATE x g 0",
-            in: cluster)
+        for number in 1...2 {
+            let value = "\(number)" + self.letters(50_000)
+            try converse(
+                "RPUSH l \(value) | SADD s \(value) | ZADD z 1 \(value) | XADD x \(number)-1 f \(value)", in: cluster)
+        }
+        try converse("XGROUP CREATE x g 0", in: cluster)
         cluster.takeMemory(256 << 20, of: 0)
-        for command in ["LPOP l", "SPOP s", "ZPOPMIN z", "XREADGROUP GROUP g c STREAMS x >", "BLPOP l 0.1"] {
+        for command in [
+            "LPOP l 2", "SPOP s 2", "ZPOPMIN z 2", "XREADGROUP GROUP g c STREAMS x >", "BLMPOP 0.1 1 l LEFT COUNT 2",
+        ] {
             #expect(try cluster.ask(cluster.connect(), [command]).prefix(100) == Self.overloaded, "\(command)")
         }
         // Commands that share the write of a refused one take effect once.
-        try converse("RPUSH l a | LPOP l | RPUSH l b -> :2 \(Self.overloaded) :3", in: cluster)
-        try converse("LLEN l | SCARD s | ZCARD z | XPENDING x g -> :3 :1 :1 *4 :0 $-1 $-1 *-1", in: cluster)
+        try converse("RPUSH l a | LPOP l 2 | RPUSH l b -> :3 \(Self.overloaded) :4", in: cluster)
+        try converse("LLEN l | SCARD s | ZCARD z | XPENDING x g -> :4 :2 :2 *4 :0 $-1 $-1 *-1", in: cluster)
     }
 
     @Test func blockedConsumersTakeTurnsInTheMemory() throws {
@@ -56,13 +60,13 @@ struct LimitTests {
         }
         cluster.takeMemory(255 << 20, of: 0)
         var most = 0
-        cluster.connect().send(["XADD x 1-1 f " + self.letters(200_000)])
+        cluster.connect().send(["MULTI"] + (1...3).map { "XADD x \($0)-1 f " + self.letters(50_000) } + ["EXEC"])
         try cluster.wait(.seconds(5)) {
             most = max(most, cluster.memory(of: 0))
             return false
         }
-        #expect(most > 255 << 20 + 700_000 && most <= 256 << 20 + 100_000)
-        for consumer in consumers { #expect(consumer.take().hasPrefix("*1 *2 $1 x *1 *2 $3 1-1 *2 $1 f $200000")) }
+        #expect(most > (255 << 20) + 700_000 && most <= (256 << 20) + 100_000)
+        for consumer in consumers { #expect(consumer.take().prefix(22) == "*1 *2 $1 x *3 *2 $3 1-") }
     }
 
     @Test func aStreamThatIsNamedAgainCountsByItsWork() throws {
@@ -81,7 +85,7 @@ struct LimitTests {
 
     @Test func aKeyThatIsNamedAgainIsReadOnce() throws {
         let cluster = try RedisCluster()
-        try converse("MSET a 1 b 2", in: cluster)
+        try converse("SET a 1 | SET b 2", in: cluster)
         _ = cluster.takeRequests()
         try converse("MGET a b none a a | EXISTS a b none a -> *5 $1 1 $1 2 $-1 $1 1 $1 1 :3", in: cluster)
         #expect(cluster.takeRequests().count { $0.request.name == (try? name("a")) } == 2)
