@@ -59,6 +59,8 @@ package struct PutRequest: Hashable, Sendable {
     /// Whether the put brings back data that a cluster has held. Merges can grow a key beyond the limits for clients, so only
     /// `Siblings.siblingsDecodedMax` and `Siblings.restoredBytesMax` apply to it. Sent from `FormatVersion.safeguards` on.
     package var skipsClientLimits = false
+    /// How much of a full disk's reserve it may use.
+    package var diskNeed = DiskNeed.addition
 
     /// A put with the cluster's default quorum.
     package init(
@@ -244,6 +246,10 @@ package enum ClientRequest: Hashable, Sendable {
 
     /// Whether it brings a value.
     package var isPut: Bool { if case .write(.put) = self { !self.metadata.isEnding } else { false } }
+    /// That of a put; `addition` for any other request.
+    package var diskNeed: DiskNeed {
+        @inline(never) get { if case .write(.put(let put)) = self { put.diskNeed } else { .addition } }
+    }
     /// Whether it appends to a journal.
     package var isAppending: Bool { self.metadata.isAppending }
     /// That of the value that it brings. Whoever takes the put out to look at it has all of it copied.

@@ -177,8 +177,10 @@ extension PutRequest {
         /// Only from node to node, and to those of `WireLimits.lockVersion`.
         static let time: UInt8 = 0x04
         /// Only to nodes of `FormatVersion.safeguards`.
-        static let skipsClientLimits: UInt8 = 0x08
-        static let all = Self.ifAbsent | Self.timeToLive | Self.time | Self.skipsClientLimits
+        static let skipsClientLimits: UInt8 = 0x20
+        /// The two bits of the `DiskNeed`, from `FormatVersion.safeguards` on.
+        static let diskNeed: UInt8 = 0x18
+        static let all = Self.ifAbsent | Self.timeToLive | Self.time | Self.diskNeed | Self.skipsClientLimits
     }
 
     /// Appends id, name, seen, flags, W, PW, time to live in milliseconds and hybrid time if their flags are set, metadata, value.
@@ -190,6 +192,7 @@ extension PutRequest {
         if self.timeToLiveMilliseconds != nil { flags |= Flag.timeToLive }
         if self.time != nil { flags |= Flag.time }
         if self.skipsClientLimits { flags |= Flag.skipsClientLimits }
+        flags |= self.diskNeed.rawValue << Flag.diskNeed.trailingZeroBitCount
         buffer.writeInteger(flags)
         self.writes.encode(into: &buffer)
         self.primaryWrites.encode(into: &buffer)
@@ -205,7 +208,9 @@ extension PutRequest {
         let name = try ObjectName(decoding: &buffer)
         let seen = try Seen(decoding: &buffer)
         let flags = try buffer.readFixed(as: UInt8.self)
-        guard flags & ~Flag.all == 0 else { throw .invalid(field: "put flags") }
+        guard flags & ~Flag.all == 0,
+            let diskNeed = DiskNeed(rawValue: (flags & Flag.diskNeed) >> Flag.diskNeed.trailingZeroBitCount)
+        else { throw .invalid(field: "put flags") }
         let writes = try QuorumSize(decoding: &buffer)
         let primaryWrites = try QuorumSize(decoding: &buffer)
         var timeToLive: UInt64?
@@ -219,6 +224,7 @@ extension PutRequest {
         )
         self.time = time
         self.skipsClientLimits = flags & Flag.skipsClientLimits != 0
+        self.diskNeed = diskNeed
     }
 }
 
