@@ -115,7 +115,7 @@ def keys_that_are_denied_are_named_and_the_rest_is_written() -> None:
         cluster.as_owner("auth", "on").check_returncode()
         done = cluster.run(*words, *login)
         cluster.as_owner("auth", "off").check_returncode()
-        check(f"{words[0]} names the key", done.returncode == 1 and "failed   key apart of bucket redis" in done.stdout, done)
+        check(f"{words[0]} names the key", done.returncode == 64 and "failed   key apart of bucket redis" in done.stdout, done)
         check("and writes the others", missing(cluster, keys) == 0 and missing(cluster, ["apart"]) == 1)
     cluster.stop()
 

@@ -39,7 +39,9 @@ extension LoadFailures {
         guard !self.isEmpty else { return }
         StandardStreams.writeError(
             "gyre: the \(command) is incomplete; fix the causes that are listed as failed, then run it again")
-        throw self.hasTemporary ? ExitCode.quorumMissed : ExitCode.different
+        if self.hasTemporary { throw ExitCode.quorumMissed }
+        let isDenied = self.keys.contains(where: \.error.isDenied) || self.buckets.contains(where: \.error.isDenied)
+        throw isDenied ? ExitCode.usage : ExitCode.different
     }
 }
 
