@@ -29,13 +29,13 @@ struct RestoreFormatTests {
         let frame = Frame.request(tag: 1, timeoutMilliseconds: 1_000, request)
         var bytes = ByteBuffer()
         try FrameEncoder.encode(frame, into: &bytes)
-        #expect(Array(buffer: bytes) == Array(buffer: sealedFrame(kind: 0x12, payload: Self.payload(flags: "08"))))
+        #expect(Array(buffer: bytes) == Array(buffer: sealedFrame(kind: 0x12, payload: Self.payload(flags: "20"))))
         #expect(Self.read(bytes).frames == [frame])
     }
 
     @Test func theFlagAndTheFrameComeOnlyTogether() {
         #expect(Self.read(sealedFrame(kind: 0x10, payload: Self.payload(flags: "00"))).error == nil)
-        #expect(Self.read(sealedFrame(kind: 0x10, payload: Self.payload(flags: "08"))).error != nil)
+        #expect(Self.read(sealedFrame(kind: 0x10, payload: Self.payload(flags: "20"))).error != nil)
         #expect(Self.read(sealedFrame(kind: 0x12, payload: Self.payload(flags: "00"))).error != nil)
     }
 
