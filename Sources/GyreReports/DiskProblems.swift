@@ -6,11 +6,17 @@ extension StatusSummary {
     /// Disks that will be full, or are. Equal replicas fill up together, so this comes long before anything is refused.
     static func scantDisks(_ rows: [Row]) -> [String] {
         rows.compactMap { row in
-            guard let room = row.room, room.isScant else { return nil }
-            let (free, size) = (byteText(room.freeBytes), byteText(room.sizeBytes))
-            return room.refusesPuts(already: false)
-                ? "the disk of \(row.record.name) is full (\(free) of \(size) left), and it refuses writes: make room or add a node"
-                : "the disk of \(row.record.name) has \(free) of \(size) left: make room or add a node"
+            guard let room = row.room else { return nil }
+            let disk = "the disk of \(row.record.name)"
+            let space = "\(byteText(room.freeBytes)) of \(byteText(room.sizeBytes)) left"
+            if room.refusesPuts(already: false) {
+                return "\(disk) is full (\(space)), and it refuses writes: make room or add a node"
+            }
+            // A disk that was full takes writes again only when it has more room than the reserve.
+            if room.refusesPuts(already: true) {
+                return "\(disk) is nearly full (\(space)), and it may refuse writes: make room or add a node"
+            }
+            return room.isScant ? "\(disk) has \(space): make room or add a node" : nil
         }
     }
 }

@@ -136,6 +136,27 @@ def takes_writes_after_deletes_and_flushall():
         until(lambda: client("SET", "k", VALUE) == "OK", "the node takes writes")
 
 
+def compactions_stay_within_the_reserve_while_transactions_refill_the_disk():
+    """The second fill runs beside the compactions that free the space of the first."""
+    with small_cluster(1) as [node]:
+        client = node.client()
+        for prefix in "ab":
+            for first in itertools.count(0, 40):
+                reply = client("MSET", *(word for number in range(first, first + 40) for word in (f"{prefix}{number}", os.urandom(8000))))
+                if reply != "OK":
+                    break
+            assert is_error(reply, "OOM"), reply
+            status = subprocess.run(
+                [GYRE, "status", "--check", f"--node=127.0.0.1:{node.ports['listen']}"], capture_output=True, check=False
+            )
+            assert status.returncode != 0 or client("SET", "k", "v") == "OK", status
+            assert client("FLUSHALL") == "OK"
+            until(lambda: client("SET", "k", VALUE) == "OK", "the node takes writes")
+        log = "".join(path.read_text(errors="replace") for path in (node.disk / "store").glob("LOG*"))
+        largest = max(map(int, re.findall(r"Compacted .* => (\d+) bytes", log)))
+        assert largest <= 32 << 20, f"a compaction has written {largest >> 20} MiB"
+
+
 def takes_writes_after_a_long_queue_is_drained():
     with small_cluster(3) as nodes:
         producer, consumer = nodes[0].client(), nodes[1].client()
@@ -159,7 +180,12 @@ def run(test):
     print(f"ok: {test.__name__} ({time.monotonic() - began:.1f} s)")
 
 
-TESTS = [refuses_what_redis_refuses, takes_writes_after_deletes_and_flushall, takes_writes_after_a_long_queue_is_drained]
+TESTS = [
+    refuses_what_redis_refuses,
+    takes_writes_after_deletes_and_flushall,
+    compactions_stay_within_the_reserve_while_transactions_refill_the_disk,
+    takes_writes_after_a_long_queue_is_drained,
+]
 
 if __name__ == "__main__":
     together(*(lambda test=test: run(test) for test in TESTS if test.__name__ in sys.argv[3:] or len(sys.argv) == 3))

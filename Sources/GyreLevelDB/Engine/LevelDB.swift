@@ -179,6 +179,11 @@ final class LevelDB: @unchecked Sendable {
         LevelFigures.read(self.property("leveldb.stats") ?? "").reduce(0) { $0 + Int64(clamping: $1.mebibytes) << 20 }
     }
 
+    /// Whether level 1 is above its 10 MiB, so that LevelDB is about to merge it into level 2. The figure is rounded to whole MiB.
+    var isLevelOneOverfull: Bool {
+        LevelFigures.read(self.property("leveldb.stats") ?? "").contains { $0.level == 1 && $0.mebibytes > 10 }
+    }
+
     /// Merges the tables that have keys from `first` to `last`, so that they keep nothing of what was overwritten or removed; blocks
     /// until done, at the pace of the thread for tables. Any thread.
     func compact(from first: ByteBuffer, to last: ByteBuffer) {

@@ -49,10 +49,12 @@ package final class LevelDBEngine: Sendable {
     private let path: String
 
     /// What is left on the disk for this process; nil when the system does not say. What a merge under way has written counts as free,
-    /// or each merge would use up the reserve that is kept for it.
+    /// up to the reserve that is kept for it. Otherwise each merge would make the disk seem full.
     package var room: DiskRoom? {
         let merged = self.database.mergedBytes
-        return Files.room(self.path).map { DiskRoom(freeBytes: $0.free + merged, sizeBytes: $0.size) }
+        guard let (free, size) = Files.room(self.path) else { return nil }
+        let reserved = DiskRoom(freeBytes: free, sizeBytes: size).compactionBytes
+        return DiskRoom(freeBytes: free + min(merged, reserved), sizeBytes: size)
     }
 
     /// Opens or creates the store of `owner` in the directory `path`.

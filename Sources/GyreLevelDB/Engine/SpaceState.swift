@@ -80,8 +80,9 @@ struct SpaceState {
         let fullDisk = room.flatMap { $0.refusesPuts(already: true) ? $0 : nil }
         let live = self.engine.counters.liveBytes.load(ordering: .relaxed)
         // LevelDB's own merges come first, and a disk that is nearly full has no room for both versions of a table.
-        let mayMerge =
-            database.levelZeroTables <= TablePace.levelZeroCalm && room.map { Rule.hasRoom(on: $0, live: live) } ?? true
+        // A slice goes ahead of LevelDB's merges and rewrites all of level 1, which would otherwise grow beyond the reserve.
+        let isCalm = database.levelZeroTables <= TablePace.levelZeroCalm && !database.isLevelOneOverfull
+        let mayMerge = isCalm && room.map { Rule.hasRoom(on: $0, live: live) } ?? true
         if fullDisk != nil, mayMerge { self.flushIfDue() }
         if self.slices.isEmpty { self.beginRoundIfDue(on: fullDisk) }
         guard mayMerge, let slice = self.slices.popLast() else { return Self.lookInterval }
