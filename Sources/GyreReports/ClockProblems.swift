@@ -8,7 +8,8 @@ extension StatusSummary {
     /// Nodes whose clock differs from the others' by more than a second: dates and expiry depend on what most clocks show.
     static func wrongClocks(_ rows: [Row]) -> [String] {
         rows.compactMap { row in
-            guard let report = row.report else { return nil }
+            // A node that knows no majority's time cannot tell whether its own clock is the wrong one.
+            guard let report = row.report, row.clockDisputeMilliseconds == 0 else { return nil }
             for (counter, word) in [(StatusReport.clockAhead, "ahead of"), (StatusReport.clockBehind, "behind")] {
                 let off = report.counters.first { $0.name == counter }?.value ?? 0
                 guard off > Self.clockDifferenceMax else { continue }
@@ -23,11 +24,18 @@ extension StatusSummary {
     /// Nodes that refuse requests because they cannot tell which clock is right.
     static func disputedClocks(_ rows: [Row]) -> [String] {
         rows.compactMap { row in
-            let spread = row.report?.counters.first { $0.name == StatusReport.clockDispute }?.value ?? 0
+            let spread = row.clockDisputeMilliseconds
             guard spread > 0 else { return nil }
             return
                 "\(row.record.name) refuses requests that depend on the time, because the clocks that it reaches are "
-                + "\(spread / 1_000) s apart and no majority agrees: set the clocks, or start the nodes that are down"
+                + "\(spread / 1_000) s apart and no majority agrees: check the clock of each node, or start the nodes that are down"
         }
+    }
+}
+
+extension StatusSummary.Row {
+    /// How far the clocks that the node reaches are apart, if it refuses requests for that reason; otherwise 0.
+    fileprivate var clockDisputeMilliseconds: UInt64 {
+        self.report?.counters.first { $0.name == StatusReport.clockDispute }?.value ?? 0
     }
 }

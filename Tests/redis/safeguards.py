@@ -76,7 +76,9 @@ def clocks_without_a_majority_refuse(home):
             raise AssertionError("HTTP has judged a TTL")
         except urllib.error.HTTPError as error:
             assert error.code == 503, error
-        assert any(problem.startswith("n3 refuses requests that depend on the time") for problem in status(n1)["problems"])
+        problems = status(n1)["problems"]
+        assert any(problem.startswith("n3 refuses requests that depend on the time") for problem in problems), problems
+        assert not any(problem.startswith("the clock of n1") for problem in problems), problems
         n2.start()
         expect_intact(n3)
 
