@@ -115,7 +115,14 @@ def invalid_json_is_not_stored_as_a_document(nodes):
 
 
 def a_name_that_says_another_format_is_refused(nodes):
-    for name, *flags in ["o.csv.gz"], ["o.rdb.gz"], ["o.xlsx"], ["o.csv", "--format=jsonl"], ["o.rdb", "--format=csv"]:
+    for name, *flags in (
+        ["o.csv.gz", "--bucket=redis"],
+        ["o.csv.gz"],
+        ["o.rdb.gz"],
+        ["o.xlsx"],
+        ["o.csv", "--format=jsonl"],
+        ["o.rdb", "--format=csv"],
+    ):
         assert name in gyre(nodes, "export", HOME / name, *flags, code=64) and not (HOME / name).exists()
     gyre(nodes, "export", HOME / "dump")
     assert (HOME / "dump").read_bytes().startswith(b"REDIS")

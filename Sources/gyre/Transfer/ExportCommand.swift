@@ -19,8 +19,13 @@ struct ExportCommand: AsyncParsableCommand {
     @OptionGroup(title: "JSON Lines and CSV") var table: TableOptions
 
     func run() async throws {
+        let name = ExportName(self.file)
+        // Otherwise --bucket would be refused for o.csv.gz, and the message would not name the cause.
+        if self.table.format(for: self.file) == nil, let objection = name.objection(to: nil, isFormatGiven: false) {
+            throw ValidationError(objection)
+        }
         let style = try self.table.style(for: self.file)
-        if let objection = ExportName(self.file).objection(to: style, isFormatGiven: self.table.named != nil) {
+        if let objection = name.objection(to: style, isFormatGiven: self.table.named != nil) {
             throw ValidationError(objection)
         }
         guard let style else {
