@@ -2,6 +2,7 @@ import CLevelDB
 import CLevelLog
 import GyreStorage
 import NIOCore
+import Synchronization
 
 /// Why LevelDB could not look something up.
 enum LookupError: Error {
@@ -27,6 +28,7 @@ final class LevelDB: @unchecked Sendable {
     private let plainWrites: OpaquePointer
     private let syncedWrites: OpaquePointer
     private let allocator = ByteBufferAllocator()
+    private let rangeCompactions = Atomic(0)
     /// Bytes of a write that was under way when the log was last written to, and was cut off (`LogTail`).
     let bytesCutOff: Int
     /// The filter's counters; nil unless it is ours.
@@ -179,14 +181,20 @@ final class LevelDB: @unchecked Sendable {
         LevelFigures.read(self.property("leveldb.stats") ?? "").reduce(0) { $0 + Int64(clamping: $1.mebibytes) << 20 }
     }
 
-    /// Whether level 1 is above its 10 MiB, so that LevelDB is about to merge it into level 2. The figure is rounded to whole MiB.
-    var isLevelOneOverfull: Bool {
-        LevelFigures.read(self.property("leveldb.stats") ?? "").contains { $0.level == 1 && $0.mebibytes > 10 }
+    /// The bytes of level 1, rounded to whole MiB. Every merge of level 0 rewrites them.
+    var levelOneBytes: Int {
+        let levelOne = LevelFigures.read(self.property("leveldb.stats") ?? "").first { $0.level == 1 }
+        return Int(clamping: levelOne?.mebibytes ?? 0) << 20
     }
+
+    /// Whether a call of `compact(from:to:)` is under way.
+    var isCompactingRange: Bool { self.rangeCompactions.load(ordering: .relaxed) > 0 }
 
     /// Merges the tables that have keys from `first` to `last`, so that they keep nothing of what was overwritten or removed; blocks
     /// until done, at the pace of the thread for tables. Any thread.
     func compact(from first: ByteBuffer, to last: ByteBuffer) {
+        self.rangeCompactions.wrappingAdd(1, ordering: .relaxed)
+        defer { self.rangeCompactions.wrappingSubtract(1, ordering: .relaxed) }
         first.withUnsafeReadableBytes { first in
             last.withUnsafeReadableBytes { last in
                 leveldb_compact_range(self.database, Self.chars(first), first.count, Self.chars(last), last.count)

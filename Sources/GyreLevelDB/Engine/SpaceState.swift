@@ -45,6 +45,8 @@ struct SpaceState {
     private static let restFactor: Int64 = 4
     /// A slice takes about so many tables, and for a while as much room on the disk.
     private static let sliceTables: Int64 = 4
+    /// LevelDB merges level 1 into level 2 by itself above this size.
+    private static let levelOneBytesMax = 10 << 20
     /// How often a store on a full disk is flushed while it is written to, and while it is not.
     private static let flushInterval: Int64 = 3_000_000_000
     private static let idleFlushInterval: Int64 = 60_000_000_000
@@ -81,7 +83,8 @@ struct SpaceState {
         let live = self.engine.counters.liveBytes.load(ordering: .relaxed)
         // LevelDB's own merges come first, and a disk that is nearly full has no room for both versions of a table.
         // A slice goes ahead of LevelDB's merges and rewrites all of level 1, which would otherwise grow beyond the reserve.
-        let isCalm = database.levelZeroTables <= TablePace.levelZeroCalm && !database.isLevelOneOverfull
+        let isCalm =
+            database.levelZeroTables <= TablePace.levelZeroCalm && database.levelOneBytes <= Self.levelOneBytesMax
         let mayMerge = isCalm && room.map { Rule.hasRoom(on: $0, live: live) } ?? true
         if fullDisk != nil, mayMerge { self.flushIfDue() }
         if self.slices.isEmpty { self.beginRoundIfDue(on: fullDisk) }

@@ -166,7 +166,8 @@ package final class StorageThreads: Sendable {
             self.answer(replies)
             let delay = writer.takeDelay() - (ended - began)
             if delay > 0, !self.isClosing.load(ordering: .relaxed) { usleep(UInt32(delay / 1_000)) }
-            if self.engine.options.waitsForMerges, writer.takeMergeCheck() { self.awaitMerges() }
+            let mayWait = self.engine.options.waitsForMerges || self.engine.database.isCompactingRange
+            if mayWait, writer.takeMergeCheck() { self.awaitMerges() }
         }
         requests.removeAll(keepingCapacity: true)
     }
@@ -174,11 +175,22 @@ package final class StorageThreads: Sendable {
     /// The writer waits no longer for a merge, so that deletes go on beside one that is slow.
     private static let mergeWaitMax: Int64 = 1_000_000_000
 
+    /// With level 0, a merge of this many tables of level 1 still fits into the reserve for compaction.
+    private static let levelOneTablesMax = 12
+
+    /// Whether more writes would make the next merge of level 0 too large.
+    ///
+    /// A compaction of a range merges level 0 again and again while new tables have higher keys than the last, as the records of
+    /// transactions do. Level 1 is not merged meanwhile, so only a pause of the writer ends its growth.
+    private var areMergesBehind: Bool {
+        let database = self.engine.database
+        if self.engine.options.waitsForMerges, database.levelZeroTables > TablePace.levelZeroCalm { return true }
+        return database.levelOneBytes > Self.levelOneTablesMax * self.engine.options.tableBytes
+    }
+
     private func awaitMerges() {
         let end = Mailbox.clock + Self.mergeWaitMax
-        while self.engine.database.levelZeroTables > TablePace.levelZeroCalm, Mailbox.clock < end,
-            !self.isClosing.load(ordering: .relaxed)
-        {
+        while self.areMergesBehind, Mailbox.clock < end, !self.isClosing.load(ordering: .relaxed) {
             self.engine.database.setTablesBehind(true)
             usleep(2_000)
         }
