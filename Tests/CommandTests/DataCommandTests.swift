@@ -63,7 +63,7 @@ struct DataCommandTests {
     func jsonShapes() async throws {
         let node = try await ServedNode.start()
         let put = try await node.gyre(["put", "k", "v", "--json"]).json
-        #expect(Set(put.keys) == ["bucket", "key", "context", "acks", "needed"])
+        #expect(Set(put.keys) == ["bucket", "key", "context", "acks", "needed", "read_below_quorum"])
         #expect(put["acks"] as? Int == 1 && put["needed"] as? Int == 1 && put["bucket"] as? String == "default")
         let get = try await node.gyre(["get", "k", "--json"]).json
         #expect(Set(get.keys) == ["bucket", "key", "context", "siblings"])
