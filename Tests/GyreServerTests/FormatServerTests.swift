@@ -16,8 +16,9 @@ struct FormatServerTests {
     private func makeDirectory() async throws -> String {
         let directory = TestServer.makeDirectory()
         try await TestServer.start(directory: directory).stop(keepingData: true)
+        // Data directories keep format 16, because older programs can ignore what format 17 stores.
         let json = try self.identity(in: directory).replacing(
-            "\"format_version\":\(FormatVersion.newest),", with: "\"format_version\":900,")
+            "\"format_version\":\(FormatVersion.regions),", with: "\"format_version\":900,")
         try json.write(toFile: directory + "/identity.json", atomically: true, encoding: .utf8)
         return directory
     }
