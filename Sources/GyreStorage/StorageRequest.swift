@@ -31,7 +31,8 @@ package struct RecordDigest: Hashable, Sendable {
 package enum Update: Sendable {
     /// Adds a version whose dot was never used before; with `ifAbsent`, only where no sibling is held that lives at `now`. What expired
     /// before `collecting` is taken out with it; nil to leave that to the scrub. Unless it `isDated` by whoever asks for it, a version
-    /// that is not later than all that is held is dated anew. `byRules` where siblings are read as `Heads`. With `skipsClientLimits` the record may grow as far as merges can grow it.
+    /// that is not later than all that is held is dated anew. `byRules` where siblings are read as `Heads`.
+    /// With `skipsClientLimits`, the sibling limits for clients do not apply, so that a restore can write a merged record.
     case put(
         Version, seen: Seen, ifAbsent: Bool, now: WallTime = WallTime(milliseconds: 0), collecting: WallTime? = nil,
         isDated: Bool = false, byRules: Bool = false, skipsClientLimits: Bool = false)

@@ -23,7 +23,7 @@ package enum FilterChoice: Hashable, Sendable {
 
 /// Settings of one LevelDB store; the defaults are the ones measured best (docs/internals/storage.md).
 package struct LevelDBOptions: Sendable {
-    /// LevelDB keeps no more files open.
+    /// The maximum number of files that LevelDB keeps open.
     private static let openFilesLimit = 50_000
 
     /// What a reply to a write promises.
@@ -61,7 +61,7 @@ package struct LevelDBOptions: Sendable {
     package var queueMax = 65_536
     /// Requests served in one group commit, at most, so that one commit does not hold the others up.
     package var commitMax = 4_096
-    /// A commit takes no further request from this many bytes of records on. All of it goes into one table.
+    /// A commit accepts no further requests once its records reach this size. A whole commit goes into one table.
     var commitBytesMax = CommitWriter.commitBytesMax
     /// Whether the writer waits while tables pile up in level 0. Small tables come faster than `TablePace` can slow them down, and
     /// the merge of twelve with the level below would not fit into the reserve.
@@ -86,7 +86,7 @@ package struct LevelDBOptions: Sendable {
         self.openFilesMax = min(Self.openFilesLimit, (cacheBytes - self.recordCacheBytes - self.largeCacheBytes) / each)
     }
 
-    /// Makes tables so small that the reserve of that disk covers their merges.
+    /// Reduces the table size until the disk's reserve is large enough for a compaction.
     mutating func fit(to disk: DiskRoom) {
         let bytes = Int(disk.tableBytes)
         guard bytes < self.tableBytes else { return }

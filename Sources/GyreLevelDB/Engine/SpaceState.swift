@@ -20,12 +20,13 @@ struct SpaceState {
             return garbage >= self.garbageMin && garbage >= tables / 4
         }
 
-        /// The same on a disk that is full, where any garbage counts that is worth a table.
+        /// On a full disk, compaction is due as soon as the obsolete data amounts to one table.
         static func isDue(tables: Int64, live: Int64, onFull disk: DiskRoom) -> Bool {
             tables - live >= disk.tableBytes
         }
 
-        /// Whether a slice can be merged. A merge that runs out of room would stop all writes, but it writes no more than what lives.
+        /// Whether the disk has room to compact a slice. A compaction that runs out of space would stop all writes.
+        /// Its output is never larger than the live data.
         static func hasRoom(on disk: DiskRoom, live: Int64) -> Bool {
             disk.freeBytes >= min(disk.compactionBytes / 2, UInt64(clamping: live) + 2 * disk.tableBytes)
         }
@@ -43,7 +44,7 @@ struct SpaceState {
     static let sliceInterval: Int64 = 50_000_000
     /// After a round, the next one waits this many times as long as it took.
     private static let restFactor: Int64 = 4
-    /// A slice takes about so many tables, and for a while as much room on the disk.
+    /// The approximate number of tables in a slice. Compacting it temporarily needs the same amount of free space.
     private static let sliceTables: Int64 = 4
     /// LevelDB merges level 1 into level 2 by itself above this size.
     private static let levelOneBytesMax = 10 << 20

@@ -172,7 +172,7 @@ package final class StorageThreads: Sendable {
         requests.removeAll(keepingCapacity: true)
     }
 
-    /// The writer waits no longer for a merge, so that deletes go on beside one that is slow.
+    /// The longest time that the writer waits for a compaction, so that a slow compaction does not block deletes.
     private static let mergeWaitMax: Int64 = 1_000_000_000
 
     /// With level 0, a merge of this many tables of level 1 still fits into the reserve for compaction.

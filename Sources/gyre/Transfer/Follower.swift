@@ -7,7 +7,7 @@ import Synchronization
 /// sync if the status was current, the round found nothing to write, and no key is outstanding. Without a replication stream, each round
 /// goes through all keys.
 final class Follower {
-    /// How long after its status a round may end and still speak for the present.
+    /// The longest time that a round may take for its result to count as current.
     private static let freshTime = Duration.seconds(1)
     /// How often outstanding keys are tried again although they have not changed.
     private static let retryInterval = Duration.seconds(5)
@@ -18,7 +18,7 @@ final class Follower {
     private let copier: KeyCopier
     private let meter: WorkMeter
     private let display: FollowDisplay
-    /// That of the last round.
+    /// The server's status at the start of the last round.
     private var status: SourceStatus
     private var retriedAt = ContinuousClock.now
     private var warned = Set<String>()
@@ -108,7 +108,7 @@ final class Follower {
         }
     }
 
-    /// Whether a round that began at `status` also speaks for the present.
+    /// Whether the result of a round that began at `status` is still valid.
     private func isStillTrue(_ status: SourceStatus, since began: ContinuousClock.Instant) async throws -> Bool {
         if self.replica == nil, let hasChanged = try await self.server.status().hasChanged(since: status) {
             if !hasChanged { return true }
