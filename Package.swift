@@ -150,11 +150,11 @@ let package = Package(
             ]
         ),
         module("GyreSockets", [nioCore]),
-        module("GyreFiles", []),
-        module("GyreTLS", ["GyreFiles", nioSSL, nioTLS, nioCore]),
+        module("GyreSystem", []),
+        module("GyreTLS", ["GyreSystem", nioSSL, nioTLS, nioCore]),
         module(
             "GyreSecurity",
-            ["GyreBase", "GyreFiles", "GyreMessages", crypto, cryptoExtras, certificates, asn1, nioCore]),
+            ["GyreBase", "GyreSystem", "GyreMessages", crypto, cryptoExtras, certificates, asn1, nioCore]),
         module("GyreMetrics", [coreMetrics]),
         module("GyreTracing", ["GyreBase", lifecycle, tracing]),
         module(
@@ -197,7 +197,7 @@ let package = Package(
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreServer", "GyreClient",
                 "GyreReports", "GyreMetrics", "GyreTracing", "GyreHTTP", "GyreSimulator", "GyreBackup", "GyreSecurity",
                 "GyreTLS", "GyreInquiries", "GyreData", "GyreRedis",
-                "CArguments", "CYAML", "CZlib", "GyreFiles", "GyreTables", arguments, configuration, histogram,
+                "CArguments", "CYAML", "CZlib", "GyreSystem", "GyreTables", arguments, configuration, histogram,
                 lifecycle,
                 logging,
                 coreMetrics, nioCore,
@@ -233,11 +233,11 @@ let package = Package(
         ),
         // Memberships alone on a virtual network, for the tests above and for runs that are too long for them. Never installed.
         .target(
-            name: "SwimWorld", dependencies: ["GyreBase", "GyreMembership"], path: "Tests/SwimWorld",
+            name: "SwimWorld", dependencies: ["GyreBase", "GyreMembership"], path: "Tests/Support/SwimWorld",
             swiftSettings: settings),
         .executableTarget(
             name: "gyre-swim", dependencies: ["GyreBase", "GyreRing", "GyreMembership", "SwimWorld"],
-            path: "Tests/Swim", swiftSettings: settings),
+            path: "Tests/Tools/Swim", swiftSettings: settings),
         tests("GyreMerkleTests", ["GyreBase", "GyreMerkle", nioCore]),
         tests(
             "GyreNodeTests",
@@ -259,7 +259,7 @@ let package = Package(
             dependencies: [
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreWire", "GyreRedis", nioCore,
             ],
-            path: "Tests/WireChecks", swiftSettings: settings),
+            path: "Tests/Support/WireChecks", swiftSettings: settings),
         tests(
             "StorageConformanceTests",
             [
@@ -271,11 +271,11 @@ let package = Package(
         .executableTarget(
             name: "StorageTorture",
             dependencies: ["GyreBase", "GyreCausality", "GyreStorage", "GyreLevelDB", nioCore],
-            path: "Tests/StorageTorture",
+            path: "Tests/Tools/StorageTorture",
             swiftSettings: settings
         ),
         // A plain socket for the tests of the listeners. Never installed.
-        .target(name: "TestSocket", path: "Tests/TestSocket", swiftSettings: settings),
+        .target(name: "TestSocket", path: "Tests/Support/TestSocket", swiftSettings: settings),
         tests(
             "GyreServerTests",
             [
@@ -307,7 +307,7 @@ let package = Package(
                 "CLevelDB", "GyreBase", "GyreCausality", "GyreClient", "GyreLevelDB", "GyreMembership", "GyreMessages",
                 "GyreRing", "GyreStorage", "TestSocket", nioCore, nioPosix,
             ],
-            path: "Tests/Torture",
+            path: "Tests/Tools/Torture",
             swiftSettings: settings
         ),
         // A program for the client of 8569ea5. It has neither `settings` nor `package` access, as in a package of its own.
@@ -336,7 +336,7 @@ if isFuzzing {
         .executableTarget(
             name: "fuzz-wire",
             dependencies: ["WireChecks", nioCore],
-            path: "Tests/fuzz",
+            path: "Tests/Tools/fuzz",
             exclude: ["corpus", "scripts.c"],
             swiftSettings: settings,
             linkerSettings: [.unsafeFlags(["-sanitize=fuzzer", "-use-ld=lld"])]

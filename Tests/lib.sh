@@ -137,17 +137,17 @@ use_python() {
     export PATH=$place/bin:$PATH
 }
 
-# `swift build` through Tests/compilers, which take from the release build what need not be compiled again.
+# `swift build` through Tests/Tools/compilers, which take from the release build what need not be compiled again.
 debug_build() {
     local place=$project_root/.build/toolchain resources library
     mkdir -p "$place/bin" "$place/empty"
     # Swift looks for its libraries beside the compiler, behind any link.
     resources=$(swiftc -print-target-info | sed -n 's/.*"runtimeResourcePath": "\(.*\)".*/\1/p')
     ln --symbolic --force --no-target-directory "${resources%/*}" "$place/lib"
-    install --compare "$project_root/Tests/compilers/swiftc" "$place/bin"
+    install --compare "$project_root/Tests/Tools/compilers/swiftc" "$place/bin"
     # Objects of the release build ask for these archives. The shared Foundation has their contents.
     for library in _FoundationCShims _FoundationCollections; do ar rc "$place/empty/lib$library.a"; done
-    SWIFT_EXEC=$place/bin/swiftc CC=$project_root/Tests/compilers/clang swift_build -Xlinker "-L$place/empty" "$@"
+    SWIFT_EXEC=$place/bin/swiftc CC=$project_root/Tests/Tools/compilers/clang swift_build -Xlinker "-L$place/empty" "$@"
 }
 
 # The programs of step `build`.

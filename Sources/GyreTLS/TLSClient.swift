@@ -1,5 +1,5 @@
 import Glibc
-import GyreFiles
+import GyreSystem
 package import NIOCore
 import NIOSSL
 import Synchronization

@@ -59,7 +59,7 @@ struct SettingTests {
         // With the value 1 most settings are wrong, which is another matter.
         let settings = Set(
             try await self.options().map { "GYRE_" + $0.name.uppercased().replacingOccurrences(of: "-", with: "_") })
-        for folder in ["cluster", "Tests/steps", "Tests/long", "Tests/Torture", "Package.swift"] {
+        for folder in ["cluster", "Tests/steps", "Tests/long", "Tests/Tools/Torture", "Package.swift"] {
             let path = Self.root.appendingPathComponent(folder)
             let names = FileManager.default.enumerator(atPath: path.path)?.compactMap { $0 as? String } ?? []
             for file in names.map(path.appendingPathComponent) + [path] {

@@ -33,9 +33,9 @@ enum Arrows {
                 + " NIOConcurrencyHelpers HeapModule ServiceLifecycle"
         ).union(platform),
         "GyreSockets": words("NIOCore").union(platform),
-        "GyreFiles": platform,
-        "GyreTLS": words("GyreFiles NIOSSL NIOTLS NIOCore").union(platform),
-        "GyreSecurity": words("GyreBase GyreFiles GyreMessages Crypto CryptoExtras X509 SwiftASN1 NIOCore").union(
+        "GyreSystem": platform,
+        "GyreTLS": words("GyreSystem NIOSSL NIOTLS NIOCore").union(platform),
+        "GyreSecurity": words("GyreBase GyreSystem GyreMessages Crypto CryptoExtras X509 SwiftASN1 NIOCore").union(
             platform),
         "GyreMetrics": words("CoreMetrics").union(platform),
         "GyreTracing": words("GyreBase Tracing ServiceLifecycle").union(platform),
@@ -56,7 +56,7 @@ enum Arrows {
         ),
         "gyre": words(
             "GyreBase GyreCausality GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics GyreHTTP"
-                + " GyreTracing GyreSimulator GyreTables GyreBackup GyreSecurity GyreTLS GyreInquiries GyreData GyreRedis CArguments CYAML CZlib GyreFiles ArgumentParser Configuration Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
+                + " GyreTracing GyreSimulator GyreTables GyreBackup GyreSecurity GyreTLS GyreInquiries GyreData GyreRedis CArguments CYAML CZlib GyreSystem ArgumentParser Configuration Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
         ).union(platform),
     ]
 

@@ -1,7 +1,7 @@
 import Crypto
 import FoundationEssentials
 import GyreBase
-import GyreFiles
+import GyreSystem
 import SwiftASN1
 import X509
 

@@ -1,6 +1,6 @@
 import Crypto
 import GyreBase
-import GyreFiles
+import GyreSystem
 import SwiftASN1
 import X509
 

@@ -1,6 +1,6 @@
 import Glibc
 import GyreBase
-import GyreFiles
+import GyreSystem
 import X509
 
 /// Why a certificate was not made, in words for a person.

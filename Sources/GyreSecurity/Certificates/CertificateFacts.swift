@@ -1,6 +1,6 @@
 import FoundationEssentials
 package import GyreBase
-import GyreFiles
+import GyreSystem
 import SwiftASN1
 import X509
 

@@ -1,7 +1,7 @@
 import Crypto
 import Glibc
 package import GyreBase
-import GyreFiles
+import GyreSystem
 import SwiftASN1
 import X509
 

@@ -1,5 +1,5 @@
 import Glibc
-import GyreFiles
+import GyreSystem
 
 /// A system call that failed: which, on what, and why.
 struct FileFailure: Error, CustomStringConvertible {

@@ -1,5 +1,5 @@
 import Glibc
-import GyreFiles
+import GyreSystem
 
 /// Secrets that somebody types or keeps in a file; never an argument, which every user of the machine can see.
 enum SecretInput {

@@ -1,5 +1,5 @@
 import Glibc
-import GyreFiles
+import GyreSystem
 
 /// Standard output, input and error without Foundation. All text goes through here: what a terminal would act on is shown to it escaped,
 /// and goes elsewhere byte for byte.
