@@ -15,7 +15,7 @@ public struct ClientOptions: Hashable, Sendable {
     public var connectionsPerNode = 1
     /// How often the members are asked for, besides after failures.
     public var refreshInterval = Duration.seconds(3)
-    /// How long opening a connection may take, handshake included.
+    /// How long opening a connection may take, handshake included. The login may take until `timeout`, if that is longer.
     public var connectTimeout = Duration.seconds(1)
     /// Who asks, for a cluster that knows users; nil for nobody.
     public var login: ClientLogin?

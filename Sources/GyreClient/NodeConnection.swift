@@ -125,10 +125,17 @@ package final class NodeConnection {
             .whenFailure { error in self.end("cannot connect to \(address.place): \(reason(of: error))") }
         // Not weak, nor below: one weak reference makes each count of the others slow for good.
         loop.assumeIsolated().scheduleTask(in: timeout) {
-            guard self.state == .opening || self.state == .loggingIn else { return }
-            self.end("\(address.place) did not complete the handshake in time")
+            if self.state == .opening { self.end(self.handshakeTimeoutReason) }
+            guard self.state == .loggingIn else { return }
+            // Checking a password is slow by design, so the login may take as long as an operation.
+            let rest = TimeAmount.nanoseconds(options.timeout.span.nanoseconds) - timeout
+            loop.assumeIsolated().scheduleTask(in: max(rest, .zero)) {
+                if self.state == .loggingIn { self.end(self.handshakeTimeoutReason) }
+            }
         }
     }
+
+    private var handshakeTimeoutReason: String { "\(self.address.place) did not complete the handshake in time" }
 
     /// Sends `request`; before the handshake is done it waits. `deadline` is also the latest moment of completion.
     package func send(_ request: ClientRequest, deadline: NIODeadline, completion: @escaping Completion) {
@@ -142,13 +149,13 @@ package final class NodeConnection {
         let left = (deadline - NIODeadline.now()).nanoseconds
         guard left > 0 else { return self.later(completion, .timeout) }
         if request.skipsClientLimits {
-            guard self.state == .open else { return self.held.append((request, deadline, completion)) }
+            guard self.state == .open else { return self.hold(request, deadline, completion) }
             guard self.version >= FormatVersion.safeguards.rawValue else {
                 return self.send(request.withClientLimits, deadline: deadline, completion: completion)
             }
         }
         if let (format, feature) = request.formatNeeded {
-            guard self.state == .open else { return self.held.append((request, deadline, completion)) }
+            guard self.state == .open else { return self.hold(request, deadline, completion) }
             guard self.version >= format.rawValue else {
                 let text =
                     "\(self.address.place) runs a version without \(feature): upgrade all nodes to \(format.firstRelease ?? "") or later"
@@ -157,7 +164,7 @@ package final class NodeConnection {
         }
         // The form of such a put depends on the node's version.
         if self.state != .open, request.diskNeed != .addition {
-            return self.held.append((request, deadline, completion))
+            return self.hold(request, deadline, completion)
         }
         let place = self.freePlaces.popLast() ?? self.calls.count
         self.generation = (self.generation + 1) & 0xFFFF_FFFF
@@ -179,6 +186,12 @@ package final class NodeConnection {
 
     /// Ends the connection; calls in flight fail.
     package func close() { self.end("closed by the client") }
+
+    /// Keeps a call until the connection is open, or until its deadline.
+    private func hold(_ request: ClientRequest, _ deadline: NIODeadline, _ completion: @escaping Completion) {
+        self.held.append((request, deadline, completion))
+        if deadline < self.sweepAt { self.scheduleSweep(at: deadline) }
+    }
 
     private func later(_ completion: @escaping Completion, _ failure: CallFailure) {
         self.loop.assumeIsolated().execute { completion(.failure(failure)) }
@@ -211,7 +224,11 @@ package final class NodeConnection {
 
     private func sweepDeadlines() {
         let now = NIODeadline.now()
-        var earliest = NIODeadline.distantFuture
+        for call in self.held where call.deadline <= now {
+            self.later(call.completion, .notSent(reason: self.handshakeTimeoutReason))
+        }
+        self.held.removeAll { $0.deadline <= now }
+        var earliest = self.held.map(\.deadline).min() ?? NIODeadline.distantFuture
         var expired: [Completion] = []
         for place in self.calls.indices {
             guard let completion = self.calls[place].completion else { continue }
