@@ -2,6 +2,7 @@
 
 import contextlib
 import shutil
+import subprocess
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path
@@ -131,6 +132,18 @@ class Launcher:
     def certificates(self) -> Certificates:
         """Creates a certificate authority."""
         return Certificates(self._new_directory("certs"), self.binary)
+
+    def preload(self, name: str) -> dict[str, object]:
+        """Compiles preload/NAME.c, and returns the `env` of a process that loads it."""
+        library = self.directory / f"{name}.so"
+        if not library.exists():
+            source = Path(__file__).with_name("preload") / f"{name}.c"
+            subprocess.run(["gcc", "-Wall", "-Werror", "-shared", "-fPIC", "-o", library, source], check=True)
+        return {"LD_PRELOAD": library}
+
+    def clock_offset(self, seconds: int) -> dict[str, object]:
+        """The `env` of a node or command whose wall clock is ahead by `seconds`, or behind if they are negative."""
+        return self.preload("clock_offset") | {"TEST_CLOCK_OFFSET": seconds}
 
     def port(self) -> int:
         """Reserves a loopback port on which nothing listens."""

@@ -113,6 +113,9 @@ class Node(Process):
             env |= {"GYRE_USER": user, "GYRE_SECRET": secret}
         options["env"] = env | dict(options.get("env") or {})
         options.setdefault("binary", self.binary)
+        # The default of one second is too short for a loaded machine.
+        if not any(str(word).startswith("--timeout") for word in words):
+            words = (*words, "--timeout=20s")
         return gyre(*words, f"--node={self.admin_socket if admin else self.address}", **options)
 
     def json(self, *words: object, **options: Any) -> Any:
