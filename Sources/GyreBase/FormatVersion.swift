@@ -1,81 +1,141 @@
-/// Which forms of records and messages a program reads. One number counts them all: it is the protocol version on the wire, and the
-/// `format_version` of a data directory. docs/internals/storage-format.md says what each version added. Pure value.
+/// A version of the records and messages that a program can read. It is both the protocol version on the wire and the
+/// `format_version` of a data directory. docs/internals/storage-format.md describes what each version added.
 package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The number, 1 or more.
     package let rawValue: UInt16
 
-    /// Wraps a number.
+    /// Wraps a number, which may be that of a later program.
     package init(rawValue: UInt16) { self.rawValue = rawValue }
-
-    /// What is in a data directory that every program opens.
-    package static let first = Self(rawValue: 1)
-    /// That of the oldest build that can be upgraded from. Its nodes do not say what they read.
-    package static let unsaid = Self(rawValue: 2)
-    /// Contexts over HTTP in the alphabet that clients of Riak decode.
-    package static let riakContexts = Self(rawValue: 3)
-    /// Tombstones are collected, buckets cleared, and listings leave out what is deleted.
-    package static let collection = Self(rawValue: 4)
-    /// Users and permissions. A program that does not know them would let everybody in.
-    package static let access = Self(rawValue: 5)
-    /// Messages between clients, which nodes hand on to each other.
-    package static let messages = Self(rawValue: 6)
-    /// Large records lie in files of their own. A program that does not know them would take them for damaged.
-    package static let valueFiles = Self(rawValue: 7)
-    /// Large collections are journals, which came with the same version.
-    package static let journals = Self.valueFiles
-    /// Owners renew the claims of a node that needs them for longer.
-    package static let renewals = Self(rawValue: 8)
-    /// Nodes tell each other how many subscribers each channel has, and which keyspace notifications are wanted.
-    package static let subscriptionCounts = Self(rawValue: 9)
-    /// Transactions are prepared on disks. A program that does not know them would leave half of one.
-    package static let transactions = Self(rawValue: 10)
-    /// Buckets with `conflicts=lww` merge by six rules. A program that does not know them would bring deleted data back.
-    package static let merging = Self(rawValue: 11)
-    /// Users have rules about keys, channels and commands. A program that does not know them would allow what they refuse.
-    package static let rules = Self(rawValue: 12)
-    /// Nodes answer inquiries, and ask each other on behalf of a client.
-    package static let inquiries = Self(rawValue: 13)
-    /// The ring says what N is, which came with the same version. A program that does not know that would look for keys elsewhere.
-    package static let replicas = Self.inquiries
-    /// Streams have a header and consumer groups. A program that does not know them would show them as entries.
-    package static let streams = Self(rawValue: 14)
-    /// Long lists lie in segments. A program that does not know them would show a list without most of its elements.
-    package static let segments = Self(rawValue: 15)
-    /// Locks have a shorter lease and are read with the grant, which came with the same version.
-    package static let quickLocks = Self.segments
-    /// Regions are linked, and changes logged. A program that does not know that would drop tombstones which other regions need.
-    package static let regions = Self(rawValue: 16)
-    /// Messages that guard against data loss from wrong clocks, full disks and refused hints. Older programs still open the disk.
-    package static let safeguards = Self(rawValue: 17)
-    /// What this program reads, and writes where all members read it.
-    package static let newest = Self.safeguards
-
-    /// Whether a form of this version stays on disks: once one was written, a program that does not read it must not open them.
-    package var staysOnDisks: Bool {
-        self == .access || self == .valueFiles || (self >= .transactions && self != .safeguards)
-    }
-
-    /// The first version of Gyre that reads this format, as in the table of docs/upgrade.md; nil for a format newer than this program.
-    package var firstRelease: String? {
-        switch self.rawValue {
-        case 1...7: "0.1.0"
-        case 8: "0.2.0"
-        case 9: "0.3.0"
-        case 10: "0.4.0"
-        case 11: "0.5.0"
-        case 12: "0.6.0"
-        case 13: "0.7.0"
-        case 14: "0.8.0"
-        case 15: "0.9.0"
-        case 16: "0.10.0"
-        case 17: "0.11.0"
-        default: nil
-        }
-    }
 
     /// The number.
     package var description: String { String(self.rawValue) }
 
     /// Older first.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+}
+
+// MARK: - The formats
+
+extension FormatVersion {
+    /// A data directory that every program opens.
+    package static let first = Self(rawValue: 1)
+    /// The oldest build that can be upgraded. Its nodes do not announce their format.
+    package static let unversioned = Self(rawValue: 2)
+    /// Traced requests.
+    package static let traces = Self.unversioned
+    /// Locks, exchanges of clock readings, and puts that carry a timestamp.
+    package static let locks = Self(rawValue: 3)
+    /// Contexts over HTTP use the alphabet that Riak clients decode.
+    package static let riakContexts = Self.locks
+    /// Tombstones are garbage-collected, buckets can be cleared, and listings omit deleted keys.
+    package static let tombstoneGC = Self(rawValue: 4)
+    /// Users and permissions. An older program would accept every client.
+    package static let access = Self(rawValue: 5)
+    /// Pub/sub messages between nodes.
+    package static let messages = Self(rawValue: 6)
+    /// Counters and collections are deleted by a put with an end mark.
+    package static let endMarks = Self.messages
+    /// Large records are stored in separate files. An older program would treat them as damaged.
+    package static let valueFiles = Self(rawValue: 7)
+    /// Large collections are stored as journals.
+    package static let journals = Self.valueFiles
+    /// Locks can be renewed.
+    package static let renewals = Self(rawValue: 8)
+    /// Nodes exchange subscriber counts and the keyspace notifications that their clients want.
+    package static let subscriptionCounts = Self(rawValue: 9)
+    /// Transactions are prepared on disk. An older program would apply half of one.
+    package static let transactions = Self(rawValue: 10)
+    /// Buckets with `conflicts=lww` merge by six rules. An older program would bring deleted data back.
+    package static let merging = Self(rawValue: 11)
+    /// Users have rules for keys, channels and commands. An older program would not enforce them.
+    package static let rules = Self(rawValue: 12)
+    /// Nodes answer inquiries, and relay requests on behalf of a client.
+    package static let inquiries = Self(rawValue: 13)
+    /// The ring records N. An older program would look for keys on the wrong nodes.
+    package static let replicas = Self.inquiries
+    /// Streams have a header and consumer groups. An older program would show them as entries.
+    package static let streams = Self(rawValue: 14)
+    /// Long lists are stored in segments. An older program would show a list without most of its elements.
+    package static let segments = Self(rawValue: 15)
+    /// Locks have a shorter lease, and the grant carries the value.
+    package static let quickLocks = Self.segments
+    /// Regions and the change log. An older program would drop tombstones that other regions need.
+    package static let regions = Self(rawValue: 16)
+    /// Messages that guard against data loss from wrong clocks, full disks and refused hints.
+    package static let safeguards = Self(rawValue: 17)
+    /// Clients send changes to counters and collections as operations, which the server applies.
+    package static let keyOperations = Self(rawValue: 18)
+    /// The format that this program reads, and writes once all members read it.
+    package static let newest = Self.keyOperations
+
+    /// Every format, oldest first. `FormatTableTests` compares it with docs/upgrade.md.
+    package static let table = [
+        Row(.first, firstRelease: "0.1.0", diskUpgrade: .never),
+        Row(.unversioned, firstRelease: "0.1.0", diskUpgrade: .never),
+        Row(.locks, firstRelease: "0.1.0", diskUpgrade: .never),
+        Row(.tombstoneGC, firstRelease: "0.1.0", diskUpgrade: .never),
+        Row(.access, firstRelease: "0.1.0", diskUpgrade: .onFirstUse),
+        Row(.messages, firstRelease: "0.1.0", diskUpgrade: .never),
+        Row(.valueFiles, firstRelease: "0.1.0", diskUpgrade: .onFirstUse),
+        Row(.renewals, firstRelease: "0.2.0", diskUpgrade: .never),
+        Row(.subscriptionCounts, firstRelease: "0.3.0", diskUpgrade: .never),
+        Row(.transactions, firstRelease: "0.4.0", diskUpgrade: .automatic),
+        Row(.merging, firstRelease: "0.5.0", diskUpgrade: .automatic),
+        Row(.rules, firstRelease: "0.6.0", diskUpgrade: .onFirstUse),
+        Row(.inquiries, firstRelease: "0.7.0", diskUpgrade: .onFirstUse),
+        Row(.streams, firstRelease: "0.8.0", diskUpgrade: .automatic),
+        Row(.segments, firstRelease: "0.9.0", diskUpgrade: .automatic),
+        Row(.regions, firstRelease: "0.10.0", diskUpgrade: .automatic),
+        Row(.safeguards, firstRelease: "0.11.0", diskUpgrade: .never),
+        Row(.keyOperations, firstRelease: "0.12.0", diskUpgrade: .never),
+    ]
+}
+
+// MARK: - Reading the table
+
+extension FormatVersion {
+    /// When a format is recorded in the data directory. From then on, older programs refuse to open it.
+    package enum DiskUpgrade: Sendable {
+        /// Older programs can read or ignore everything that the format stores.
+        case never
+        /// When the feature is first used.
+        case onFirstUse
+        /// As soon as the last node is upgraded and all nodes are up.
+        case automatic
+    }
+
+    /// The facts about one format.
+    package struct Row: Sendable {
+        /// The format.
+        package let format: FormatVersion
+        /// The first version of Gyre that reads it.
+        package let firstRelease: String
+        /// When it reaches the disk.
+        package let diskUpgrade: DiskUpgrade
+
+        fileprivate init(_ format: FormatVersion, firstRelease: String, diskUpgrade: DiskUpgrade) {
+            self.format = format
+            self.firstRelease = firstRelease
+            self.diskUpgrade = diskUpgrade
+        }
+    }
+
+    /// The formats that disks adopt automatically, oldest first.
+    package static let automatic = Self.table.filter { $0.diskUpgrade == .automatic }.map(\.format)
+
+    /// The known formats that an upgrade from `old` to `new` adds.
+    package static func between(_ old: Self, _ new: Self) -> [Row] {
+        Self.table.filter { old < $0.format && $0.format <= new }
+    }
+
+    /// The first version of Gyre that reads this format; nil for a format that this program does not know.
+    package var firstRelease: String? { self.row?.firstRelease }
+
+    /// Whether older programs must not open a disk on which this format has been written. True for an unknown format.
+    package var staysOnDisks: Bool { self.row?.diskUpgrade != .never }
+
+    private var row: Row? {
+        let index = Int(self.rawValue) - 1
+        return Self.table.indices.contains(index) ? Self.table[index] : nil
+    }
 }

@@ -30,7 +30,7 @@ extension GyreClient {
         // A node of an older program would close the connection.
         guard case .status(let status) = try await self.call(.admin(.status)) else { throw Self.nonsense }
         let members = status.members.map(\.record).filter { $0.state != .removed }
-        if let late = members.first(where: { $0.format < .collection }) {
+        if let late = members.first(where: { $0.format < .tombstoneGC }) {
             throw GyreError(
                 .badRequest, "\(late.name) runs an older program, which cannot clear buckets",
                 try: "upgrade all nodes first")

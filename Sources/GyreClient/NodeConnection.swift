@@ -60,7 +60,7 @@ package final class NodeConnection {
     private let encryption: ConnectionEncryption?
     private var state = State.opening
     /// The protocol version that the handshake agreed on.
-    private var version: UInt16 = 0
+    private var format = FormatVersion.first
     /// Commits that wait for the handshake: a node that does not know them would end the connection.
     private var held: [(request: ClientRequest, deadline: NIODeadline, completion: Completion)] = []
     private var channel: (any Channel)?
@@ -148,22 +148,15 @@ package final class NodeConnection {
         }
         let left = (deadline - NIODeadline.now()).nanoseconds
         guard left > 0 else { return self.later(completion, .timeout) }
-        if request.skipsClientLimits {
-            guard self.state == .open else { return self.hold(request, deadline, completion) }
-            guard self.version >= FormatVersion.safeguards.rawValue else {
-                return self.send(request.withClientLimits, deadline: deadline, completion: completion)
-            }
-        }
         if let (format, feature) = request.formatNeeded {
             guard self.state == .open else { return self.hold(request, deadline, completion) }
-            guard self.version >= format.rawValue else {
+            guard self.format >= format else {
                 let text =
                     "\(self.address.place) runs a version without \(feature): upgrade all nodes to \(format.firstRelease ?? "") or later"
                 return self.loop.assumeIsolated().execute { completion(.success(.failed(.badRequest(text)))) }
             }
         }
-        // The form of such a put depends on the node's version.
-        if self.state != .open, request.diskNeed != .addition {
+        if self.state != .open, request.dependsOnFormat {
             return self.hold(request, deadline, completion)
         }
         let place = self.freePlaces.popLast() ?? self.calls.count
@@ -173,7 +166,7 @@ package final class NodeConnection {
             // The node gets a little less, so that its own account of a missed deadline arrives before ours passes.
             let milliseconds = UInt32(clamping: max(1, (left - min(left / 10, Self.answerMarginMax)) / 1_000_000))
             try FrameEncoder.encode(
-                request.spoken(in: self.version), tag: tag, timeoutMilliseconds: milliseconds, into: &self.out)
+                request.downgraded(to: self.format), tag: tag, timeoutMilliseconds: milliseconds, into: &self.out)
         } catch {
             if place < self.calls.count { self.freePlaces.append(place) }
             return self.later(completion, .unencodable(error))
@@ -290,8 +283,8 @@ package final class NodeConnection {
                 return self.end("\(self.address.place) answers with protocol version \(version)")
             }
             self.decoder.completeHandshake()
-            self.version = version
-            self.onWelcome(version)
+            self.format = FormatVersion(rawValue: version)
+            self.onWelcome()
         case .helloReply(.refused(let reason)): self.refuse("\(self.address.place) refused: \(reason)")
         case .response(Self.loginTag, let response): self.onLogin(response)
         case .response(WireLimits.goodbyeTag, .failed(.notMember)):
@@ -311,8 +304,8 @@ package final class NodeConnection {
     }
 
     /// Says who asks before anything else, to a node that knows users.
-    private func onWelcome(_ version: UInt16) {
-        guard let login = self.login, version >= FormatVersion.access.rawValue else { return self.open() }
+    private func onWelcome() {
+        guard let login = self.login, self.format >= .access else { return self.open() }
         var buffer = ByteBuffer()
         guard let request = login.request,
             (try? FrameEncoder.encode(request, tag: Self.loginTag, timeoutMilliseconds: 0, into: &buffer)) != nil

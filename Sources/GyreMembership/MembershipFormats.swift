@@ -6,7 +6,7 @@ extension MemberRecord {
     private static let diskFormatLabel = "disk"
 
     /// The newest version that the node's program reads.
-    package var format: FormatVersion { self.version(Self.formatLabel) ?? .unsaid }
+    package var format: FormatVersion { self.version(Self.formatLabel) ?? .unversioned }
 
     /// The version that a program must read to open the node's data directory.
     package var diskFormat: FormatVersion { self.version(Self.diskFormatLabel) ?? .first }

@@ -23,7 +23,7 @@ struct DeletionSummary {
             "\($0.record.name) is back\(Self.absence(of: $0, rows))"
         }
         if members.contains(where: { $0.report != nil && !$0.isUp }) { reasons.append("all nodes reach each other") }
-        reasons += members.filter { $0.isUp && $0.record.format < .collection }.map { "\($0.record.name) is upgraded" }
+        reasons += members.filter { $0.isUp && $0.record.format < .tombstoneGC }.map { "\($0.record.name) is upgraded" }
         if isRingChanging { reasons.append("the ring has changed") }
         if members.contains(where: { $0.backlog.count > 0 }) { reasons.append("all hints are delivered") }
         self.reasons =

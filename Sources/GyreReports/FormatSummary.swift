@@ -21,12 +21,10 @@ struct FormatSummary {
             let least = members.map(\.format).min(), let disk = members.map(\.diskFormat).max()
         else { return nil }
         self.readByAll = least
-        self.isFinal = [FormatVersion.transactions, .merging, .streams, .segments].contains {
-            least < $0 && $0 <= newest.format
-        }
+        self.isFinal = FormatVersion.between(least, newest.format).contains { $0.diskUpgrade == .automatic }
         self.older = members.filter { Self.isOlder($0.softwareVersion, $0.format, than: newest) }
         self.late = members.filter { $0.format < newest.format }
-        let needed = max(disk, .unsaid)
+        let needed = max(disk, .unversioned)
         self.oldest = needed.firstRelease.flatMap { Self.isOlder($0, needed, than: newest) ? ($0, needed) : nil }
     }
 
@@ -44,7 +42,7 @@ struct FormatSummary {
             .joined(separator: ", ")
         if !self.late.isEmpty { text += ": new features wait for \(self.older.count == 1 ? "it" : "them")" }
         guard let (version, format) = self.oldest else { return "\(text); there is no way back to an older version" }
-        text += "; you can go back to \(version)" + (format > .unsaid ? " (format \(format))" : "")
+        text += "; you can go back to \(version)" + (format > .unversioned ? " (format \(format))" : "")
         return self.isFinal ? "\(text), but there is no way back once the last node is upgraded" : text
     }
 

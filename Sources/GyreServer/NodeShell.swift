@@ -67,8 +67,6 @@ final class NodeShell {
     var backupNote: BackupNote?
     var usage = ShellUsage()
     var regions = ShellRegions()
-    /// Whether all members know how counters and collections end.
-    private(set) var endsCounters = false
     /// Who each connection of a peer says it is, and where; never more than there are connections.
     var peerClaims: [UInt64: (node: NodeID, address: PeerAddress)] = [:]
     /// Markers that came while an older connection of their peer was still open: the last of each peer.
@@ -339,7 +337,6 @@ final class NodeShell {
 
     private func onSecond() {
         self.readClock()
-        self.endsCounters = self.node.membership.members.allSatisfy { $0.state == .removed || $0.format >= .messages }
         self.coming.age()
         self.dialClaims()
         self.checkCertificates()

@@ -47,7 +47,7 @@ struct RiakClientTests {
 
     @Test("gives contexts that older nodes read as long as there is one")
     func contextsForAll() async throws {
-        func readLess(_ options: inout ServerOptions) { options.format = .unsaid }
+        func readLess(_ options: inout ServerOptions) { options.format = .unversioned }
         try await ListenerFixture.with(readLess) { listener in
             for number in 0..<20 {
                 let path = "/buckets/b/keys/k\(number)"

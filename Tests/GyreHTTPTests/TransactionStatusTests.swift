@@ -54,6 +54,15 @@ import Testing
         #expect(text?.contains("you can go back") == true && text?.contains("no way back") == false)
     }
 
+    @Test(
+        "status warns if upgrading the last node prevents a rollback",
+        arguments: FormatVersion.table.dropFirst().dropLast())
+    func warnsBeforeTheLastNode(old: FormatVersion.Row) throws {
+        let text = try #require(self.summary([:], format: old.format, others: .newest).versions)
+        let warns = text.hasSuffix(", but there is no way back once the last node is upgraded")
+        #expect(warns == (old.format < .regions), "\(text)")
+    }
+
     @Test func aNoteNamesTheNodesThatAtomicTransactionsWaitFor() {
         let words = "transactions over several keys are not atomic yet: "
         let mixed = self.summary([StatusReport.transactionsOff: 1], format: .subscriptionCounts)

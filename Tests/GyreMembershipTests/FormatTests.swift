@@ -9,9 +9,9 @@ import Testing
 
     @Test func memberThatSaysNothingReadsWhatTheFirstProgramRead() {
         var record = makeRecord(1)
-        #expect(record.format == .unsaid && record.diskFormat == .first)
+        #expect(record.format == .unversioned && record.diskFormat == .first)
         record.labels = [MemberLabel(name: "format", value: "x"), MemberLabel(name: "leased", value: "10")]
-        #expect(record.format == .unsaid)
+        #expect(record.format == .unversioned)
         record.note(format: Self.future, disk: Self.future)
         #expect(record.format == Self.future && record.diskFormat == Self.future && record.leased == 16)
         record.note(format: .newest, disk: .first)
@@ -66,8 +66,8 @@ import Testing
             case 0, 1:
                 if random.chance(1, in: 2) { world.stop(index) } else { world.kill(index) }
                 // Most are upgraded, some go back.
-                let isNew = random.chance(3, in: 4) || world.nodes[index].disk > .unsaid
-                world.start(index, seeds: [0, 1], program: isNew ? Self.future : .unsaid)
+                let isNew = random.chance(3, in: 4) || world.nodes[index].disk > .unversioned
+                world.start(index, seeds: [0, 1], program: isNew ? Self.future : .unversioned)
             case 2: world.cut(index, (index + 1) % 4)
             case 3: world.cuts = []
             default:

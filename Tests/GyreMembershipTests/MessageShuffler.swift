@@ -58,9 +58,9 @@ struct MessageShuffler {
 
     static func address(_ index: Int) -> PeerAddress { PeerAddress(host: "10.0.0.\(index + 1)", port: 7_400) }
 
-    mutating func start(_ index: Int, seeds: [Int], forgetful: Bool = false, program: FormatVersion = .unsaid) {
+    mutating func start(_ index: Int, seeds: [Int], forgetful: Bool = false, program: FormatVersion = .unversioned) {
         var record = MemberRecord(node: self.nodes[index].id, name: "n\(index + 1)", address: Self.address(index))
-        if program > .unsaid { record.note(format: program, disk: self.nodes[index].disk) }
+        if program > .unversioned { record.note(format: program, disk: self.nodes[index].disk) }
         self.nodes[index].life += 1
         self.nodes[index].normalAt = nil
         self.nodes[index].machine = Membership(

@@ -27,8 +27,8 @@ struct DiskNeedFrameTests {
         var decoder = FrameDecoder(handshakeDone: true)
         decoder.append(bytes)
         #expect(try decoder.next() == .peer(message))
-        #expect(message.spoken(in: 17) == message)
-        #expect(message.spoken(in: 16) == older)
+        #expect(message.downgraded(to: FormatVersion(rawValue: 17)) == message)
+        #expect(message.downgraded(to: FormatVersion(rawValue: 16)) == older)
     }
 
     @Test func aPutHasItsNeedAmongItsFlags() throws {

@@ -94,16 +94,16 @@ private func text(_ need: AccessNeed) -> String {
     }
 
     @Test func olderPeersAndClientsAreSentNothingOfIt() throws {
-        let old = FormatVersion.collection.rawValue
+        let old = FormatVersion.tombstoneGC
         for (name, frame) in try Golden.access() {
-            if case .peer(let message) = frame { #expect(message.spoken(in: old) == nil, "\(name)") }
+            if case .peer(let message) = frame { #expect(message.downgraded(to: old) == nil, "\(name)") }
             guard case .request(_, _, let request) = frame else { continue }
             let message = PeerMessage.forward(tag: 1, timeoutMilliseconds: 1, request)
-            #expect(message.spoken(in: old) == nil && message.spoken(in: FormatVersion.access.rawValue) == message)
+            #expect(message.downgraded(to: old) == nil && message.downgraded(to: .access) == message)
         }
         let denied = ClientResponse.failed(.denied("why"))
-        #expect(denied.spoken(in: old) == .failed(.badRequest("why")))
-        #expect(denied.spoken(in: FormatVersion.access.rawValue) == denied)
+        #expect(denied.downgraded(to: old) == .failed(.badRequest("why")))
+        #expect(denied.downgraded(to: .access) == denied)
     }
 
     @Test func rulesHaveGoldenBytesAndOlderClientsAreNotShownThem() throws {
@@ -120,8 +120,12 @@ private func text(_ need: AccessNeed) -> String {
                 == "00000001" + "0d05" + "03616461" + "0001" + "0a" + "020102612a0101042d64656c" + "000000")
         let user = UserReport(name: ada, isEnabled: true, secretCount: 0, grants: [], rules: rules)
         let report = ClientResponse.access(AccessReport(mode: .on, users: [user]))
-        #expect(try payload(.response(tag: 1, report.spoken(in: 12))) == "0c030103616461030000020102612a0101042d64656c")
-        #expect(try payload(.response(tag: 1, report.spoken(in: 11))) == "0c030103616461010000")
+        #expect(
+            try payload(.response(tag: 1, report.downgraded(to: FormatVersion(rawValue: 12))))
+                == "0c030103616461030000020102612a0101042d64656c")
+        #expect(
+            try payload(.response(tag: 1, report.downgraded(to: FormatVersion(rawValue: 11)))) == "0c030103616461010000"
+        )
     }
 
     @Test func aSecretThatIsTooLongIsNotSent() throws {

@@ -18,7 +18,9 @@ extension Golden {
 
 @Test func peersOfFormat16AreSentNeitherClockReadingsNorMissedWrites() {
     let plain = PeerMessage.clocks(wall: WallTime(milliseconds: 2), hybrid: HybridTime(rawValue: 3))
-    #expect(Golden.clocksOfOthers.spoken(in: 16) == plain)
-    #expect(Golden.missedWrite.spoken(in: 16) == nil)
-    for message in [Golden.clocksOfOthers, Golden.missedWrite] { #expect(message.spoken(in: 17) == message) }
+    #expect(Golden.clocksOfOthers.downgraded(to: FormatVersion(rawValue: 16)) == plain)
+    #expect(Golden.missedWrite.downgraded(to: FormatVersion(rawValue: 16)) == nil)
+    for message in [Golden.clocksOfOthers, Golden.missedWrite] {
+        #expect(message.downgraded(to: FormatVersion(rawValue: 17)) == message)
+    }
 }

@@ -40,8 +40,10 @@ import Testing
         func forward(_ request: AdminRequest) -> PeerMessage {
             .forward(tag: 1, timeoutMilliseconds: 1, .admin(request))
         }
-        #expect(forward(.relay(Self.node, .status)).spoken(in: 12) == forward(.status))
-        #expect(forward(.relay(Self.node, Self.inquiry)).spoken(in: 12) == nil)
-        #expect(forward(.relay(Self.node, Self.inquiry)).spoken(in: 13) == forward(.relay(Self.node, Self.inquiry)))
+        #expect(forward(.relay(Self.node, .status)).downgraded(to: FormatVersion(rawValue: 12)) == forward(.status))
+        #expect(forward(.relay(Self.node, Self.inquiry)).downgraded(to: FormatVersion(rawValue: 12)) == nil)
+        #expect(
+            forward(.relay(Self.node, Self.inquiry)).downgraded(to: FormatVersion(rawValue: 13))
+                == forward(.relay(Self.node, Self.inquiry)))
     }
 }

@@ -59,17 +59,17 @@ import Testing
             var again = ByteBuffer()
             try FrameEncoder.encode(read, into: &again)
             #expect(again == frame.bytes)
-            if case .peer(let message) = read, frame.listener == .unsaid {
-                #expect(message.spoken(in: FormatVersion.unsaid.rawValue) == message)
+            if case .peer(let message) = read, frame.listener == .unversioned {
+                #expect(message.downgraded(to: .unversioned) == message)
             }
         }
     }
 
     @Test("are all that a node says to one of 8569ea5")
     func nothingElseIsSaid() throws {
-        let known = Set(try Self.recorded().filter { $0.listener == .unsaid }.map { Shape($0.bytes) })
+        let known = Set(try Self.recorded().filter { $0.listener == .unversioned }.map { Shape($0.bytes) })
         for (name, frame) in try Golden.frames() {
-            guard case .peer(let message) = frame, let said = message.spoken(in: FormatVersion.unsaid.rawValue) else {
+            guard case .peer(let message) = frame, let said = message.downgraded(to: .unversioned) else {
                 continue
             }
             var bytes = ByteBuffer()

@@ -93,8 +93,8 @@ struct RegionFormatTests {
     @Test func messagesHaveTheirBytesAndReachNoOlderPeer() throws {
         for (message, payload) in try Self.messages() {
             try self.expect(.peer(.region(message)), kind: 0x3F, payload)
-            #expect(PeerMessage.region(message).spoken(in: 15) == nil)
-            #expect(PeerMessage.region(message).spoken(in: 16) == .region(message))
+            #expect(PeerMessage.region(message).downgraded(to: FormatVersion(rawValue: 15)) == nil)
+            #expect(PeerMessage.region(message).downgraded(to: FormatVersion(rawValue: 16)) == .region(message))
         }
     }
 
@@ -114,8 +114,8 @@ struct RegionFormatTests {
         func report(_ one: BucketRecord) -> ClientResponse {
             .buckets(BucketReport(replicas: 3, reads: 2, writes: 2, buckets: [one]))
         }
-        #expect(report(bucket).spoken(in: 16) == report(bucket))
-        #expect(try report(bucket).spoken(in: 15) == report(Self.bucket(home: nil)))
+        #expect(report(bucket).downgraded(to: FormatVersion(rawValue: 16)) == report(bucket))
+        #expect(try report(bucket).downgraded(to: FormatVersion(rawValue: 15)) == report(Self.bucket(home: nil)))
     }
 
     @Test func inquiriesHaveTheirBytes() throws {

@@ -54,8 +54,8 @@ struct RestoreFormatTests {
         func forward(skips: Bool) throws -> PeerMessage {
             .forward(tag: 1, timeoutMilliseconds: 1, try Self.put(ByteBuffer(), skipsClientLimits: skips))
         }
-        #expect(try forward(skips: true).spoken(in: 17) == forward(skips: true))
-        #expect(try forward(skips: true).spoken(in: 16) == forward(skips: false))
-        #expect(try forward(skips: true).spoken(in: 2) == forward(skips: false))
+        #expect(try forward(skips: true).downgraded(to: FormatVersion(rawValue: 17)) == forward(skips: true))
+        #expect(try forward(skips: true).downgraded(to: FormatVersion(rawValue: 16)) == forward(skips: false))
+        #expect(try forward(skips: true).downgraded(to: FormatVersion(rawValue: 2)) == forward(skips: false))
     }
 }

@@ -70,9 +70,11 @@ import Testing
         #expect(state.document == ByteBuffer(bytes: [2, 1, 3] + rest))
         let message = PeerMessage.ring(.state(state, wantsRest: false))
         #expect(try self.back(message) == message)
-        #expect(message.spoken(in: 13) == message && message.spoken(in: 12) == nil)
+        #expect(
+            message.downgraded(to: FormatVersion(rawValue: 13)) == message
+                && message.downgraded(to: FormatVersion(rawValue: 12)) == nil)
         let report = ClientResponse.ring(RingReport(state: state, waitsFor: []))
-        #expect(report.spoken(in: 12) == .ring(RingReport(state: old, waitsFor: [])))
+        #expect(report.downgraded(to: FormatVersion(rawValue: 12)) == .ring(RingReport(state: old, waitsFor: [])))
         state.commit()
         #expect(state.document.readableBytesView.starts(with: [2, 3, 3, 8]))
         var request = ByteWriter()

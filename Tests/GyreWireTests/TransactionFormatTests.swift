@@ -55,7 +55,9 @@ struct TransactionFormatTests {
             #expect(Self.hex(bytes.readableBytesView.dropFirst(16)) == payload.filter { $0 != " " })
             decoder.append(bytes)
             #expect(try decoder.next() == .peer(message))
-            #expect(message.spoken(in: 9) == (message.kind == .tombstones ? .tombstones(.finish(round: 7)) : nil))
+            #expect(
+                message.downgraded(to: FormatVersion(rawValue: 9))
+                    == (message.kind == .tombstones ? .tombstones(.finish(round: 7)) : nil))
         }
     }
 

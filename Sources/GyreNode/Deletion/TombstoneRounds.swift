@@ -18,7 +18,7 @@ extension Node {
         self.tombstones.nextAt = self.now.instant.advanced(by: self.options.deletion.retryInterval)
         let members = self.collectors
         guard members.first == self.me, self.mayCollect, members.allSatisfy({ self.canTell($0) }),
-            self.mayWrite(.collection)
+            self.mayWrite(.tombstoneGC)
         else { return }
         self.tombstones.number &+= 1
         let round = TombstoneRound(
@@ -43,7 +43,7 @@ extension Node {
     /// Members without which there can be no round: they cannot be reached, or run a program that knows of none.
     var collectorsMissing: Int {
         self.membership.members.count {
-            $0.state != .removed && (!self.isReachable($0.node) || $0.format < .collection)
+            $0.state != .removed && (!self.isReachable($0.node) || $0.format < .tombstoneGC)
         } + self.regions.far.reduce(0) { $0 + max(0, max(1, $1.members.count) - $1.connections.count) }
     }
 

@@ -19,6 +19,7 @@ extension Node {
             }
         case .write(let write):
             if self.waits(request, target, timeout: timeout) || self.answerAgain(write.id, target) { return }
+            let request = self.withoutEndMark(write).map(ClientRequest.write) ?? request
             self.coordinate(request, write.name, target, timeout: timeout)
         }
     }

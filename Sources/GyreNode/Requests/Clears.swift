@@ -96,7 +96,7 @@ extension Node {
             if self.isNoMember { return .notMember }
             // A flush skips keys that seem to have expired, and they would be back when the clock is set right.
             if self.isTimeDisputed { return .clocksDisagree }
-            guard self.mayWrite(.collection) else {
+            guard self.mayWrite(.tombstoneGC) else {
                 return .badRequest(
                     "a member runs an older program, which cannot clear buckets; upgrade all nodes first")
             }

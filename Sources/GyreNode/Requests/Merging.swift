@@ -17,13 +17,15 @@ extension Node {
         self.buckets.table.properties(of: bucket)?.siblings ?? SiblingRule.standard(of: bucket) == .lastWriteWins
     }
 
-    /// As for transactions, the own disk's format is enough. Later ones are taken at once too: at the first consumer group or backlog a node may be down.
+    /// Adopts the newest automatic format that all members read, and enables merging if the local disk's format allows it.
+    ///
+    /// Formats are adopted ahead of their first use, because a node may be down by then.
     mutating func enableMerging() {
         guard self.transactions.areKnown else { return }
-        if self.membership.me.diskFormat < min(.regions, self.membership.me.format), self.knowsAllOwners {
-            _ =
-                self.mayWrite(.regions) || self.mayWrite(.segments) || self.mayWrite(.streams)
-                || self.mayWrite(.merging)
+        for format in FormatVersion.automatic.reversed() {
+            let me = self.membership.me
+            guard format > me.diskFormat else { break }
+            if format <= me.format, self.knowsAllOwners, self.mayWrite(format) { break }
         }
         self.tombstones.mergesByRules = self.membership.me.diskFormat >= .merging
     }

@@ -1,15 +1,6 @@
 import GyreBase
-import GyreCausality
 import GyreMessages
 import GyreNode
-
-extension ClientRequest {
-    /// The same for programs that do not know how counters and collections end: they get a plain delete.
-    fileprivate var withoutEnds: ClientRequest {
-        guard case .write(.put(let put)) = self, put.metadata.isEnding else { return self }
-        return .delete(DeleteRequest(id: put.id, name: put.name, seen: put.seen))
-    }
-}
 
 /// Requests whose answers go to closures, and so to nobody's connection. Confined to the shell's loop.
 final class CallbackCaller {
@@ -25,7 +16,6 @@ final class CallbackCaller {
 
     /// Hands a request to the node; `then` is called once.
     func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void) {
-        let request = self.shell.endsCounters ? request : request.withoutEnds
         let address = ReplyAddress(connection: self.id, request: self.waiting.insert(then))
         self.shell.deliver(.client(address, request, timeout: timeout))
     }

@@ -22,7 +22,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     private enum Phase {
         case handshake
         /// With the protocol version that it speaks.
-        case client(UInt16)
+        case client(FormatVersion)
         case peer(NodeID)
         /// A `RegionLink` behind this handler gets all bytes.
         case region
@@ -282,8 +282,8 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
                 return self.shell.take(request, for: address, timeout: timeout)
             }
             // A connection that has closed has given back the bytes of its requests.
-            guard case .client(let version) = self.phase else { return }
-            self.reply(ClientResponse.failed(failure).spoken(in: version), to: address.request)
+            guard case .client(let format) = self.phase else { return }
+            self.reply(ClientResponse.failed(failure).downgraded(to: format), to: address.request)
         }
     }
 
@@ -296,8 +296,8 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     }
 
     private func refusal(_ reason: String) -> ClientResponse {
-        guard case .client(let version) = self.phase else { return .failed(.badRequest(reason)) }
-        return ClientResponse.failed(.denied(reason)).spoken(in: version)
+        guard case .client(let format) = self.phase else { return .failed(.badRequest(reason)) }
+        return ClientResponse.failed(.denied(reason)).downgraded(to: format)
     }
 
     private func onLogin(_ tag: UInt64, _ user: UserName, _ secret: ByteBuffer) {
@@ -337,8 +337,8 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             page.names = self.shell.accessSnapshot.visible(page.names, in: bucket, to: self.access.requester)
             return .listed(page)
         }
-        guard case .client(let version) = self.phase, version < WireLimits.protocolVersion else { return response }
-        return response.spoken(in: version)
+        guard case .client(let format) = self.phase, format < .newest else { return response }
+        return response.downgraded(to: format)
     }
 
     /// Appends the answer to the output of this turn.
@@ -410,7 +410,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
                 return self.refuseHandshake(
                     "this node belongs to cluster '\(identity.cluster)', not to '\(hello.cluster)'")
             }
-            self.phase = .client(hello.protocolVersion)
+            self.phase = .client(FormatVersion(rawValue: hello.protocolVersion))
             self.hello = (name, self.shell.now.instant)
         case .peer(let node, let address, let partitionCount, let replicas):
             let mine = (identity.cluster, identity.partitionCount, self.shell.node.handshakeReplicas)

@@ -46,7 +46,7 @@ final class PeerLink: ChannelInboundHandler {
     /// Whether the shell knows already why the handshake came to nothing.
     private var isExplained = false
     /// The protocol version that the handshake agreed on.
-    private(set) var version: UInt16 = 1
+    private(set) var format = FormatVersion.first
     /// What is kept for a peer that dialled and is being dialled back, and how many messages that is.
     private var early = (node: NodeID?.none, messages: ByteBuffer(), count: UInt64(0))
     /// The most bytes of it; they are answers to what the peer asked in the first moments.
@@ -193,7 +193,7 @@ final class PeerLink: ChannelInboundHandler {
                 return self.close()
             }
             self.decoder.completeHandshake()
-            self.version = version
+            self.format = FormatVersion(rawValue: version)
             self.phase = .open(node)
             self.releaseEarly(to: node)
             self.shell.linkOpened(self, to: node)
@@ -223,7 +223,7 @@ final class PeerLink: ChannelInboundHandler {
             self.early.messages.readableBytes < Self.earlyBytesMax
         else { return false }
         // Which version the peer speaks is not known yet.
-        guard let message = message.spoken(in: 1) else { return false }
+        guard let message = message.downgraded(to: .first) else { return false }
         guard (try? FrameEncoder.encode(message, into: &self.early.messages)) != nil else { return false }
         self.early.node = node
         self.early.count += 1
@@ -281,8 +281,8 @@ final class PeerLink: ChannelInboundHandler {
     }
 
     private func speak(_ message: PeerMessage) -> Bool {
-        if self.version < WireLimits.protocolVersion {
-            guard let known = message.spoken(in: self.version) else { return true }
+        if self.format < .newest {
+            guard let known = message.downgraded(to: self.format) else { return true }
             return self.write(known)
         }
         return self.write(message)

@@ -15,7 +15,9 @@ extension NodeShell: RedisHost {
     var isNormalMember: Bool { self.node.membership.me.state == .normal }
     var nodesNeeded: Int { self.withNode { $0.readsOne(in: Database.buckets[0]) ? 1 : $0.quorum.reads } }
 
-    func hasLink(to node: NodeID, format: FormatVersion) -> Bool { self.links[node]?.version ?? 0 >= format.rawValue }
+    func hasLink(to node: NodeID, format: FormatVersion) -> Bool {
+        self.links[node].map { $0.format >= format } ?? false
+    }
     func isMember(_ node: NodeID) -> Bool { self.member(node)?.state != .removed }
 
     func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void) {
@@ -45,7 +47,7 @@ extension NodeShell: RedisHost {
 
     func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?, format: FormatVersion) {
         for link in node.map({ self.links[$0].map { [$0] } ?? [] }) ?? self.links.all
-        where link.version >= format.rawValue {
+        where link.format >= format {
             if !link.send(.published(channel: channel, message: message)) { self.counters.peerMessagesDropped += 1 }
         }
     }

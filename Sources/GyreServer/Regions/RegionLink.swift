@@ -104,7 +104,7 @@ final class RegionLink: ChannelInboundHandler {
     func send(_ message: PeerMessage) {
         if case .published = message, self.unsentBytes + self.output.readableBytes > Self.messageBytesMax {
             self.shell.counters.peerMessagesDropped += 1
-        } else if let known = message.spoken(in: self.version) {
+        } else if let known = message.downgraded(to: FormatVersion(rawValue: self.version)) {
             self.write(.peer(known))
         }
     }

@@ -295,7 +295,7 @@ final class SimWorld {
             node: machine.id, name: "n\(index + 1)", address: machine.address, labels: labels)
         // Other runs go without the later formats, as clusters do that are not upgraded.
         let isUpgraded = self.plan.managesUsers || self.plan.speaksRedis || self.plan.faults.contains(.replicas)
-        record.note(format: isUpgraded ? self.plan.format : .collection, disk: machine.diskFormat)
+        record.note(format: isUpgraded ? self.plan.format : .tombstoneGC, disk: machine.diskFormat)
         do {
             var options = NodeOptions(quorum: try self.settings(of: machine), cluster: "simulated")
             options.partitionCount = self.plan.partitionCount

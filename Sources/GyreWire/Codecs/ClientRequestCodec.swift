@@ -174,7 +174,7 @@ extension PutRequest {
         // On the wire; never renumber.
         static let ifAbsent: UInt8 = 0x01
         static let timeToLive: UInt8 = 0x02
-        /// Only from node to node, and to those of `WireLimits.lockVersion`.
+        /// Only from node to node, and to those of `FormatVersion.locks`.
         static let time: UInt8 = 0x04
         /// Only to nodes of `FormatVersion.safeguards`.
         static let skipsClientLimits: UInt8 = 0x20

@@ -98,18 +98,6 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
 package enum WireLimits {
     /// The newest protocol version that this code speaks; `Hello` carries it, and the lower of two sides' is used.
     package static let protocolVersion = FormatVersion.newest.rawValue
-    /// The first protocol version with frames of kind `traced`.
-    package static let tracedVersion: UInt16 = 2
-    /// The first protocol version with claims, clocks, and puts that bring a date.
-    package static let lockVersion: UInt16 = 3
-    /// The first protocol version with what is said about tombstones.
-    package static let deletionVersion = FormatVersion.collection.rawValue
-    /// The first protocol version in which the coordinator of a listing says which objects it needs.
-    package static let livingVersion = FormatVersion.collection.rawValue
-    /// The first protocol version with users and permissions.
-    package static let accessVersion = FormatVersion.access.rawValue
-    /// The first protocol version with messages between clients.
-    package static let messageVersion = FormatVersion.messages.rawValue
     /// The tag of a response that answers no request: the node stops, and took nothing that it has not answered.
     package static let goodbyeTag = UInt64.max
     /// The longest frame of most kinds, header included: a value of 8 MiB fits.

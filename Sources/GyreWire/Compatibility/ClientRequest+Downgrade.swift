@@ -1,0 +1,36 @@
+package import GyreBase
+package import GyreMessages
+
+extension ClientRequest {
+    /// Whether `downgraded(to:)` changes this request for some format. A sender must know the node's format before it encodes one.
+    package var dependsOnFormat: Bool {
+        guard case .write(.put(let put)) = self else { return false }
+        return put.diskNeed != .addition || put.skipsClientLimits
+    }
+
+    /// The request to send to a node that reads `format`.
+    ///
+    /// Before `FormatVersion.safeguards`, every put counts as an addition to the disk and is subject to the limits for clients.
+    package func downgraded(to format: FormatVersion) -> ClientRequest {
+        guard format < .safeguards, case .write(.put(var put)) = self else { return self }
+        put.diskNeed = .addition
+        put.skipsClientLimits = false
+        return .put(put)
+    }
+
+    /// The format that a node must read, and the name of the feature, if this request has no older form. An older node would close
+    /// the connection without an explanation.
+    package var formatNeeded: (format: FormatVersion, feature: String)? {
+        guard case .admin(let request) = self else { return nil }
+        return switch request {
+        case .transact: (.transactions, "transactions")
+        case .inquire(let inquiry) where [.changeRegions, .regionBarrier, .changes].contains(inquiry.topic):
+            (.regions, "regions or the change feed")
+        case .bucketSet(_, let changes) where changes.contains { if case .home = $0 { true } else { false } }:
+            (.regions, "regions")
+        case .inquire, .relay: (.inquiries, "this command")
+        case .ring(.replicas): (.replicas, "a change of N")
+        default: nil
+        }
+    }
+}

@@ -1,0 +1,25 @@
+package import GyreBase
+package import GyreMessages
+
+extension ClientResponse {
+    /// The response to send to a client that reads `format`.
+    ///
+    /// Older clients get the ring without N, buckets without their home, users without their rules, and a denial as a bad request
+    /// with the same reason.
+    package func downgraded(to format: FormatVersion) -> ClientResponse {
+        if format < .replicas, case .ring(var report) = self {
+            report.state = report.state.withoutReplicas
+            return .ring(report)
+        }
+        if format < .regions, case .buckets(var report) = self {
+            report.buckets = report.buckets.map(\.withoutHome)
+            return .buckets(report)
+        }
+        if format < .rules, case .access(var report) = self {
+            for index in report.users.indices { report.users[index].rules = UserRules() }
+            return .access(report)
+        }
+        guard format < .access, case .failed(.denied(let reason)) = self else { return self }
+        return .failed(.badRequest(reason))
+    }
+}

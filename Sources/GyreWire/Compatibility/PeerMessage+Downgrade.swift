@@ -1,0 +1,68 @@
+package import GyreBase
+package import GyreMessages
+
+extension PeerMessage {
+    /// The message to send to a peer that reads `format`; nil if nothing is sent.
+    ///
+    /// A peer that does not support locks is asked for a digest instead, and its answer counts as a grant. Such a peer cannot
+    /// prevent two nodes from holding the same lock.
+    package func downgraded(to format: FormatVersion) -> PeerMessage? {
+        switch self {
+        case .traced(let trace, let question):
+            guard let known = question.downgraded(to: format) else { return nil }
+            return format < .traces ? known : .traced(trace, known)
+        case .lock(.acquire(let tag, _, let name)) where format < .locks:
+            return .fetch(tag: tag, name: name, whole: false)
+        case .lock where format < .locks, .clocks where format < .locks:
+            return nil
+        case .clocks(let wall, let hybrid, _) where format < .safeguards:
+            return .clocks(wall: wall, hybrid: hybrid)
+        case .repair(.missed) where format < .safeguards: return nil
+        case .forward(let tag, let milliseconds, .admin(.relay(_, let request)))
+        where format < .inquiries:
+            if case .inquire = request { return nil }
+            return Self.forward(tag: tag, timeoutMilliseconds: milliseconds, .admin(request)).downgraded(to: format)
+        case .ring(let message) where format < message.format: return nil
+        case .forward(_, _, .admin(.ring(.replicas))) where format < .replicas: return nil
+        case .region where format < .regions: return nil
+        case .transaction where format < .transactions: return nil
+        case .transaction(let id, .locked(let round, let count, let grant, _, _?))
+        where format < .safeguards:
+            return .transaction(id, .locked(round: round, count: count, grant: grant, dot: nil))
+        case .transaction(let id, .prepare(let grant, let parties, let records, _))
+        where format < .safeguards:
+            return .transaction(id, .prepare(grant: grant, parties, records))
+        case .replicate(let tag, let name, let record, _) where format < .safeguards:
+            return .replicate(tag: tag, name: name, record: record)
+        case .forward(let tag, let milliseconds, let request)
+        where format < .safeguards && request.dependsOnFormat:
+            let downgraded = request.downgraded(to: format)
+            return Self.forward(tag: tag, timeoutMilliseconds: milliseconds, downgraded).downgraded(to: format)
+        case .tombstones(.finishFor(let round, _)) where format < .transactions:
+            return Self.tombstones(.finish(round: round)).downgraded(to: format)
+        case .lock(.renew) where format < .renewals: return nil
+        case .tombstones where format < .tombstoneGC,
+            .published where format < .messages:
+            return nil
+        case .access where format < .access,
+            .forward(_, _, .admin(.access)) where format < .access,
+            .forward(_, _, .admin(.login)) where format < .access:
+            return nil
+        case .forward(let tag, let milliseconds, .write(.put(var put))) where format < .locks:
+            put.time = nil
+            return .forward(tag: tag, timeoutMilliseconds: milliseconds, .put(put))
+        case .forward(_, _, .admin(.moment)) where format < .tombstoneGC,
+            .forward(_, _, .admin(.clear)) where format < .tombstoneGC:
+            return nil
+        case .list(let tag, var question) where format < .tombstoneGC:
+            question.scope = .held
+            return .list(tag: tag, question)
+        case .fetchTail(let tag, let name, _) where format < .journals:
+            return .fetch(tag: tag, name: name, whole: true)
+        case .forward(let tag, let milliseconds, .get(var get)) where format < .journals:
+            get.journal = nil
+            return .forward(tag: tag, timeoutMilliseconds: milliseconds, .get(get))
+        default: return self
+        }
+    }
+}
