@@ -3,6 +3,7 @@
 import base64
 import http.client
 import json
+import re
 import signal
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -144,6 +145,16 @@ class Node(Process):
             return Response(response.status, response.headers, response.read())
         finally:
             connection.close()
+
+    def metrics(self, name: str, **options: Any) -> dict[str, float]:
+        """The series of a metric, by their labels as in `{bucket="redis"}`. A node samples its metrics once a second."""
+        response = self.http("GET", "/metrics", **options)
+        assert response.status == 200, response.text
+        return {labels: float(value) for labels, value in re.findall(rf"^{name}({{.*}})? (\S+)$", response.text, re.MULTILINE)}
+
+    def metric(self, name: str, **options: Any) -> float:
+        """The sum of all series of a metric."""
+        return sum(self.metrics(name, **options).values())
 
     def add_user(self, name: str, *grants: str, secret: str = SECRET) -> None:
         self.gyre("user", "add", name, "--password-file=-", *[f"--grant={grant}" for grant in grants], input=secret, admin=True)

@@ -48,6 +48,11 @@ class Client:
         """Runs the commands as a transaction and returns the reply to EXEC."""
         return self.pipeline([["MULTI"], *commands, ["EXEC"]])[-1]
 
+    def raw(self, *words: object) -> Any:
+        """Sends one command and returns its `raw_reply`."""
+        self.send([words])
+        return self.raw_reply()
+
     def reply(self) -> Any:
         """Reads the next reply. Sets and pushes become lists, and maps become dictionaries."""
         line = self._line()
@@ -77,15 +82,15 @@ class Client:
                 return text == "t"
         raise ValueError(f"invalid RESP reply: {line!r}")
 
-    def raw_reply(self) -> bytes:
-        """Reads the next reply and returns its bytes as they were sent."""
+    def raw_reply(self) -> Any:
+        """Reads the next reply as the bytes that were sent. An aggregate is a list of its header line and its elements."""
         line = self._line()
         kind = line[:1]
         if kind in b"$=" and int(line[1:]) >= 0:
             return line + self._bytes(int(line[1:]) + 2)
-        if kind in b"*~>%":
+        if kind in b"*~>%" and int(line[1:]) >= 0:
             count = int(line[1:]) * (2 if kind == b"%" else 1)
-            return line + b"".join(self.raw_reply() for _ in range(count))
+            return [line, *(self.raw_reply() for _ in range(count))]
         return line
 
     def _line(self) -> bytes:
