@@ -128,13 +128,15 @@ let package = Package(
         module("GyreInquiries", ["GyreBase", "GyreMessages", nioCore]),
         module("GyreWire", ["GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", nioCore]),
         module(
-            "GyreLevelDB", ["CLevelDB", "CLevelLog", "GyreBase", "GyreCausality", "GyreStorage", nioCore, nioLocks]),
+            "GyreLevelDB",
+            ["CLevelDB", "CLevelLog", "GyreBase", "GyreCausality", "GyreStorage", "GyreSystem", nioCore, nioLocks]),
         module(
             "GyreServer",
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreStorage",
                 "GyreNode", "GyreWire", "GyreLevelDB", "GyreMetrics", "GyreTracing", "GyreSecurity", "GyreTLS",
-                "GyreSockets", "GyreData", "GyreRedis", "GyreInquiries", "CAllocator", "CScripts", nioCore, nioPosix,
+                "GyreSockets", "GyreData", "GyreRedis", "GyreInquiries", "CAllocator", "CScripts", "GyreSystem",
+                nioCore, nioPosix,
                 nioLocks,
                 logging,
                 coreMetrics, lifecycle, tracing,
@@ -145,12 +147,12 @@ let package = Package(
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreWire", "GyreSockets",
                 "GyreData",
-                nioCore, nioPosix, nioLocks, heap, clientLifecycle,
+                "GyreSystem", nioCore, nioPosix, nioLocks, heap, clientLifecycle,
                 .target(name: "GyreTLS", condition: .when(traits: ["TLS"])),
             ]
         ),
         module("GyreSockets", [nioCore]),
-        module("GyreSystem", []),
+        module("GyreSystem", ["GyreBase"]),
         module("GyreTLS", ["GyreSystem", nioSSL, nioTLS, nioCore]),
         module(
             "GyreSecurity",
@@ -159,18 +161,21 @@ let package = Package(
         module("GyreTracing", ["GyreBase", lifecycle, tracing]),
         module(
             "GyreReports",
-            ["GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreClient", "GyreInquiries", nioCore]
+            [
+                "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreClient", "GyreInquiries",
+                "GyreSystem", nioCore,
+            ]
         ),
         module(
             "GyreBackup",
             [
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMerkle", "GyreMessages", "GyreRing", "GyreStorage",
-                "GyreClient", "GyreData", "GyreReports", "GyreInquiries", nioCore,
+                "GyreClient", "GyreData", "GyreReports", "GyreInquiries", "GyreSystem", nioCore,
             ]
         ),
         module(
             "GyreTables",
-            ["GyreBase", "GyreCausality", "GyreClient", "GyreData", "GyreRedis", "GyreReports", nioCore]),
+            ["GyreBase", "GyreCausality", "GyreClient", "GyreData", "GyreRedis", "GyreReports", "GyreSystem", nioCore]),
         module(
             "GyreHTTP",
             [
@@ -178,7 +183,7 @@ let package = Package(
                 "GyreData", "GyreReports", "GyreInquiries",
                 "GyreMetrics", "GyreTracing", "GyreRing", "GyreTLS", "GyreSecurity", httpServer, httpTypes, httpParts,
                 coreMetrics, nioHTTP1,
-                nioCore, nioPosix, logging, lifecycle, tracing,
+                "GyreSystem", nioCore, nioPosix, logging, lifecycle, tracing,
             ],
             resources: ["page.html", "page.css", "page.js", "keys.js", "panels.js"].map {
                 .embedInCode("StatusPage/\($0)")
@@ -264,7 +269,7 @@ let package = Package(
             "StorageConformanceTests",
             [
                 "CLevelDB", "CLevelLog", "GyreBase", "GyreCausality", "GyreStorage", "GyreLevelDB", "StorageTorture",
-                nioCore, nioLocks,
+                "GyreSystem", nioCore, nioLocks,
             ]
         ),
         // Killed by the tests above in mid-write; also measures the store. Never installed.
@@ -325,7 +330,8 @@ let package = Package(
         tests("GyreBackupTests", ["GyreBase", "GyreCausality", "GyreClient", "GyreMessages", "GyreBackup", nioCore]),
         tests("GyreTablesTests", ["GyreBase", "GyreTables", nioCore]),
         tests("GyreTracingTests", ["GyreBase", "GyreTracing", tracing]),
-        tests("GyreSecurityTests", ["GyreBase", "GyreMessages", "GyreSecurity", nioCore]),
+        tests("GyreSecurityTests", ["GyreBase", "GyreMessages", "GyreSecurity", "GyreSystem", nioCore]),
+        tests("GyreSystemTests", ["GyreBase", "GyreSystem"]),
         tests("CommandTests", []),
         tests("TidyTests", []),
     ]

@@ -276,10 +276,3 @@ package struct Backup: Sendable {
         }
     }
 }
-
-/// The time of day, in milliseconds since 1970-01-01T00:00Z.
-func wallMilliseconds() -> UInt64 {
-    var now = timespec()
-    clock_gettime(CLOCK_REALTIME, &now)
-    return UInt64(now.tv_sec) * 1_000 + UInt64(now.tv_nsec / 1_000_000)
-}

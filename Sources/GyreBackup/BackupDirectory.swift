@@ -1,6 +1,7 @@
 import Glibc
 import GyreBase
 import GyreReports
+import GyreSystem
 import NIOCore
 
 /// The directory that backups are kept in. Each backup has a directory of its own with a receipt, the properties of the buckets, the users, and the
@@ -50,7 +51,7 @@ package struct BackupDirectory: Sendable {
     func lock() throws(BackupError) -> Lock {
         for path in [self.path, self.files] {
             if mkdir(path, 0o700) == 0 {
-                try syncDirectory(path + "/..")
+                try Self.sync(path + "/..")
             } else if errno != EEXIST {
                 throw BackupError("mkdir", path)
             }
@@ -177,24 +178,20 @@ package struct BackupDirectory: Sendable {
             "\(name.split(separator: "-").last?.prefix(32) ?? "")  ../files/\(name)\n"
         }
         try Self.write(Array(sums.joined().utf8), to: "\(path)/\(Self.checksumsName)")
-        try syncDirectory(self.files)
+        try Self.sync(self.files)
         try Self.write(Array((receipt.json.line + "\n").utf8), to: "\(path)/\(Self.receiptName)")
-        try syncDirectory(self.path)
+        try Self.sync(self.path)
     }
 
-    /// Replaces a file so that after a power cut either the old or the new one is there, whole.
     private static func write(_ bytes: [UInt8], to path: String) throws(BackupError) {
-        let descriptor = open(path + ".part", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw BackupError("create", path) }
-        defer { close(descriptor) }
-        var rest = bytes[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-            guard count >= 0 || errno == EINTR else { throw BackupError("write", path) }
-            rest = rest.dropFirst(max(0, count))
-        }
-        guard fsync(descriptor) == 0 else { throw BackupError("fsync", path) }
-        guard rename(path + ".part", path) == 0 else { throw BackupError("rename", path) }
-        try syncDirectory(String(path.prefix(upTo: path.lastIndex(of: "/") ?? path.startIndex)))
+        do {
+            try AtomicFile.write(
+                bytes, to: path, mode: 0o600, temporaryName: .suffix(".part"), directorySync: .ifSupported)
+        } catch { throw BackupError(error) }
+    }
+
+    /// Makes the entries of the directory `path` durable.
+    static func sync(_ path: String) throws(BackupError) {
+        do { try Directories.syncIfSupported(path) } catch { throw BackupError(error) }
     }
 }

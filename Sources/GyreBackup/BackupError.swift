@@ -1,4 +1,5 @@
 import Glibc
+import GyreSystem
 
 /// Why a backup or a restore cannot go on, in words for a person.
 package struct BackupError: Error, CustomStringConvertible {
@@ -6,6 +7,9 @@ package struct BackupError: Error, CustomStringConvertible {
 
     /// Wraps the explanation.
     package init(_ description: String) { self.description = description }
+
+    /// Wraps the failure of a file operation.
+    init(_ error: FileError) { self.init(error.description) }
 
     /// A system call on `path` that failed just now.
     init(_ call: String, _ path: String) { self.init("\(call) \(path): \(String(cString: strerror(errno)))") }

@@ -1,5 +1,6 @@
 import Glibc
 import GyreBase
+import GyreSystem
 import NIOCore
 
 /// A file of a backup while it is written. Its name is only known at its end, since the hash of what it holds is in there; until then it
@@ -8,7 +9,7 @@ final class FileWriter {
     private static let bufferBytes = 1 << 20
 
     private let path: String
-    private let descriptor: Int32
+    private let file: AtomicFile
     private let hash = FileHash()
     private var waiting = ByteBuffer()
     /// Bytes so far.
@@ -16,12 +17,11 @@ final class FileWriter {
 
     /// Creates `path` with `.part` behind it; whatever was there is gone.
     init(_ path: String) throws(BackupError) {
-        self.path = path + ".part"
-        self.descriptor = open(self.path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard self.descriptor >= 0 else { throw BackupError("create", self.path) }
+        self.path = path
+        do { self.file = try AtomicFile(path, mode: 0o600, temporaryName: .suffix(".part")) } catch {
+            throw BackupError(error)
+        }
     }
-
-    deinit { close(self.descriptor) }
 
     /// Appends `buffer` and says where it begins.
     @discardableResult
@@ -35,30 +35,28 @@ final class FileWriter {
     /// Reads back what was appended.
     func read(at offset: UInt64, length: Int) throws(BackupError) -> ByteBuffer {
         try self.flush()
-        return try readBytes(self.descriptor, self.path, at: offset, length: length)
+        return try readBytes(self.file.descriptor, self.path, at: offset, length: length)
     }
 
     private func flush() throws(BackupError) {
-        while self.waiting.readableBytes > 0 {
-            let count = self.waiting.withUnsafeReadableBytes { bytes in
-                let count = write(self.descriptor, bytes.baseAddress, bytes.count)
-                if count > 0 { self.hash.add(UnsafeRawBufferPointer(rebasing: bytes[..<count])) }
-                return count
-            }
-            guard count >= 0 || errno == EINTR else { throw BackupError("write", self.path) }
-            self.waiting.moveReaderIndex(forwardBy: max(0, count))
-        }
+        do { try self.file.append(self.waiting.readableBytesView) } catch { throw BackupError(error) }
+        self.waiting.withUnsafeReadableBytes { self.hash.add($0) }
         self.waiting.clear()
     }
 
     /// Syncs the file and gives it its name: `start`, the hash and `end`.
     func finish(_ directory: String, _ start: String, _ end: String) throws(BackupError) -> String {
         try self.flush()
-        guard fsync(self.descriptor) == 0 else { throw BackupError("fsync", self.path) }
         let name = "\(start)-\(self.hash.text)\(end)"
-        guard rename(self.path, "\(directory)/\(name)") == 0 else { throw BackupError("rename", self.path) }
+        // `BackupDirectory.finish` syncs the directory once, before it writes the receipt.
+        do { try self.file.commit(as: "\(directory)/\(name)", directorySync: .deferred) } catch {
+            throw BackupError(error)
+        }
         return name
     }
+
+    /// Removes the unfinished file.
+    func discard() { self.file.discard() }
 }
 
 /// A file of a backup that is read. Safe from any thread.

@@ -1,18 +1,11 @@
-import Glibc
+import GyreBase
+import GyreSystem
 
 /// The names that `gyre backup` gives. Whatever has another name is somebody else's, and is never removed.
 enum BackupNames {
     /// The name of the backup that begins at that moment: `20261221T074500Z`.
     static func backup(at milliseconds: UInt64) -> String {
-        var seconds = time_t(milliseconds / 1_000)
-        var parts = tm()
-        gmtime_r(&seconds, &parts)
-        return withUnsafeTemporaryAllocation(of: CChar.self, capacity: 32) { text in
-            guard let start = text.baseAddress, strftime(start, text.count, "%Y%m%dT%H%M%SZ", &parts) > 0 else {
-                return ""
-            }
-            return String(cString: start)
-        }
+        RFC3339.format(WallTime(milliseconds: milliseconds)).filter { $0 != "-" && $0 != ":" }
     }
 
     /// What the names of the files of a partition begin with.

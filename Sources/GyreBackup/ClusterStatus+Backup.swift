@@ -2,12 +2,14 @@ import GyreBase
 import GyreClient
 import GyreMembership
 import GyreMessages
+import GyreSystem
 
 extension ClusterStatus {
     /// What the cluster's clocks show, in milliseconds since 1970. Dates of values are compared with it, and never with the clock of the machine
     /// that runs the command, which may be wrong.
     var clock: UInt64 {
-        self.reports.flatMap(\.counters).first { $0.name == StatusReport.clusterClock }?.value ?? wallMilliseconds()
+        self.reports.flatMap(\.counters).first { $0.name == StatusReport.clusterClock }?.value
+            ?? WallTime.current.milliseconds
     }
 
     /// All nodes, also those that were removed, as a receipt names them.

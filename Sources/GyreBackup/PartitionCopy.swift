@@ -292,9 +292,9 @@ final class PartitionCopy {
         for file in used where file < self.files.count { index.files.append(self.files[file]) }
         if used.last == self.files.count, let writer = self.writer {
             index.files.append(try writer.finish(self.directory.files, self.name, ".records"))
-        } else if self.writer != nil {
+        } else {
             // All that was fetched says that something was deleted.
-            unlink(self.directory.file("\(self.id)-\(self.partition).records.part"))
+            self.writer?.discard()
         }
         let places = Dictionary(uniqueKeysWithValues: used.enumerated().map { ($0.element, $0.offset) })
         index.objects = self.held.sorted { $0.key < $1.key }.map { name, object in

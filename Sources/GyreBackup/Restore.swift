@@ -2,6 +2,7 @@ import GyreBase
 package import GyreClient
 import GyreMembership
 import GyreMessages
+import GyreSystem
 import NIOCore
 
 /// Puts a backup into a cluster, of any size and under any name.
@@ -102,7 +103,7 @@ package struct Restore: Sendable {
         return RestoreJob(
             requests: RestoreRequests(self.client), meter: self.meter, backup: backup, options: self.options,
             rule: rule, source: source,
-            clockAhead: Int64(clamping: status.clock) - Int64(clamping: wallMilliseconds()))
+            clockAhead: Int64(clamping: status.clock) - Int64(clamping: WallTime.current.milliseconds))
     }
 
     /// Refuses to remove what was brought back after an accident, for a backup that nobody has named.

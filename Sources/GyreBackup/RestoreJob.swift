@@ -1,6 +1,7 @@
 import GyreBase
 import GyreCausality
 import GyreMessages
+import GyreSystem
 package import NIOCore
 
 /// What is wanted of a restore.
@@ -46,7 +47,9 @@ struct RestoreJob: Sendable {
     var expiringBuckets: Set<ByteBuffer>?
 
     /// What the cluster's clocks show.
-    var now: WallTime { WallTime(milliseconds: UInt64(max(0, Int64(clamping: wallMilliseconds()) + self.clockAhead))) }
+    var now: WallTime {
+        WallTime(milliseconds: UInt64(max(0, Int64(clamping: WallTime.current.milliseconds) + self.clockAhead)))
+    }
 
     /// The note that this restore writes what has that fingerprint.
     func note(_ name: ObjectName, _ fingerprint: UInt64) -> RestoreNote {

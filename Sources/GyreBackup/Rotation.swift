@@ -103,7 +103,7 @@ struct Rotation {
             ] {
                 try Self.remove("\(path)/\(name)")
             }
-            try syncDirectory(path)
+            try BackupDirectory.sync(path)
             // What somebody else has put there stays, and the directory with it.
             guard rmdir(path) == 0 || errno == ENOTEMPTY else { throw BackupError("rmdir", path) }
         }

@@ -1,6 +1,7 @@
 import GyreBase
 import GyreCausality
 package import GyreMessages
+import GyreSystem
 package import NIOCore
 
 /// The keys that change in a cluster, each at least once and with its present state. It ends only by an error, or when its task is cancelled.

@@ -1,8 +1,8 @@
-import Glibc
 package import GyreBase
 import GyreCausality
 import GyreData
 import GyreMessages
+import GyreSystem
 import NIOCore
 
 /// Collections: values whose members merge one by one, so that nothing is lost where several change them at the same time.
@@ -101,15 +101,5 @@ extension GyreClient {
         }
         guard let request else { return }
         guard case .stored = try await self.call(request, timeout: timeout) else { throw Self.nonsense }
-    }
-}
-
-extension WallTime {
-    /// What this machine's clock shows.
-    static var current: WallTime {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return WallTime(
-            milliseconds: UInt64(clamping: time.tv_sec) * 1_000 + UInt64(clamping: time.tv_nsec / 1_000_000))
     }
 }

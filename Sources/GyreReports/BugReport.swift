@@ -1,7 +1,9 @@
 import FoundationEssentials
+import GyreBase
 package import GyreClient
 package import GyreInquiries
 import GyreMessages
+import GyreSystem
 
 /// All that somebody needs who is to find a fault of a cluster without a way into it. No secret, key or value is in it. Pure value.
 package struct BugReport: Sendable {
@@ -18,7 +20,7 @@ package struct BugReport: Sendable {
         let answers = try await client.inquire(ReportQuestion(), timeout: timeout)
         let status = try await StatusSummary.gather(client, timeout: timeout)
         return BugReport(
-            answers: answers, madeAt: Date().ISO8601Format(), status: status,
+            answers: answers, madeAt: RFC3339.format(.current), status: status,
             buckets: try? await client.buckets(timeout: timeout))
     }
 

@@ -1,5 +1,5 @@
-import Glibc
 import GyreBase
+import GyreSystem
 import NIOCore
 
 /// The two clocks of a shell, read once per event of its loop.
@@ -45,9 +45,7 @@ struct ShellClock {
     }
 
     private mutating func synchronize() {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        self.wallMilliseconds = UInt64(clamping: time.tv_sec) &* 1_000 &+ UInt64(clamping: time.tv_nsec / 1_000_000)
+        self.wallMilliseconds = WallTime.current.milliseconds
         self.wallReadAt = Instant(nanoseconds: (NIODeadline.now() - self.origin).nanoseconds)
         self.now = Now(instant: self.wallReadAt, wall: WallTime(milliseconds: self.wallMilliseconds))
     }

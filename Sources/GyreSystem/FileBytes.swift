@@ -1,6 +1,6 @@
 import Glibc
 
-/// Reads files that are small enough to be held whole. Blocks for the disk, and for whoever writes to a pipe.
+/// Reads and writes through a file descriptor. The calls block.
 package enum FileBytes {
     /// What `descriptor` has left, `bytesMax + 1` bytes at most, so that a longer file can be told from one that just fits. Nil when it
     /// cannot be read; `errno` says why.
@@ -18,5 +18,20 @@ package enum FileBytes {
             bytes.append(contentsOf: chunk[..<count])
         }
         return bytes
+    }
+
+    /// Writes all of `bytes` at the descriptor's position. `path` is for the error message.
+    package static func write(_ bytes: some Collection<UInt8>, to descriptor: Int32, path: String) throws(FileError) {
+        func write(_ buffer: UnsafeBufferPointer<UInt8>) -> FileError? {
+            var rest = UnsafeRawBufferPointer(buffer)
+            while !rest.isEmpty {
+                let count = Glibc.write(descriptor, rest.baseAddress, rest.count)
+                guard count >= 0 || errno == EINTR else { return FileError("write", path) }
+                rest = UnsafeRawBufferPointer(rebasing: rest.dropFirst(max(0, count)))
+            }
+            return nil
+        }
+        let failure = bytes.withContiguousStorageIfAvailable(write) ?? Array(bytes).withUnsafeBufferPointer(write)
+        if let failure { throw failure }
     }
 }

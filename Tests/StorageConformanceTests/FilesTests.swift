@@ -1,4 +1,5 @@
 import Foundation
+import GyreSystem
 import Testing
 
 @testable import GyreLevelDB
@@ -16,6 +17,6 @@ struct FilesTests {
     @Test func aFileIsNotTakenForADirectory() throws {
         defer { try? FileManager.default.removeItem(atPath: self.home) }
         try Data().write(to: URL(filePath: self.home))
-        #expect(throws: SystemError.self) { try Files.makeDirectory(self.home) }
+        #expect(throws: FileError.self) { try Files.makeDirectory(self.home) }
     }
 }

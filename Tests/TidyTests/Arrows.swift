@@ -22,33 +22,36 @@ enum Arrows {
         "GyreRedis": words("GyreBase GyreCausality GyreMessages GyreData NIOCore RealModule"),
         "GyreInquiries": words("GyreBase GyreMessages NIOCore FoundationEssentials"),
         "GyreWire": words("GyreBase GyreCausality GyreMembership GyreMessages NIOCore"),
-        "GyreLevelDB": words("CLevelDB CLevelLog GyreBase GyreCausality GyreStorage NIOCore NIOConcurrencyHelpers")
-            .union(platform),
+        "GyreLevelDB": words(
+            "CLevelDB CLevelLog GyreBase GyreCausality GyreStorage GyreSystem NIOCore NIOConcurrencyHelpers"
+        )
+        .union(platform),
         "GyreServer": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreNode GyreWire"
-                + " GyreData GyreRedis GyreLevelDB GyreMetrics GyreTracing GyreSecurity GyreSockets GyreTLS GyreInquiries CAllocator CScripts Tracing NIOCore NIOPosix NIOConcurrencyHelpers Logging CoreMetrics ServiceLifecycle"
+                + " GyreData GyreRedis GyreLevelDB GyreMetrics GyreTracing GyreSecurity GyreSockets GyreTLS GyreInquiries CAllocator CScripts Tracing GyreSystem NIOCore NIOPosix NIOConcurrencyHelpers Logging CoreMetrics ServiceLifecycle"
         ).union(platform),
         "GyreClient": words(
-            "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreWire GyreData GyreSockets GyreTLS NIOCore NIOPosix"
+            "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreWire GyreData GyreSockets GyreTLS GyreSystem NIOCore NIOPosix"
                 + " NIOConcurrencyHelpers HeapModule ServiceLifecycle"
         ).union(platform),
         "GyreSockets": words("NIOCore").union(platform),
-        "GyreSystem": platform,
+        "GyreSystem": words("GyreBase").union(platform),
         "GyreTLS": words("GyreSystem NIOSSL NIOTLS NIOCore").union(platform),
         "GyreSecurity": words("GyreBase GyreSystem GyreMessages Crypto CryptoExtras X509 SwiftASN1 NIOCore").union(
             platform),
         "GyreMetrics": words("CoreMetrics").union(platform),
         "GyreTracing": words("GyreBase Tracing ServiceLifecycle").union(platform),
         "GyreReports": words(
-            "GyreBase GyreCausality GyreMembership GyreMessages GyreClient GyreInquiries NIOCore FoundationEssentials"),
+            "GyreBase GyreCausality GyreMembership GyreMessages GyreClient GyreInquiries GyreSystem NIOCore FoundationEssentials"
+        ),
         "GyreBackup": words(
-            "GyreBase GyreCausality GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreClient GyreData GyreReports GyreInquiries NIOCore"
+            "GyreBase GyreCausality GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreClient GyreData GyreReports GyreInquiries GyreSystem NIOCore"
         ).union(platform),
-        "GyreTables": words("GyreBase GyreCausality GyreClient GyreData GyreRedis GyreReports NIOCore")
+        "GyreTables": words("GyreBase GyreCausality GyreClient GyreData GyreRedis GyreReports GyreSystem NIOCore")
             .union(platform),
         "GyreHTTP": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics"
-                + " GyreData GyreInquiries GyreTracing GyreTLS GyreSecurity Tracing HummingbirdCore HTTPTypes NIOHTTPTypes NIOHTTP1 NIOCore NIOPosix CoreMetrics Logging ServiceLifecycle"
+                + " GyreData GyreInquiries GyreTracing GyreTLS GyreSecurity Tracing HummingbirdCore HTTPTypes NIOHTTPTypes NIOHTTP1 GyreSystem NIOCore NIOPosix CoreMetrics Logging ServiceLifecycle"
         ).union(platform),
         "GyreSimulator": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreStorage GyreNode GyreWire"

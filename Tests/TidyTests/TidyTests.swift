@@ -31,6 +31,13 @@ import Testing
         }
     }
 
+    @Test func onlyGyreSystemReadsTheWallClock() {
+        let readers = Project.sources.filter { file in
+            file.code.contains { $0.containsWord("CLOCK_REALTIME") || $0.containsWord("Date()") }
+        }
+        #expect(readers.map(\.path) == ["Sources/GyreSystem/WallClock.swift"], "use WallTime.current")
+    }
+
     @Test func pureRoomsAreAllowedNothingImpure() {
         let impure = Arrows.platform.union(["NIOPosix", "NIOConcurrencyHelpers", "Logging", "Metrics"])
         for room in Arrows.pure { #expect(Arrows.allowed[room]?.isDisjoint(with: impure) == true, "\(room)") }

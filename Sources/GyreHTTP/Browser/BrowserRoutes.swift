@@ -3,6 +3,7 @@ import GyreCausality
 import GyreMessages
 import GyreReports
 import GyreServer
+import GyreSystem
 import HTTPTypes
 import NIOCore
 

@@ -5,6 +5,7 @@ import GyreData
 import GyreMessages
 import GyreReports
 import GyreServer
+import GyreSystem
 import HTTPTypes
 import NIOCore
 

@@ -1,15 +1,4 @@
 import Glibc
-import GyreBase
-
-extension WallTime {
-    /// The wall clock.
-    static var current: WallTime {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return WallTime(
-            milliseconds: UInt64(clamping: time.tv_sec) * 1_000 + UInt64(clamping: time.tv_nsec / 1_000_000))
-    }
-}
 
 /// Dates as HTTP writes them: `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110 §5.6.7). The two obsolete forms are read as well.
 enum HTTPDate {

@@ -1,6 +1,7 @@
 import GyreBase
 import GyreCausality
 import GyreMessages
+import GyreSystem
 import HTTPTypes
 import NIOCore
 

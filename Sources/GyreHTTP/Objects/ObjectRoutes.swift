@@ -3,6 +3,7 @@ import GyreCausality
 import GyreClient
 import GyreMessages
 import GyreServer
+import GyreSystem
 import HTTPTypes
 import NIOCore
 

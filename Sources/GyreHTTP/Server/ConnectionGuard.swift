@@ -2,6 +2,7 @@ import GyreBase
 import GyreInquiries
 import GyreMessages
 import GyreServer
+import GyreSystem
 import GyreTLS
 import HTTPTypes
 import HummingbirdCore

@@ -1,5 +1,6 @@
 import Glibc
 package import GyreBase
+import GyreSystem
 
 /// Why a data directory cannot be used; each says what was wrong and what to do.
 package enum DataDirectoryError: Error, Equatable, CustomStringConvertible {
@@ -87,7 +88,7 @@ package final class DataDirectory: Sendable {
         self.path = path
         self.newest = newest
         if Files.exists(path), !Files.isDirectory(path) { throw .notDirectory(path: path) }
-        do throws(SystemError) { try Files.makeDirectory(path) } catch {
+        do throws(FileError) { try Files.makeDirectory(path) } catch {
             throw error.code == ENOTDIR
                 ? .notDirectory(path: path) : .inaccessible(path: path, reason: error.description)
         }
@@ -126,15 +127,15 @@ package final class DataDirectory: Sendable {
         // somebody else. So a lost store is made anew after the identity is noted, and a store without an identity is
         // adopted before.
         let pending = self.identity.pending
-        if noted != nil, !hasStore, noted != pending { try Self.write(pending, file, path) }
+        if noted != nil, !hasStore, noted != pending { try Self.write(pending, to: file) }
         let adopting = self.origin == .identityWasLost
         do throws(StoreOpenError) {
             self.engine = try LevelDBEngine(
                 path: store, owner: self.identity.node, adopting: adopting, options: options)
         } catch { throw .store(error) }
-        if noted != self.identity { try Self.write(self.identity, file, path) }
+        if noted != self.identity { try Self.write(self.identity, to: file) }
         Self.keepSpare(options.spareFile)
-        do throws(SystemError) { try Files.syncDirectory(path) } catch {
+        do throws(FileError) { try Directories.sync(path) } catch {
             throw .inaccessible(path: path, reason: error.description)
         }
     }
@@ -142,7 +143,7 @@ package final class DataDirectory: Sendable {
     /// Sets room aside that a start on a full disk takes: LevelDB has to write what its log holds into tables. Without it, or where the
     /// file system knows no such thing, that start fails and says so.
     private static func keepSpare(_ path: String) {
-        guard !Files.exists(path), let room = Files.room(Files.parent(of: path)) else { return }
+        guard !Files.exists(path), let room = Files.room(Directories.parent(of: path)) else { return }
         let bytes = min(16 << 20, room.size / 20)
         guard bytes > 0, room.free / 4 > bytes else { return }
         let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o644)
@@ -157,8 +158,8 @@ package final class DataDirectory: Sendable {
     /// Notes that the store was put back from an older copy. The next opening sets it aside, and the node begins as one that lost it.
     package func noteStoreWasPutBack() throws(DataDirectoryError) {
         let store = self.path + "/store"
-        do throws(SystemError) {
-            try Files.replace(store + Self.putBackMark, with: [], inDirectory: store)
+        do throws(FileError) {
+            try AtomicFile.write([], to: store + Self.putBackMark, mode: 0o644)
         } catch { throw .inaccessible(path: store, reason: error.description) }
     }
 
@@ -167,7 +168,7 @@ package final class DataDirectory: Sendable {
         let file = self.path + "/identity.json"
         var identity = try Self.notedIdentity(file, self.newest) ?? self.identity
         change(&identity)
-        try Self.write(identity, file, self.path)
+        try Self.write(identity, to: file)
     }
 
     /// Moves a store with that note out of the way, whole. Returns where it is then.
@@ -176,9 +177,9 @@ package final class DataDirectory: Sendable {
         var number = 1
         while Files.exists("\(store).put-back-\(number)") { number += 1 }
         let place = "\(store).put-back-\(number)"
-        do throws(SystemError) {
-            guard rename(store, place) == 0 else { throw SystemError("rename", store) }
-            try Files.syncDirectory(directory)
+        do throws(FileError) {
+            guard rename(store, place) == 0 else { throw FileError("rename", store) }
+            try Directories.sync(directory)
         } catch { throw .inaccessible(path: store, reason: error.description) }
         return place
     }
@@ -194,7 +195,7 @@ package final class DataDirectory: Sendable {
         _ file: String, _ newest: FormatVersion
     ) throws(DataDirectoryError) -> NodeIdentity? {
         let bytes: [UInt8]?
-        do throws(SystemError) { bytes = try Files.read(file, bytesMax: NodeIdentity.fileBytesMax) } catch {
+        do throws(FileError) { bytes = try Files.read(file, bytesMax: NodeIdentity.fileBytesMax) } catch {
             throw .inaccessible(path: file, reason: error.description)
         }
         guard let bytes else { return nil }
@@ -207,11 +208,9 @@ package final class DataDirectory: Sendable {
         }
     }
 
-    private static func write(
-        _ identity: NodeIdentity, _ file: String, _ directory: String
-    ) throws(DataDirectoryError) {
-        do throws(SystemError) {
-            try Files.replace(file, with: Array(identity.json.utf8), inDirectory: directory)
+    private static func write(_ identity: NodeIdentity, to file: String) throws(DataDirectoryError) {
+        do throws(FileError) {
+            try AtomicFile.write(Array(identity.json.utf8), to: file, mode: 0o644)
         } catch { throw .inaccessible(path: file, reason: error.description) }
     }
 }
@@ -243,20 +242,20 @@ final class DirectoryLock: Sendable {
         let path = directory + "/LOCK"
         let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         guard descriptor >= 0 else {
-            throw .inaccessible(path: directory, reason: SystemError("open", path).description)
+            throw .inaccessible(path: directory, reason: FileError("open", path).description)
         }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
             let code = errno
             defer { Glibc.close(descriptor) }
             guard code == EWOULDBLOCK else {
-                throw .inaccessible(path: directory, reason: SystemError("flock", path).description)
+                throw .inaccessible(path: directory, reason: FileError("lock", path).description)
             }
             let text = (try? Files.read(path, bytesMax: 32)) ?? []
             let digits = String(decoding: text.prefix { $0 >= 0x30 && $0 <= 0x39 }, as: UTF8.self)
             throw .locked(path: directory, pid: Int(digits) ?? 0)
         }
         // For people only, so a disk that is full is no reason to stop.
-        if ftruncate(descriptor, 0) == 0 { try? Files.write(Array("\(getpid())\n".utf8), to: descriptor, path) }
+        if ftruncate(descriptor, 0) == 0 { try? FileBytes.write("\(getpid())\n".utf8, to: descriptor, path: path) }
         self.descriptor = descriptor
     }
 

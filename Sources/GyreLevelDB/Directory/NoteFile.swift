@@ -1,3 +1,5 @@
+import GyreSystem
+
 /// A small file in a data directory that the store does not depend on. Both calls block.
 package struct NoteFile: Sendable {
     private static let bytesMax = 64 << 10
@@ -13,6 +15,6 @@ package struct NoteFile: Sendable {
 
     /// After a power cut either the old or the new one is there, whole.
     package func replace(with bytes: [UInt8]) throws {
-        try Files.replace(self.path, with: bytes, inDirectory: Files.parent(of: self.path))
+        try AtomicFile.write(bytes, to: self.path, mode: 0o644)
     }
 }

@@ -1,6 +1,7 @@
 import CLevelDB
 import CLevelLog
 import GyreStorage
+import GyreSystem
 import NIOCore
 import Synchronization
 
@@ -36,7 +37,7 @@ final class LevelDB: @unchecked Sendable {
 
     /// Opens or creates the database in the directory `path`; every check that LevelDB has is on.
     init(path: String, _ settings: LevelDBOptions) throws(StorageFailure) {
-        do throws(SystemError) { self.bytesCutOff = try LogTail.cut(inDirectory: path) } catch {
+        do throws(FileError) { self.bytesCutOff = try LogTail.cut(inDirectory: path) } catch {
             throw StorageFailure("the store in \(path) cannot be opened: \(error)")
         }
         guard let options = leveldb_options_create(), let reads = leveldb_readoptions_create(),

@@ -1,4 +1,5 @@
 import Glibc
+import GyreSystem
 
 /// Cuts off what a crash left at the end of LevelDB's write-ahead logs, before LevelDB reads them.
 ///
@@ -40,7 +41,7 @@ enum LogTail {
 
     /// Shortens every log in `directory` to its last whole write. A directory without any is no error. The number of bytes
     /// of writes that were cut off; not of the zeros behind them.
-    static func cut(inDirectory path: String) throws(SystemError) -> Int {
+    static func cut(inDirectory path: String) throws(FileError) -> Int {
         guard let directory = opendir(path) else { return 0 }
         defer { closedir(directory) }
         var remains = 0
@@ -53,12 +54,12 @@ enum LogTail {
         return remains
     }
 
-    private static func cut(_ path: String) throws(SystemError) -> Int {
+    private static func cut(_ path: String) throws(FileError) -> Int {
         let descriptor = open(path, O_RDWR | O_CLOEXEC)
-        guard descriptor >= 0 else { throw SystemError("open", path) }
+        guard descriptor >= 0 else { throw FileError("open", path) }
         defer { close(descriptor) }
         var status = stat()
-        guard fstat(descriptor, &status) == 0 else { throw SystemError("stat", path) }
+        guard fstat(descriptor, &status) == 0 else { throw FileError("stat", path) }
         let count = Int(status.st_size)
         guard count > 0, count <= self.logBytesMax else { return 0 }
         // Read and not mapped: a sector that cannot be read is then an error and not a signal.
@@ -68,8 +69,8 @@ enum LogTail {
             return (end, log[end...].lastIndex { $0 != 0 }.map { $0 + 1 - end } ?? 0)
         }
         guard end < count else { return 0 }
-        guard ftruncate(descriptor, off_t(end)) == 0 else { throw SystemError("truncate", path) }
-        guard fsync(descriptor) == 0 else { throw SystemError("fsync", path) }
+        guard ftruncate(descriptor, off_t(end)) == 0 else { throw FileError("truncate", path) }
+        guard fsync(descriptor) == 0 else { throw FileError("sync", path) }
         return remains
     }
 

@@ -1,6 +1,7 @@
 import CLevelLog
 import Glibc
 import GyreStorage
+import GyreSystem
 import NIOCore
 import Synchronization
 
@@ -104,7 +105,7 @@ final class ValueFiles: Sendable {
     }
 
     private func failure(_ call: String, _ number: UInt64) -> StorageFailure {
-        StorageFailure("a large value cannot be written: \(SystemError(call, self.name(number)))")
+        StorageFailure("a large value cannot be written: \(FileError(call, self.name(number)))")
     }
 
     // MARK: - Authors
@@ -124,7 +125,7 @@ final class ValueFiles: Sendable {
         }
         let descriptor = self.call { Int(open(self.name(next), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)) }
         guard descriptor >= 0 else { throw self.failure("create", next) }
-        do throws(SystemError) { try Files.syncDirectory(self.path) } catch { throw StorageFailure("\(error)") }
+        do throws(FileError) { try Directories.sync(self.path) } catch { throw StorageFailure("\(error)") }
         return ValueFile(number: next, descriptor: Int32(descriptor))
     }
 
@@ -166,7 +167,7 @@ final class ValueFiles: Sendable {
 
     /// Makes durable what was written.
     func sync(_ file: ValueFile) throws(StorageFailure) {
-        guard fdatasync(file.descriptor) == 0 else { throw self.failure("fdatasync", file.number) }
+        guard fdatasync(file.descriptor) == 0 else { throw self.failure("sync", file.number) }
     }
 
     private func finish(_ file: ValueFile) throws(StorageFailure) {

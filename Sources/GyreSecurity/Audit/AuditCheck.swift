@@ -1,4 +1,5 @@
 import Glibc
+import GyreSystem
 
 /// What was found in the files of an audit log.
 package struct AuditReport: Hashable, Sendable {
@@ -136,7 +137,7 @@ private enum AuditLines {
         of path: String, _ body: (ArraySlice<UInt8>, _ number: Int) -> Bool
     ) throws(AuditError) {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw AuditError(FileFailure("open", path)) }
+        guard descriptor >= 0 else { throw AuditError(FileError("open", path)) }
         defer { close(descriptor) }
         var waiting: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 1 << 20)
@@ -146,7 +147,7 @@ private enum AuditLines {
             let count = chunk.withUnsafeMutableBytes { read(descriptor, $0.baseAddress, $0.count) }
             guard count >= 0 else {
                 if errno == EINTR { continue }
-                throw AuditError(FileFailure("read", path))
+                throw AuditError(FileError("read", path))
             }
             if count == 0 { break }
             waiting += chunk[..<count]

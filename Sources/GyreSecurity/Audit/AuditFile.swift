@@ -1,4 +1,5 @@
 import Glibc
+import GyreSystem
 
 /// Why the audit log cannot be written or read, in words for a person.
 package struct AuditError: Error, Hashable, CustomStringConvertible {
@@ -6,7 +7,7 @@ package struct AuditError: Error, Hashable, CustomStringConvertible {
     package let description: String
 
     init(_ description: String) { self.description = description }
-    init(_ failure: FileFailure) { self.description = failure.description }
+    init(_ failure: FileError) { self.description = failure.description }
 }
 
 /// The file that lines go to, and those that it becomes: `PATH.1` is the one before it, and so on.
@@ -47,7 +48,7 @@ final class AuditFile {
     }
 
     /// Opens the file unless it is open and still has its name: lines to a file that was removed would be lost without a word.
-    func prepare() throws(FileFailure) {
+    func prepare() throws(FileError) {
         if self.descriptor >= 0 {
             var status = stat()
             if stat(self.path, &status) == 0, (status.st_dev, status.st_ino) == self.identity {
@@ -61,9 +62,9 @@ final class AuditFile {
     }
 
     /// Appends whole lines, of which `link` is the last. None of them is there when this throws.
-    func append(_ lines: [UInt8], upTo link: AuditLink) throws(FileFailure) {
+    func append(_ lines: [UInt8], upTo link: AuditLink) throws(FileError) {
         if self.bytes > 0, self.bytes + lines.count > self.rotationBytes { try self.rotate() }
-        do throws(FileFailure) { try SmallFile.writeAll(lines[...], to: self.descriptor, self.path) } catch {
+        do throws(FileError) { try FileBytes.write(lines, to: self.descriptor, path: self.path) } catch {
             // What cannot be taken back is found when the file is opened again.
             if ftruncate(self.descriptor, off_t(self.bytes)) != 0 { self.close() }
             throw error
@@ -73,9 +74,9 @@ final class AuditFile {
     }
 
     /// Puts all lines on the disk.
-    func sync() throws(FileFailure) {
+    func sync() throws(FileError) {
         guard fsync(self.descriptor) == 0 else {
-            let failure = FileFailure("sync", self.path)
+            let failure = FileError("sync", self.path)
             self.close()
             throw failure
         }
@@ -84,7 +85,7 @@ final class AuditFile {
     // MARK: - Files one after the other
 
     /// Sees that a directory that lets nobody rename a file is no reason to stop writing.
-    private func rotate() throws(FileFailure) {
+    private func rotate() throws(FileError) {
         // A later line that is on the disk must not follow one that is not.
         try self.sync()
         for place in stride(from: self.filesMax - 2, to: 0, by: -1) {
@@ -99,23 +100,23 @@ final class AuditFile {
         try self.open()
     }
 
-    private func open() throws(FileFailure) {
+    private func open() throws(FileError) {
         let descriptor = Glibc.open(self.path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC | O_NONBLOCK, 0o600)
-        guard descriptor >= 0 else { throw FileFailure("open", self.path) }
-        do throws(FileFailure) {
+        guard descriptor >= 0 else { throw FileError("open", self.path) }
+        do throws(FileError) {
             var status = stat()
-            guard fstat(descriptor, &status) == 0 else { throw FileFailure("open", self.path) }
+            guard fstat(descriptor, &status) == 0 else { throw FileError("open", self.path) }
             guard status.st_mode & S_IFMT == S_IFREG else {
-                throw FileFailure("write", self.path, because: "an audit log must be a file")
+                throw FileError("write", self.path, because: "an audit log must be a file")
             }
             guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
-                throw FileFailure("write", self.path, because: "another process writes its audit log there")
+                throw FileError("write", self.path, because: "another process writes its audit log there")
             }
             self.identity = (status.st_dev, status.st_ino)
             self.bytes = Int(status.st_size)
             try self.continueChain(descriptor)
             // Else the file itself could be gone after a power cut, with lines in it that were synced.
-            try SmallFile.syncDirectory(of: self.path)
+            try Directories.sync(Directories.parent(of: self.path))
         } catch {
             Self.unlockAndClose(descriptor)
             throw error
@@ -127,22 +128,22 @@ final class AuditFile {
     // MARK: - The chain
 
     /// Finds the line that the next one follows. This process knows it, unless it has just started or could not take back what it wrote.
-    private func continueChain(_ descriptor: Int32) throws(FileFailure) {
+    private func continueChain(_ descriptor: Int32) throws(FileError) {
         let found = try Self.lastLine(descriptor, bytes: self.bytes, self.path)
         if let link = found.link {
             if link.sequence > self.last.sequence { self.last = link }
         } else {
             guard found.isOurs else {
-                throw FileFailure("write", self.path, because: "it is there and is no audit log; name another file")
+                throw FileError("write", self.path, because: "it is there and is no audit log; name another file")
             }
             if self.last == .start { self.last = try self.lastOfFileBefore() }
         }
         guard !found.isEnded else { return }
-        try SmallFile.writeAll([UInt8(ascii: "\n")], to: descriptor, self.path)
+        try FileBytes.write([UInt8(ascii: "\n")], to: descriptor, path: self.path)
         self.bytes += 1
     }
 
-    private func lastOfFileBefore() throws(FileFailure) -> AuditLink {
+    private func lastOfFileBefore() throws(FileError) -> AuditLink {
         let descriptor = Glibc.open(self.path + ".1", O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { return .start }
         defer { Glibc.close(descriptor) }
@@ -154,7 +155,7 @@ final class AuditFile {
     /// one, the file is still ours if it is empty or has nothing but the beginning of a line, or the zeros that a power cut leaves of it.
     private static func lastLine(
         _ descriptor: Int32, bytes: Int, _ path: String
-    ) throws(FileFailure) -> (link: AuditLink?, isEnded: Bool, isOurs: Bool) {
+    ) throws(FileError) -> (link: AuditLink?, isEnded: Bool, isOurs: Bool) {
         var window = AuditLine.bytesMax * 2
         while true {
             let start = max(0, bytes - window)
@@ -168,7 +169,7 @@ final class AuditFile {
                 }
                 guard count > 0 else {
                     if count < 0, errno == EINTR { continue }
-                    throw FileFailure("read", path)
+                    throw FileError("read", path)
                 }
                 filled += count
             }

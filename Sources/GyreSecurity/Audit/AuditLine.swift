@@ -1,5 +1,6 @@
 import Crypto
 import GyreBase
+import GyreSystem
 
 /// A place in the chain of lines: the number of a line and the hash of its bytes. Pure value.
 struct AuditLink: Hashable, Sendable {
@@ -32,7 +33,7 @@ enum AuditLine {
         lines += self.start
         lines += String(sequence).utf8
         lines += #","time":""#.utf8
-        lines += time.text(withMilliseconds: true).utf8
+        lines += RFC3339.format(time, precision: .milliseconds).utf8
         lines.append(UInt8(ascii: "\""))
         for case (let name, let value?) in fields {
             lines += ",\"\(name)\":\"".utf8

@@ -1,5 +1,6 @@
 import Dispatch
 import GyreBase
+import GyreSystem
 import Synchronization
 
 /// What an operator says about the audit log.
@@ -85,7 +86,7 @@ package final class AuditLog: Sendable {
         self.hasKeys = options.hasKeys
         self.waitingBytesMax = options.waitingBytesMax
         self.writer = AuditWriter(options, onChange: onChange)
-        do throws(FileFailure) { try self.writer.open() } catch { throw AuditError(error) }
+        do throws(FileError) { try self.writer.open() } catch { throw AuditError(error) }
         self.append(AuditEntry(.own("opened"), answer: nil))
     }
 

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreSystem
 
 /// An event on its way to the file, with the time at which it happened.
 struct AuditEntry: Sendable {
@@ -58,7 +59,7 @@ final class AuditWriter: @unchecked Sendable {
     /// Whether something could not be written yet.
     var isWaiting: Bool { !self.backlog.isEmpty }
 
-    func open() throws(FileFailure) { try self.file.prepare() }
+    func open() throws(FileError) { try self.file.prepare() }
     func close() { self.file.close() }
 
     /// Writes what could not be written before, `entries`, and a line about those that were dropped.
@@ -67,7 +68,7 @@ final class AuditWriter: @unchecked Sendable {
         self.noteDropped(dropped)
         var outcome = Outcome()
         var next = 0
-        do throws(FileFailure) {
+        do throws(FileError) {
             try self.file.prepare()
             while next < self.backlog.count { try self.writePiece(from: &next, &outcome) }
             self.backlog.removeAll(keepingCapacity: self.backlog.count < 1_024)
@@ -95,7 +96,7 @@ final class AuditWriter: @unchecked Sendable {
     }
 
     /// One call of the system for many lines.
-    private func writePiece(from next: inout Int, _ outcome: inout Outcome) throws(FileFailure) {
+    private func writePiece(from next: inout Int, _ outcome: inout Outcome) throws(FileError) {
         let piece = min(256 << 10, self.options.bytesMax / 4)
         var lines: [UInt8] = []
         lines.reserveCapacity(piece + AuditLine.bytesMax)
@@ -111,7 +112,7 @@ final class AuditWriter: @unchecked Sendable {
         outcome.written += UInt64(written.count)
         outcome.bytes += written.reduce(0) { $0 + $1.bytes }
         guard written.contains(where: { $0.answer != nil }) else { return }
-        do throws(FileFailure) { try self.file.sync() } catch {
+        do throws(FileError) { try self.file.sync() } catch {
             for entry in written {
                 entry.answer?(entry.isFromOwner ? nil : AuditError(error))
                 outcome.refused += entry.answer == nil || entry.isFromOwner ? 0 : 1

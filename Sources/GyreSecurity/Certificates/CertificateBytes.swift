@@ -87,12 +87,13 @@ struct CertificateBytes {
         let path = self.files.certificate
         guard own.begins <= now else {
             throw CertificateFileError(
-                .notYetValid, path, "holds from \(own.begins.text()) on, and here it is \(now.text())",
+                .notYetValid, path,
+                "holds from \(RFC3339.format(own.begins)) on, and here it is \(RFC3339.format(now))",
                 cure: "set the clock, or wait")
         }
         guard now <= own.expires else {
             throw CertificateFileError(
-                .expired, path, "has expired on \(own.expires.text())", cure: "renew it: \(Self.renewal(own))")
+                .expired, path, "has expired on \(RFC3339.format(own.expires))", cure: "renew it: \(Self.renewal(own))")
         }
     }
 

@@ -150,7 +150,7 @@ package struct CertificateDirectory: Sendable {
         try self.locked { () throws(CertificateMakingError) in
             let (authority, _) = try self.readAuthorities()
             guard authority.certificate.expires > .current else {
-                let end = authority.certificate.expires.text()
+                let end = RFC3339.format(authority.certificate.expires)
                 throw CertificateMakingError(
                     wrongUse: "the CA has expired on \(end): renew it with 'gyre certs init --renew'")
             }
@@ -221,8 +221,8 @@ package struct CertificateDirectory: Sendable {
     // MARK: - Files
 
     private func write(_ blocks: [PEMBlock], to path: String, mode: mode_t) throws(CertificateMakingError) {
-        do throws(FileFailure) {
-            try SmallFile.write(Array(blocks.map(\.text).joined().utf8), to: path, mode: mode)
+        do throws(FileError) {
+            try AtomicFile.write(Array(blocks.map(\.text).joined().utf8), to: path, mode: mode)
         } catch { throw CertificateMakingError(error) }
     }
 
@@ -242,7 +242,7 @@ package struct CertificateDirectory: Sendable {
         }
         for directory in missing.reversed() {
             guard mkdir(directory, 0o700) == 0 || errno == EEXIST else {
-                throw CertificateMakingError(FileFailure("make", directory))
+                throw CertificateMakingError(FileError("make", directory))
             }
         }
     }
@@ -259,11 +259,11 @@ package struct CertificateDirectory: Sendable {
                         "there is no directory \(self.path): make a CA with 'gyre certs init', or name its directory with --dir"
                 )
             }
-            throw CertificateMakingError(FileFailure("open", self.path))
+            throw CertificateMakingError(FileError("open", self.path))
         }
         defer { close(descriptor) }
         while flock(descriptor, LOCK_EX) != 0 {
-            guard errno == EINTR else { throw CertificateMakingError(FileFailure("lock", self.path)) }
+            guard errno == EINTR else { throw CertificateMakingError(FileError("lock", self.path)) }
         }
         return try body()
     }

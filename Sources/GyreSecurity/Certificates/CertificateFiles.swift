@@ -93,7 +93,7 @@ package struct CertificateFiles: Hashable, Sendable {
 
     static func read(_ path: String) throws(CertificateFileError) -> SmallFile {
         let file: SmallFile
-        do throws(FileFailure) { file = try SmallFile.read(path, bytesMax: PEMBlock.fileBytesMax) } catch {
+        do throws(FileError) { file = try SmallFile.read(path, bytesMax: PEMBlock.fileBytesMax) } catch {
             let cure =
                 error.code == EACCES ? "let this user read it" : "check the path, or make the files with gyre certs"
             throw CertificateFileError(.unreadable, path, "cannot be read: \(error.reason)", cure: cure)

@@ -24,13 +24,6 @@ struct EngineSample: Sendable {
 
 /// What the system says of this process.
 enum ProcessFigures {
-    /// Seconds since 1970, now.
-    static var wallSeconds: Double {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return Double(time.tv_sec)
-    }
-
     /// Time on processors and the most memory that was in use.
     static var usage: rusage {
         var usage = rusage()

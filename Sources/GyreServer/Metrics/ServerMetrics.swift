@@ -5,6 +5,7 @@ import GyreMessages
 import GyreMetrics
 import GyreNode
 import GyreRedis
+import GyreSystem
 
 /// What a shell hands over once a second beside its own counters.
 struct ServerSample {
@@ -119,7 +120,7 @@ struct ServerMetrics {
         self.node = NodeCounters().named.map { Counter(label: "gyre_\($0.name)_total") }
         Gauge(label: "gyre_build_info", dimensions: [("version", gyreVersion), ("format", "\(FormatVersion.newest)")])
             .record(1)
-        Gauge(label: "gyre_start_time_seconds").record(ProcessFigures.wallSeconds)
+        Gauge(label: "gyre_start_time_seconds").record(Double(WallTime.current.milliseconds / 1_000))
         self.last.shell = self.shell.map { _ in 0 }
         self.last.storage = self.storage.map { _ in 0 }
     }

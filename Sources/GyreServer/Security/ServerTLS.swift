@@ -2,6 +2,7 @@ import Dispatch
 package import GyreBase
 package import GyreMessages
 package import GyreSecurity
+import GyreSystem
 package import GyreTLS
 import Logging
 import NIOCore
@@ -133,7 +134,7 @@ package final class ServerTLS: Sendable {
             let keepsAll = Set(authorities).isSubset(of: certificate.authorities)
             let contexts = try TLSContexts(certificate, trust: keepsAll ? trust : trust + 1)
             self.inForce.withLock { $0 = InForce(contexts: contexts, certificate: certificate) }
-            self.log.notice("certificate renewed", metadata: ["until": "\(certificate.expires.text())"])
+            self.log.notice("certificate renewed", metadata: ["until": "\(RFC3339.format(certificate.expires))"])
         } catch {
             let text = "\(error)"
             let isNews = self.inForce.withLock { inForce in

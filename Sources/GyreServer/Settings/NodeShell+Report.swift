@@ -2,6 +2,7 @@ import Glibc
 import GyreBase
 import GyreInquiries
 import GyreSecurity
+import GyreSystem
 import Logging
 import NIOCore
 
@@ -12,7 +13,9 @@ extension NodeShell {
         func firstLine(_ path: String) -> String? {
             ProcessFigures.text(of: path)?.split(separator: "\n").first.map(String.init)
         }
-        var facts = ["version": gyreVersion, "started_at": self.startedAt.text(), "time": self.now.wall.text()]
+        var facts = [
+            "version": gyreVersion, "started_at": RFC3339.format(self.startedAt), "time": RFC3339.format(self.now.wall),
+        ]
         facts["kernel"] = firstLine("/proc/sys/kernel/osrelease")
         facts["architecture"] = firstLine("/proc/sys/kernel/arch")
         facts["load"] = firstLine("/proc/loadavg")
@@ -48,7 +51,7 @@ extension LiveLog.Line {
             (name, Self.harmless.contains(name) || name == "reason" && hasReason ? value : nil)
         }
         return ReportQuestion.Line(
-            time: self.at.text(withMilliseconds: true), level: self.level.rawValue, message: self.message,
+            time: RFC3339.format(self.at, precision: .milliseconds), level: self.level.rawValue, message: self.message,
             fields: Dictionary(uniqueKeysWithValues: fields))
     }
 }

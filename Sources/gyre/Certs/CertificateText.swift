@@ -1,5 +1,6 @@
 import GyreReports
 import GyreSecurity
+import GyreSystem
 
 /// How certificates are printed.
 enum CertificateText {
@@ -21,8 +22,8 @@ extension CertificateFacts {
         var lines = [("for", self.owner)]
         if !self.hosts.isEmpty { lines.append(("hosts", self.hosts.joined(separator: ", "))) }
         lines.append(("signer", self.issuer == self.subject ? "itself, '\(self.issuer)'" : "'\(self.issuer)'"))
-        let mark = self.hasExpired ? ", expired" : self.hasBegun ? "" : ", not before \(self.begins.text())"
-        return lines + [("until", self.expires.text() + mark)]
+        let mark = self.hasExpired ? ", expired" : self.hasBegun ? "" : ", not before \(RFC3339.format(self.begins))"
+        return lines + [("until", RFC3339.format(self.expires) + mark)]
     }
 
     /// For programs.
@@ -31,7 +32,7 @@ extension CertificateFacts {
             ("name", self.name.map { .text("\($0)") } ?? .null), ("subject", .text(self.subject)),
             ("hosts", .list(self.hosts.map { .text($0) })), ("signer", .text(self.issuer)),
             ("ca", .bool(self.isAuthority)),
-            ("from", .text(self.begins.text())), ("until", .text(self.expires.text())),
+            ("from", .text(RFC3339.format(self.begins))), ("until", .text(RFC3339.format(self.expires))),
         ]
     }
 }

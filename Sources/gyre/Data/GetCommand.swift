@@ -1,6 +1,7 @@
 import ArgumentParser
-import Glibc
+import GyreBase
 import GyreClient
+import GyreSystem
 
 /// Reads a value.
 struct GetCommand: AsyncParsableCommand {
@@ -38,31 +39,12 @@ struct GetCommand: AsyncParsableCommand {
             options.primaryReads = self.strict ? .matching : self.pr?.count ?? .standard
             options.headOnly = self.head
             let (result, members) = try await client.get(
-                try self.target.name(), options: options, membersAt: Self.nowMilliseconds)
+                try self.target.name(), options: options, membersAt: WallTime.current.milliseconds)
             try ValuePrinter(
-                bucket: self.target.bucket, key: self.target.key, now: Self.nowMilliseconds, json: self.cluster.json,
+                bucket: self.target.bucket, key: self.target.key, now: WallTime.current.milliseconds,
+                json: self.cluster.json,
                 raw: self.raw, head: self.head
             ).print(result, members)
         }
     }
-
-    private static var nowMilliseconds: UInt64 {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return UInt64(clamping: time.tv_sec) * 1_000 + UInt64(clamping: time.tv_nsec / 1_000_000)
-    }
-}
-
-/// A moment as RFC 3339 writes it, in UTC with milliseconds.
-func dateText(milliseconds: UInt64) -> String {
-    var seconds = time_t(clamping: milliseconds / 1_000)
-    var parts = tm()
-    guard gmtime_r(&seconds, &parts) != nil else { return "\(milliseconds)" }
-    func padded(_ number: Int, _ width: Int = 2) -> String {
-        let digits = String(number)
-        return String(repeating: "0", count: max(0, width - digits.count)) + digits
-    }
-    let date = "\(padded(Int(parts.tm_year) + 1_900, 4))-\(padded(Int(parts.tm_mon) + 1))-\(padded(Int(parts.tm_mday)))"
-    let time = "\(padded(Int(parts.tm_hour))):\(padded(Int(parts.tm_min))):\(padded(Int(parts.tm_sec)))"
-    return "\(date)T\(time).\(padded(Int(milliseconds % 1_000), 3))Z"
 }

@@ -1,6 +1,8 @@
 import ArgumentParser
+import GyreBase
 import GyreClient
 import GyreReports
+import GyreSystem
 import NIOCore
 
 /// Prints what was read of a key, in a cluster or in a backup.
@@ -72,7 +74,8 @@ struct ValuePrinter {
 
     private func printHeads(_ result: GetResult) {
         for sibling in result.siblings {
-            var line = "dot \(sibling.dot)  modified \(dateText(milliseconds: sibling.modifiedMilliseconds))"
+            var line =
+                "dot \(sibling.dot)  modified \(RFC3339.format(WallTime(milliseconds: sibling.modifiedMilliseconds), precision: .milliseconds))"
             if !sibling.contentType.isEmpty { line += "  content-type \(sibling.contentType)" }
             if let left = self.secondsLeft(sibling) { line += "  ttl \(left)s" }
             StandardStreams.writeLine(line)
@@ -85,7 +88,11 @@ struct ValuePrinter {
             JSONText.object([
                 ("value_base64", self.head ? .null : .text(base64(sibling.value.readableBytesView))),
                 ("content_type", .text(sibling.contentType)),
-                ("modified", .text(dateText(milliseconds: sibling.modifiedMilliseconds))),
+                (
+                    "modified",
+                    .text(
+                        RFC3339.format(WallTime(milliseconds: sibling.modifiedMilliseconds), precision: .milliseconds))
+                ),
                 ("dot", .text(sibling.dot)),
                 ("ttl_s", self.secondsLeft(sibling).map(JSONText.unsigned) ?? .null),
             ])

@@ -1,7 +1,9 @@
 import ArgumentParser
+import GyreBase
 import GyreClient
 import GyreInquiries
 import GyreReports
+import GyreSystem
 
 /// Shows the long work that goes on, and the last backup.
 struct JobsCommand: AsyncParsableCommand {
@@ -33,7 +35,7 @@ struct JobsCommand: AsyncParsableCommand {
                 job.what + (job.id.map { ", id \($0)" } ?? ""))
         }
         let backup = summary.lastBackup.map { noted, secondsAgo in
-            "the last backup ended \(ageText(seconds: secondsAgo)) ago, at \(dateText(milliseconds: noted.ended)): "
+            "the last backup ended \(ageText(seconds: secondsAgo)) ago, at \(RFC3339.format(WallTime(milliseconds: noted.ended), precision: .milliseconds)): "
                 + "\(Self.counted(noted.backup.keys, "keys")), \(byteText(noted.backup.bytes)), \(noted.backup.path)"
         }
         let notes = [backup ?? "no backup is known"] + summary.missing.map(\.line)

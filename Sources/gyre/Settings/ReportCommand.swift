@@ -1,8 +1,8 @@
 import ArgumentParser
-import Glibc
 import GyreClient
 import GyreMembership
 import GyreReports
+import GyreSystem
 
 /// Writes what a bug report needs into one file.
 struct ReportCommand: AsyncParsableCommand {
@@ -36,15 +36,8 @@ struct ReportCommand: AsyncParsableCommand {
     }
 
     private static func write(_ text: String, toNew path: String) throws {
-        func failure() -> CommandFailure {
-            CommandFailure(.inputOutput, "cannot write \(path): \(String(cString: strerror(errno)))")
-        }
-        guard let file = fopen(path, "wx") else { throw failure() }
-        let isWritten = fwrite(text, 1, text.utf8.count, file) == text.utf8.count
-        guard fclose(file) == 0, isWritten else {
-            let error = failure()
-            unlink(path)
-            throw error
-        }
+        let file = try AtomicFile(path, mode: 0o666, temporaryName: .random)
+        try file.append(text.utf8)
+        try file.commit(overwrite: false, directorySync: .ifSupported)
     }
 }

@@ -1,8 +1,8 @@
 import ArgumentParser
-import FoundationEssentials
 import Glibc
 import GyreReports
 import GyreSimulator
+import GyreSystem
 
 /// `gyre simulate --scenario`: plays one story and compares what came out with what is written in it.
 extension SimulateCommand {
@@ -94,14 +94,15 @@ extension SimulateCommand {
         .object([("invariant", .text(violation.invariant)), ("message", .text(violation.message))])
     }
 
-    private static func write(_ text: String, to path: String) throws {
-        do {
-            try text.write(toFile: path, atomically: true, encoding: .utf8)
-        } catch {
-            let cause = (error as? CocoaError)?.underlying as? POSIXError
-            let reason = cause.map { String(cString: strerror($0.code.rawValue)) } ?? "\(error)"
-            throw CommandFailure(.inputOutput, "cannot write \(path): \(reason)")
-        }
+    /// Replaces the file and keeps its permissions.
+    private static func write(_ text: String, to path: String) throws(FileError) {
+        var status = stat()
+        guard stat(path, &status) == 0 else { throw FileError("write", path) }
+        let file = try AtomicFile(path, mode: 0o600, temporaryName: .random)
+        // Some file systems have no permissions to keep.
+        _ = fchmod(file.descriptor, status.st_mode & 0o777)
+        try file.append(text.utf8)
+        try file.commit(directorySync: .ifSupported)
     }
 
     private static func read(_ path: String) throws -> Scenario {

@@ -2,6 +2,7 @@ import ArgumentParser
 import GyreBackup
 import GyreClient
 import GyreReports
+import GyreSystem
 
 /// Why a command ends without success: its exit code, and the line for a person.
 struct CommandFailure: Error {
@@ -56,3 +57,4 @@ protocol InputOutputError: Error, CustomStringConvertible {}
 
 extension InputError: InputOutputError {}
 extension BackupError: InputOutputError {}
+extension FileError: InputOutputError {}

@@ -1,7 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
-import Glibc
-import GyreBackup
+import GyreSystem
 import GyreTables
 
 /// Writes the keys of a cluster to a file that other programs read.
@@ -47,18 +46,9 @@ struct ExportCommand: AsyncParsableCommand {
         }
         guard !exists || self.overwrite else { throw CommandFailure(.usage, "\(path) exists; --overwrite replaces it") }
         guard !self.dryRun else { return try await fill(nil) }
-        let (file, temporary) = try RDBFile.create(beside: path, name: path)
-        defer { unlink(temporary) }
-        let result = try await fill(file)
-        try file.sync()
-        // A link fails where a file has come meanwhile; not every file system has links.
-        let isLinked = !self.overwrite && link(temporary, path) == 0
-        guard isLinked || (self.overwrite || errno != EEXIST) && rename(temporary, path) == 0 else {
-            throw RDBFile.failure("create", path)
-        }
-        // Removed before the sync, so that it does not come back after a power failure.
-        unlink(temporary)
-        try syncDirectory(path.lastIndex(of: "/").map { String(path[...$0]) } ?? ".")
+        let file = try AtomicFile(path, mode: 0o600, temporaryName: .random)
+        let result = try await fill(RDBFile(writingTo: file, name: path))
+        try file.commit(overwrite: self.overwrite, directorySync: .ifSupported)
         return result
     }
 }

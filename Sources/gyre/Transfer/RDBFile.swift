@@ -1,5 +1,6 @@
 import Glibc
 import GyreRedis
+import GyreSystem
 import NIOCore
 
 /// Where the keys of an import come from.
@@ -33,6 +34,11 @@ final class RDBFile: KeySource {
         (self.descriptor, self.name) = (descriptor, name)
     }
 
+    /// Writes the contents of `file`, which the caller commits.
+    convenience init(writingTo file: AtomicFile, name: String) throws(InputError) {
+        try self.init(fcntl(file.descriptor, F_DUPFD_CLOEXEC, 0), name: name)
+    }
+
     deinit { close(self.descriptor) }
 
     static func failure(_ verb: String, _ name: String) -> InputError {
@@ -52,15 +58,11 @@ final class RDBFile: KeySource {
     static func temporary(for what: String) throws -> RDBFile {
         // /tmp is often memory.
         let folder = EnvironmentNames.value(ofWhole: "TMPDIR") ?? "/var/tmp"
-        let (file, path) = try Self.create(beside: "\(folder)/gyre", name: "the copy of \(what) in \(folder) (TMPDIR)")
+        let path = "\(folder)/gyre.\(UInt32.random(in: 0 ... .max)).part"
+        let name = "the copy of \(what) in \(folder) (TMPDIR)"
+        let file = try RDBFile(Glibc.open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600), name: name)
         unlink(path)
         return file
-    }
-
-    /// A new file that only its owner may read.
-    static func create(beside path: String, name: String) throws -> (file: RDBFile, path: String) {
-        let path = "\(path).\(UInt32.random(in: 0 ... .max)).part"
-        return (try RDBFile(Glibc.open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600), name: name), path)
     }
 
     /// Empty at the end.
@@ -102,8 +104,6 @@ final class RDBFile: KeySource {
         }
         self.length = max(self.length, offset)
     }
-
-    func sync() throws { guard fsync(self.descriptor) == 0 else { throw Self.failure("write", self.name) } }
 
     func read(_ body: ([SourceEntry]) async throws -> Void) async throws -> [ByteBuffer] {
         var (libraries, libraryBytes) = ([ByteBuffer](), 0)

@@ -7,6 +7,7 @@ import GyreData
 import GyreMembership
 import GyreMessages
 import GyreRedis
+import GyreSystem
 import NIOCore
 import Synchronization
 
@@ -46,7 +47,7 @@ final class RedisDatabases: Sendable {
     /// The cluster's time, in milliseconds since 1970, or this machine's if that is earlier: one clock that is ahead makes no key look expired.
     var now: UInt64 {
         let passed = UInt64((.now - self.began) / .milliseconds(1))
-        return min(self.date.wall.milliseconds + passed, UInt64(max(0, Date().timeIntervalSince1970 * 1_000)))
+        return min(self.date.wall.milliseconds + passed, WallTime.current.milliseconds)
     }
 
     /// Whole values replace each other only where all nodes merge them by the same rules.

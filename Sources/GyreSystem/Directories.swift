@@ -1,0 +1,33 @@
+import Glibc
+
+/// Makes the entries of directories durable. A file that was created or renamed survives a power failure only after that.
+package enum Directories {
+    /// The directory that contains `path`.
+    package static func parent(of path: String) -> String {
+        // Searches bytes, because a slash and a combining mark after it are one `Character`.
+        let bytes = path.utf8
+        guard let slash = bytes.lastIndex(of: UInt8(ascii: "/")) else { return "." }
+        return slash == bytes.startIndex ? "/" : String(decoding: bytes[..<slash], as: UTF8.self)
+    }
+
+    /// Syncs a directory, or fails. Use it for the files that a node depends on.
+    package static func sync(_ path: String) throws(FileError) {
+        let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw FileError("open", path) }
+        defer { close(descriptor) }
+        guard fsync(descriptor) == 0 else { throw FileError("sync", path) }
+    }
+
+    /// Syncs a directory as far as its file system allows. Use it for the output of a command, which may go to any file system.
+    package static func syncIfSupported(_ path: String) throws(FileError) {
+        do { try self.sync(path) } catch {
+            switch error.code {
+            // A directory that can be written but not read cannot be opened for fsync. On Linux, sync waits for the writes.
+            case EACCES: Glibc.sync()
+            // Some network file systems have no fsync for directories.
+            case EINVAL: break
+            default: throw error
+            }
+        }
+    }
+}

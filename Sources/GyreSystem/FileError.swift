@@ -1,0 +1,30 @@
+import Glibc
+
+/// A file operation that failed. It prints as `cannot create /data/identity.json: No space left on device`.
+package struct FileError: Error, CustomStringConvertible {
+    /// What was attempted, as a verb.
+    package let action: String
+    package let path: String
+    /// The value of `errno`.
+    package let code: Int32
+    package let reason: String
+
+    /// The failure of the last system call. Create it before any other call can change `errno`.
+    package init(_ action: String, _ path: String, code: Int32? = nil) {
+        let code = code ?? errno
+        self.action = action
+        self.path = path
+        self.code = code
+        self.reason = String(cString: strerror(code))
+    }
+
+    /// An operation that the system would allow, but Gyre refuses.
+    package init(_ action: String, _ path: String, because reason: String) {
+        self.action = action
+        self.path = path
+        self.code = EINVAL
+        self.reason = reason
+    }
+
+    package var description: String { "cannot \(self.action) \(self.path): \(self.reason)" }
+}
