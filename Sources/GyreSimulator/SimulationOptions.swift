@@ -1,3 +1,4 @@
+package import GyreBase
 package import GyreNode
 
 /// A family of faults that a run may draw from; the names are those of `gyre simulate --faults`.
@@ -16,6 +17,8 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     case membership
     /// Operators raise and lower N.
     case replicas
+    /// Nodes start at an older format and are restarted one by one with the newest. Sometimes one is rolled back.
+    case upgrade
 
     /// What goes wrong with links and machines while the cluster stays the same, in a fixed order.
     package static let ofMachines: [FaultClass] = [.network, .crash, .power, .clock, .disk]
@@ -51,6 +54,8 @@ package struct SimulationOptions: Hashable, Sendable {
     package var faults: Set<FaultClass>
     /// A mistake to make on purpose, to prove that the checkers see it.
     package var plantedBug: PlantedBug?
+    /// The format at which all nodes start. If it is nil, they start at the newest, or at a drawn one in a run with an upgrade.
+    package var format: FormatVersion?
 
     /// Checks every number.
     package init(
@@ -170,6 +175,8 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case passBeforeMerged
     /// It moves past a record that is not found, and nobody compares in its stead.
     case passMissingRecord
+    /// A node that is not upgraded yet tells the others that it reads the newest format.
+    case overstateFormat
 
     /// Whether it takes several regions.
     package var isOfRegions: Bool {
@@ -324,6 +331,16 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case rangeRemoved
     /// An owner removed a tombstone that nobody needs any more.
     case tombstoneCollected
+    /// A node was restarted with the newest format.
+    case upgraded
+    /// A node was restarted with the older format.
+    case rolledBack
+    /// A node was refused because its format is older than the disk format of another node.
+    case formatRefused
+    /// A link changed or dropped a message for a node with an older format.
+    case messageDowngraded
+    /// A run ended with nodes of two formats.
+    case endedMixed
 
     /// In the order of their names.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }

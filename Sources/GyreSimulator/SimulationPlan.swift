@@ -81,8 +81,10 @@ struct SimulationPlan: Sendable {
     /// Whether tombstones are collected, and how soon; a few at a time, so that rounds go on wherever others began.
     var collects = true
     var deletion = DeletionOptions()
-    /// What the nodes read in runs with users or Redis clients.
+    /// The format at which all nodes start.
     var format = FormatVersion.newest
+    /// The mean time between two restarts of an upgrade.
+    var upgradeInterval = TimeSpan.seconds(5)
     /// The region, and the third number of its addresses.
     var regions = RegionOptions()
     var network = 0
@@ -117,6 +119,7 @@ struct SimulationPlan: Sendable {
 
     /// Draws a plan.
     init(options: SimulationOptions, random: inout SeededRandom) {
+        self.format = options.format ?? .newest
         self.nodeCount = options.nodes ?? 1 + Int(random.below(7))
         self.replicas = [1, 3, 3, 3, 5][Int(random.below(5))]
         let most = UInt64(min(self.replicas, self.nodeCount))
@@ -211,6 +214,27 @@ struct SimulationPlan: Sendable {
         self.keyCount = 24
     }
 
+    /// Makes the run an upgrade from a format that is at least `oldest`.
+    mutating func drawUpgrade(_ options: SimulationOptions, oldest: FormatVersion, _ random: inout SeededRandom) {
+        self.faults.append(.upgrade)
+        // An upgrade restarts nodes regardless of what else is down, which these two kinds of runs do not allow.
+        self.isGentle = false
+        self.keepsOrder = false
+        // Recent formats are drawn more often, because most real upgrades start from one.
+        let newest = Int64(FormatVersion.newest.rawValue)
+        let least = max(Int64(oldest.rawValue), random.chance(1, in: 3) ? newest - 3 : 0)
+        self.format = options.format ?? FormatVersion(rawValue: UInt16(random.within(least...newest - 1)))
+        // Most upgrades finish while clients are still working, and some are still in progress when the run ends.
+        let restarts = Int64(self.nodeCount) * random.within(1...4)
+        self.upgradeInterval = .milliseconds(Int64(options.virtualSeconds) * 1_000 / restarts)
+    }
+
+    /// The oldest format that gives the guarantees which the checkers demand for this workload.
+    var oldestFormat: FormatVersion {
+        if self.speaksRedis { return .messages }
+        return self.lists || self.clears || self.races ? .tombstoneGC : .unversioned
+    }
+
     /// Exchanges and hints mend within seconds what this mistake leaves, so it takes slow disks, few keys and many power cuts to see.
     private mutating func sharpen() {
         self.syncMost = .milliseconds(20)
@@ -256,10 +280,11 @@ struct SimulationPlan: Sendable {
     /// One line for people.
     var summary: String {
         let faults = self.faults.isEmpty ? "none" : self.faults.map(\.rawValue).joined(separator: ",")
+        let formats = self.faults.contains(.upgrade) ? "\(self.format)->\(FormatVersion.newest)" : "\(self.format)"
         return
             "nodes=\(self.nodeCount)\(self.spareCount > 0 ? "+\(self.spareCount)" : "") n=\(self.replicas) r=\(self.reads) w=\(self.writes) "
             + "sloppy=\(self.isSloppy ? "on" : "off") partitions=\(self.partitionCount) clients=\(self.clientCount) "
-            + "keys=\(self.keyCount) faults=\(faults)" + (self.setsBuckets ? " buckets" : "")
+            + "keys=\(self.keyCount) format=\(formats) faults=\(faults)" + (self.setsBuckets ? " buckets" : "")
             + (self.managesUsers ? " users" : "")
             + (self.lists ? " lists" : "") + (self.clears ? " clears" : "") + (self.races ? " races" : "")
             + (self.speaksRedis ? " redis" : "") + (self.sendsEarly ? " send-early" : "")

@@ -7,11 +7,11 @@ import GyreStorage
 extension SimWorld {
     /// Schedules the first fault of every family that the plan has.
     func scheduleFaults() {
-        for fault in self.plan.faults { self.queue.schedule(.fault(fault), after: self.drawFaultInterval()) }
+        for fault in self.plan.faults { self.queue.schedule(.fault(fault), after: self.drawInterval(of: fault)) }
     }
 
-    private func drawFaultInterval() -> TimeSpan {
-        let mean = self.plan.faultInterval.nanoseconds
+    private func drawInterval(of fault: FaultClass) -> TimeSpan {
+        let mean = (fault == .upgrade ? self.plan.upgradeInterval : self.plan.faultInterval).nanoseconds
         return TimeSpan(nanoseconds: self.faultRandom.within(mean / 4...mean * 7 / 4))
     }
 
@@ -19,7 +19,7 @@ extension SimWorld {
     func onFault(_ fault: FaultClass) throws(Violation) {
         guard self.isServing else { return }
         try self.strike(fault)
-        self.queue.schedule(.fault(fault), after: self.drawFaultInterval())
+        self.queue.schedule(.fault(fault), after: self.drawInterval(of: fault))
     }
 
     func strike(_ fault: FaultClass) throws(Violation) {
@@ -37,6 +37,7 @@ extension SimWorld {
         case .disk: try self.damageDisk()
         case .membership: try self.changeMembership()
         case .replicas: self.changeReplicas()
+        case .upgrade: try self.continueUpgrade()
         }
     }
 
@@ -161,6 +162,7 @@ extension SimWorld {
         self.partitionNumber += 1
         self.links.mendAll()
         self.links.rates = LinkRates()
+        if self.plan.faults.contains(.upgrade) { try self.endUpgrade() }
         for index in self.nodes.indices { try self.start(index) }
     }
 }

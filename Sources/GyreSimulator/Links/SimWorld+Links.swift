@@ -19,7 +19,8 @@ extension SimWorld {
         if self.answersUncompared(message, from: index, to: intended) { return }
         let target = self.misdirected(message, from: index, to: intended)
         let connection = self.connections.number(at: index, to: target)
-        guard connection != 0 else { return }
+        guard connection != 0, let message = self.downgraded(message, from: self.nodes[index], to: self.nodes[target])
+        else { return }
         var bytes = ByteBuffer()
         do { try FrameEncoder.encode(self.misquoted(message), into: &bytes) } catch {
             throw Violation("wire", "node \(index) made a message that cannot be encoded: \(error)")
@@ -82,7 +83,8 @@ extension SimWorld {
 
     func onConnect(_ from: Int, _ to: Int, life: UInt64) throws(Violation) {
         guard self.nodes[from].lives == life, self.nodes[from].life != nil, self.nodes[to].life != nil,
-            self.links.joins(from, to), !self.connections.isWhole(from, to), self.isWelcome(from, at: to)
+            self.links.joins(from, to), !self.connections.isWhole(from, to), self.isWelcome(from, at: to),
+            try self.acceptFormats(self.nodes[from], self.nodes[to])
         else { return }
         for (node, other) in [(from, to), (to, from)] where self.connections.number(at: node, to: other) != 0 {
             if self.plan.replacesConnections {

@@ -25,6 +25,7 @@ struct Bank {
 
 extension SimWorld {
     func useBank(at host: SimRedisHost) {
+        guard self.hasAtomicCommits(at: host) else { return }
         let accounts = Bank.accounts.shuffled(using: &self.redis.random)
         let (from, to, amount) = (accounts[0], accounts[1], self.redis.random.within(1...1_000))
         let counts = Bank.twins.map { "INCR \($0)" }
@@ -56,6 +57,11 @@ extension SimWorld {
         other.later(self.links.drawLatency() * self.redis.random.within(0...12)) { self.audit(at: other) }
     }
 
+    /// In a cluster that started at an older format, transactions are atomic only after the node has raised its disk format.
+    private func hasAtomicCommits(at host: SimRedisHost) -> Bool {
+        max(self.plan.format, host.diskFormat) >= .transactions
+    }
+
     private func transfer(_ commands: [String], on connection: SimConnection, at host: SimRedisHost) {
         for key in Bank.twins { self.redis.counts[key, default: .init()].possible += 1 }
         self.strikeSoon(at: host)
@@ -81,6 +87,7 @@ extension SimWorld {
     }
 
     private func audit(at host: SimRedisHost) {
+        guard self.hasAtomicCommits(at: host) else { return }
         let (connection, least) = (host.connect(), self.redis.bank.transfers)
         let twins = Bank.twins.shuffled(using: &self.redis.random)
         let reads = (twins + Bank.accounts).map { "GET \($0)" } + ["HGET \(Bank.ledger) sum"]

@@ -169,9 +169,9 @@ package final class RedisCluster {
 
     /// Ends all nodes and starts them again, with that format if there is one, and on the copies if they are `putBack`.
     package func restart(format: FormatVersion? = nil, putBack: Bool = false) throws {
-        self.world.plan.format = format ?? self.world.plan.format
         for machine in self.world.nodes {
             try self.kill(machine.index)
+            machine.format = format ?? machine.format
             if putBack, let copy = machine.copy { machine.disk = copy }
         }
         for node in self.world.nodes.indices { try self.start(node) }

@@ -147,7 +147,12 @@ final class SimRedisHost: RedisHost {
     var nodesNeeded: Int { self.machine.life?.node.quorum.reads ?? 1 }
 
     func hasLink(to node: NodeID, format: FormatVersion) -> Bool {
-        self.world.plan.format >= format && self.peers.contains { $0.id == node }
+        self.peers(reading: format).contains { $0.id == node }
+    }
+
+    /// The peers whose links have agreed on `format` or a newer one.
+    private func peers(reading format: FormatVersion) -> [SimNode] {
+        self.peers.filter { min($0.format, self.machine.format) >= format }
     }
 
     func isMember(_ node: NodeID) -> Bool { self.machine.life?.node.membership.record(of: node)?.state != .removed }
@@ -160,7 +165,7 @@ final class SimRedisHost: RedisHost {
 
     func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?, format: FormatVersion) {
         self.world.told?.published.append((self.machine.index, channel, message))
-        for peer in self.peers where node ?? peer.id == peer.id {
+        for peer in self.peers(reading: format) where node ?? peer.id == peer.id {
             self.later { () throws(Violation) in
                 try self.world.send(
                     .published(channel: channel, message: message), from: self.machine.index, to: peer.id)

@@ -158,7 +158,10 @@ package final class LinkedRegions {
                 (self.now.advanced(by: .milliseconds(200)), region, node, world.nodes[node].lives, address))
         case .close(let number): self.way(number, from: region)?.frames.append((due, nil))
         case .send(let number, let message):
-            guard let way = self.way(number, from: region) else { return }
+            guard let way = self.way(number, from: region),
+                let message = world.downgraded(
+                    message, from: world.nodes[node], to: self.clusters[way.region].world.nodes[way.node])
+            else { return }
             var (bytes, decoder) = (ByteBuffer(), FrameDecoder(handshakeDone: true))
             try? FrameEncoder.encode(message, into: &bytes)
             decoder.append(bytes)

@@ -28,7 +28,8 @@ final class RegionRun {
         var options = all
         (options.seed, options.nodes) = (random.next(), all.nodes ?? [1, 3, 3, 4, 5][Int(random.below(5))])
         // In a calm region nothing makes the nodes compare, so the log alone has to be right.
-        options.faults = random.chance(1, in: 3) ? [] : Set(all.faults.sorted().filter { _ in random.chance(2, in: 3) })
+        let families = all.faults.subtracting([.upgrade]).sorted()
+        options.faults = random.chance(1, in: 3) ? [] : Set(families.filter { _ in random.chance(2, in: 3) })
         // That bug needs a whole round while one connection stands still.
         if all.plantedBug == .linkWithoutMarker { options.faults = [] }
         if options.nodes ?? 0 < 3 { options.faults.subtract([.membership, .replicas]) }
@@ -46,6 +47,8 @@ final class RegionRun {
         (plan.regions.name, plan.regions.pacedBytes) = (LinkedRegions.names[region], 512)
         if random.chance(1, in: 3), all.plantedBug != .passMissingRecord { plan.regions.logBytesMax = 300 }
         if all.virtualSeconds >= 3_600 { plan.faultInterval = .seconds(Int64(all.virtualSeconds / 20)) }
+        var upgradeRandom = SeededRandom(seed: options.seed).split("upgrade")
+        if all.drawsUpgrade(&upgradeRandom) { plan.drawUpgrade(options, oldest: .regions, &upgradeRandom) }
         return SimWorld(options: options, plan: plan, keys: ["unused"], bucketRandom: random.split("buckets"))
     }
 

@@ -146,15 +146,13 @@ struct SimDisk: Sendable {
         return replies[0]
     }
 
-    /// Writes what is queued, each request for itself, so that a power cut can keep any prefix; reports each.
-    mutating func writeQueue(
-        report: (StorageRequest, StorageOutcome, _ batch: Int) throws(Violation) -> Void
-    ) throws(Violation) {
+    /// Writes what is queued, each request for itself, so that a power cut can keep any prefix. Returns what was written.
+    mutating func writeQueue() -> [(request: StorageRequest, outcome: StorageOutcome, batch: Int)] {
         let taken = Array(self.queue.prefix(Self.batchMax))
         let piece = Array(self.patient.prefix(Self.pieceMax))
         self.queue.removeFirst(taken.count)
         self.patient.removeFirst(piece.count)
-        for request in taken + piece {
+        return (taken + piece).map { request in
             let (asked, planted) = self.planted(request)
             var replies: [StorageReply] = []
             if planted == nil { self.engine.stage([asked], into: &replies) }
@@ -163,7 +161,7 @@ struct SimDisk: Sendable {
             if case .updated(let bytes, let digest, _, _) = outcome, case .update(_, let name, _) = request {
                 self.written[name] = (bytes, digest)
             }
-            try report(request, outcome, max(0, self.engine.stagedBatches - 1))
+            return (request, outcome, max(0, self.engine.stagedBatches - 1))
         }
     }
 

@@ -35,6 +35,8 @@ final class SimNode {
     let address: PeerAddress
     /// What survives its lives.
     var disk: SimDisk
+    /// The newest format that its program reads.
+    var format = FormatVersion.newest
     /// What a program must read to open the disk, as the node has noted beside it.
     var diskFormat = FormatVersion.first
     /// A copy of the disk that was made while the node ran, and whether it stands in the place of the disk at the next start.

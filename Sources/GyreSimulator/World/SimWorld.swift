@@ -36,6 +36,8 @@ final class SimWorld {
     var faultRandom: SeededRandom
     /// Draws everything between nodes that is no fault: handshakes, client latencies.
     var random: SeededRandom
+    /// Draws the restarts of an upgrade.
+    var upgradeRandom: SeededRandom
     /// Draws changes of buckets.
     var bucketRandom: SeededRandom
     /// Draws how long news of clocks is on its way, apart from everything else.
@@ -149,6 +151,8 @@ final class SimWorld {
         var accessRandom = root.split("access")
         plan.managesUsers =
             accessRandom.chance(1, in: 4) && options.plantedBug == nil || options.plantedBug?.isOfAccess ?? false
+        var upgradeRandom = root.split("upgrade")
+        if options.drawsUpgrade(&upgradeRandom) { plan.drawUpgrade(options, oldest: plan.oldestFormat, &upgradeRandom) }
         let keys = (0..<plan.keyCount).map { "k\($0)" }
         self.init(options: options, plan: plan, keys: keys, bucketRandom: bucketRandom)
     }
@@ -159,6 +163,7 @@ final class SimWorld {
         let root = SeededRandom(seed: options.seed)
         self.bucketRandom = bucketRandom
         self.listRandom = root.split("listings", index: 1)
+        self.upgradeRandom = root.split("upgrade", index: 1)
         self.clockRandom = root.split("clocks")
         self.clearRandom = root.split("clears", index: 1)
         self.users = SimUsers(random: root.split("access", index: 1))
@@ -187,6 +192,7 @@ final class SimWorld {
                     index: index, network: plan.network, id: NodeID(rawValue: identities.next() | 1), disk: disk,
                     wallOffset: offset,
                     isSpare: index >= plan.nodeCount, random: root.split("node", index: number)))
+            self.nodes[index].format = plan.format
         }
     }
 
@@ -269,6 +275,7 @@ final class SimWorld {
         let machine = self.nodes[index]
         guard machine.life == nil, machine.role == .member else { return }
         try self.checkCopy(of: machine)
+        self.upgradeIfRefused(machine)
         machine.lives += 1
         machine.startedAt = self.queue.now
         self.hash.record(UInt64(index) << 32 | machine.lives)
@@ -293,9 +300,7 @@ final class SimWorld {
         }
         var record = MemberRecord(
             node: machine.id, name: "n\(index + 1)", address: machine.address, labels: labels)
-        // Other runs go without the later formats, as clusters do that are not upgraded.
-        let isUpgraded = self.plan.managesUsers || self.plan.speaksRedis || self.plan.faults.contains(.replicas)
-        record.note(format: isUpgraded ? self.plan.format : .tombstoneGC, disk: machine.diskFormat)
+        record.note(format: self.announcedFormat(of: machine), disk: machine.diskFormat)
         do {
             var options = NodeOptions(quorum: try self.settings(of: machine), cluster: "simulated")
             options.partitionCount = self.plan.partitionCount
@@ -365,7 +370,7 @@ final class SimWorld {
         guard machine.lives == life, machine.life != nil else { return }
         machine.steps += 1
         var staged: [StorageReply] = []
-        try machine.disk.writeQueue { (request, outcome, batch) throws(Violation) in
+        for (request, outcome, batch) in machine.disk.writeQueue() {
             self.told?.onStaged?(request, outcome)
             self.onWritten?(index, request, outcome)
             try self.checkHintWork(request, outcome, at: index)
@@ -414,7 +419,7 @@ final class SimWorld {
                 self.queue.schedule(
                     .connect(from: index, to: target, fromLife: self.nodes[index].lives), after: span)
             case .notePlace(let old): self.nodes[index].notePlace(of: old)
-            case .keepFormat(let format): self.nodes[index].diskFormat = format
+            case .keepFormat(let format): try self.keepFormat(format, at: index)
             case .visit(let step): if try self.onStep(step, at: index) { return }
             case .event(.left):
                 try self.onLeft(index)

@@ -1,4 +1,5 @@
 import ArgumentParser
+import GyreBase
 import GyreReports
 import GyreSimulator
 
@@ -27,8 +28,11 @@ struct SimulateCommand: AsyncParsableCommand {
     @Option(help: "How much virtual time clients and faults get, such as 60s, 5m or 1h.")
     var time = "60s"
 
-    @Option(help: "all, none, or a list of network, crash, power, clock, disk, membership, replicas.")
+    @Option(help: "all, none, or a list of network, crash, power, clock, disk, membership, replicas, upgrade.")
     var faults = "all"
+
+    @Option(help: "The format at which nodes start. The default is the newest, or a drawn one in an upgrade.")
+    var format: UInt16?
 
     @Option(help: "Play one scenario from a text file instead of drawing runs from seeds.", completion: .file())
     var scenario: String?
@@ -128,6 +132,7 @@ struct SimulateCommand: AsyncParsableCommand {
                 seed: seed, nodes: self.nodes, virtualSeconds: try self.virtualSeconds(), faults: try self.families(),
                 plantedBug: plantedBug)
             options.regions = max(self.regions, plantedBug?.isOfRegions ?? false ? 2 : 1)
+            options.format = try self.startFormat(regions: options.regions)
             return options
         } catch let error as SimulationError {
             switch error {
@@ -137,6 +142,15 @@ struct SimulateCommand: AsyncParsableCommand {
                 throw ValidationError("--time \(value)s must be \(least)s to \(most)s")
             }
         }
+    }
+
+    private func startFormat(regions: Int) throws -> FormatVersion? {
+        guard let format = self.format.map(FormatVersion.init(rawValue:)) else { return nil }
+        let oldest: FormatVersion = regions > 1 ? .regions : .unversioned
+        guard (oldest...FormatVersion.newest).contains(format) else {
+            throw ValidationError("--format \(format) must be \(oldest) to \(FormatVersion.newest)")
+        }
+        return format
     }
 
     private func virtualSeconds() throws -> Int {
@@ -168,6 +182,7 @@ struct SimulateCommand: AsyncParsableCommand {
     private func replay(_ result: SimulationResult) -> String {
         var words = ["gyre simulate --seed \(result.seed) --time \(self.time) --faults \(self.faults)"]
         if let nodes = self.nodes { words.append("--nodes \(nodes)") }
+        if let format = self.format { words.append("--format \(format)") }
         if self.regions > 1 { words.append("--regions \(self.regions)") }
         if let plant = self.plant { words.append("--plant \(plant)") }
         return words.joined(separator: " ")
