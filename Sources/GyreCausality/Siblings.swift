@@ -29,7 +29,7 @@ package struct Siblings: Hashable, Sendable {
     package init(context: VersionVector, sorted versions: [Version]) {
         self.context = context
         self.versions = versions
-        self.assertInvariants()
+        self.checkInvariants()
     }
 
     /// Puts together what a checker or a test made up; nil when it breaks an invariant of the type.
@@ -63,13 +63,13 @@ package struct Siblings: Hashable, Sendable {
         var index = self.versions.count
         while index > 0, self.versions[index - 1].dot > version.dot { index -= 1 }
         self.versions.insert(version, at: index)
-        self.assertInvariants()
+        self.checkInvariants()
     }
 
     /// Removes what the writer had seen. Needs no dot: a concurrent put is not covered and stays.
     package mutating func delete(seen: Seen) {
         self.remove(seen: seen)
-        self.assertInvariants()
+        self.checkInvariants()
     }
 
     /// What a reader sees at `wall`: without the values that expired, under the same context. With `date` only without those that were
@@ -154,9 +154,9 @@ package struct Siblings: Hashable, Sendable {
         }
     }
 
-    private func assertInvariants() {
-        assert(self.versions.allSatisfy { self.context.covers($0.dot) }, "a live version is outside the context")
-        assert(zip(self.versions, self.versions.dropFirst()).allSatisfy { $0.dot < $1.dot }, "versions unsorted")
+    private func checkInvariants() {
+        invariant(self.versions.allSatisfy { self.context.covers($0.dot) }, "a live version is outside the context")
+        invariant(zip(self.versions, self.versions.dropFirst()).allSatisfy { $0.dot < $1.dot }, "versions unsorted")
     }
 }
 
@@ -205,7 +205,7 @@ extension Siblings {
         news.dropSuperseded(by: self)
         self.context.merge(other.context)
         self.versions = Self.united(self.versions, news.versions)
-        self.assertInvariants()
+        self.checkInvariants()
         return MergeOutcome(changed: true, clashed: outcome.clashed)
     }
 

@@ -21,7 +21,7 @@ package struct Version: Hashable, Sendable {
 
     /// Names what one put stored.
     package init(dot: Dot, time: HybridTime, expiry: WallTime?, metadata: VersionMetadata, value: ByteBuffer) {
-        assert(value.readableBytes <= Self.valueBytesMax, "value of \(value.readableBytes) bytes")
+        invariant(value.readableBytes <= Self.valueBytesMax, "value of \(value.readableBytes) bytes")
         self.dot = dot
         self.time = time
         self.expiry = expiry

@@ -29,7 +29,7 @@ package struct VersionVector: Hashable, Sendable {
 
     /// Keeps `entries` as they are: the caller has them sorted by node, one a node.
     init(sorted entries: [Dot]) {
-        assert(zip(entries, entries.dropFirst()).allSatisfy { $0.node < $1.node }, "entries unsorted: \(entries)")
+        invariant(zip(entries, entries.dropFirst()).allSatisfy { $0.node < $1.node }, "entries unsorted: \(entries)")
         self.entries = entries
     }
 
@@ -70,7 +70,7 @@ package struct VersionVector: Hashable, Sendable {
             return
         }
         self.entries = Self.joined(self.entries, other.entries)
-        assert(self.descends(from: other), "join of \(other) lost an entry")
+        invariant(self.descends(from: other), "join of \(other) lost an entry")
     }
 
     /// Raises the entry of the dot's node to the dot; covers it afterwards.

@@ -378,7 +378,7 @@ package final class Execution {
 
     /// Ends it without a write.
     package func abandon() {
-        assert(self.mode.contains(.exclusive), "work that is abandoned cannot begin again")
+        invariant(self.mode.contains(.exclusive), "work that is abandoned cannot begin again")
         switch self.interruption.take() {
         case .again: self.retry()
         case .tooLarge: self.end(.tooLarge)
@@ -419,7 +419,7 @@ package final class Execution {
 
     /// Work that may have read half of a transaction runs again under locks.
     private func confirm() {
-        assert(!self.transaction.hasWrites, "work without locks has changed a key")
+        invariant(!self.transaction.hasWrites, "work without locks has changed a key")
         guard self.transaction.keys.count > 1 else { return self.end(nil) }
         let names = self.names + self.undeclared
         self.executor.confirm(names, since: self.beganAt) { mayStand in

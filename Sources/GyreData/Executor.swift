@@ -178,7 +178,7 @@ package final class Executor {
         let job = Job(work: work, names: names.count > 1 ? Set(names).sorted() : names, mode: mode)
         guard !mode.contains(.readOnly) else { return Execution(self, job.names, mode, jobs: [job]).begin() }
         let isPlain = !mode.contains(.exclusive)
-        assert(!isPlain || job.names.count == 1, "work on several keys cannot begin again")
+        invariant(!isPlain || job.names.count == 1, "work on several keys cannot begin again")
         if let queue = isPlain
             ? self.queues[job.names[0]] : job.names.lazy.compactMap({ self.transactionQueues[$0] }).first
         {

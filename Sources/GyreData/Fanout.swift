@@ -1,3 +1,5 @@
+import GyreBase
+
 /// Runs the parts of one job side by side, and so few at a time that neither the node nor its memory is filled.
 package final class Fanout {
     /// Begins a part, which calls `Fanout.end` once.
@@ -32,7 +34,7 @@ package final class Fanout {
 
     /// A part has ended, and has brought so many bytes.
     package func end(bytes: Int = 0) {
-        assert(self.running > 0, "a part has ended twice")
+        invariant(self.running > 0, "a part has ended twice")
         self.running -= 1
         self.pace?.note(bytes)
         self.advance()

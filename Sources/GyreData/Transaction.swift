@@ -81,7 +81,7 @@ package struct Transaction: Sendable {
             self.segments.values[id] = (try? key.collection(.hash))?.segmentBytes ?? ByteBuffer()
             return
         }
-        assert(!self.contains(key.name), "a key was read twice")
+        invariant(!self.contains(key.name), "a key was read twice")
         self.keys.append(key)
         guard self.keys.count > Self.fewKeys else { return }
         for place in self.places.count..<self.keys.count { self.places[self.keys[place].name] = place }

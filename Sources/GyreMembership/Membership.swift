@@ -288,7 +288,7 @@ package struct Membership: Sendable {
 
     /// Emits what an input has to say once, however often it came up.
     mutating func finish(into effects: inout [MembershipEffect]) {
-        assert(self.nodes.count == self.peers.count, "\(self.nodes.count) nodes, \(self.peers.count) peers")
+        precondition(self.nodes.count == self.peers.count, "\(self.nodes.count) nodes, \(self.peers.count) peers")
         if self.persistPending { self.followDisks(into: &effects) }
         if self.ringChangePending { effects.append(.ringChanged) }
         if self.normalPending { effects.append(.becameNormal) }

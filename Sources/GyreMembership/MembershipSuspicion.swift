@@ -97,7 +97,7 @@ extension Membership {
         for index in self.peers.indices where min(self.peers[index].deadAt, self.peers[index].pingAt) <= now {
             if self.peers[index].deadAt <= now, !self.isHeardDuringSuspicion(index, at: now) {
                 var record = self.peers[index].record
-                assert(record.liveness == .suspect, "\(record.node) expires as \(record.liveness)")
+                invariant(record.liveness == .suspect, "\(record.node) expires as \(record.liveness)")
                 record.liveness = .dead
                 self.replace(index, with: record, at: now, into: &effects)
             }

@@ -271,7 +271,7 @@ package struct ExchangeMachine: Sendable {
         let peer = self.peer.isHungry ? self.listing(self.peer) : nil
         guard own != nil || peer != nil else {
             // Whatever is left when both sides are complete has been joined.
-            assert(self.own.entries.isEmpty && self.peer.entries.isEmpty, "entries left over")
+            invariant(self.own.entries.isEmpty && self.peer.entries.isEmpty, "entries left over")
             self.noteSuspects()
             return self.nextRun()
         }

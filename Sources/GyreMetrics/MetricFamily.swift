@@ -27,7 +27,7 @@ package struct MetricFamily: Hashable, Sendable {
     package init(
         _ name: String, _ kind: Kind, unit: String, labels: [String] = [], bounds: [Double] = [], _ help: String
     ) {
-        assert(kind == .histogram || bounds.isEmpty, "\(name) has bounds and is no histogram")
+        precondition(kind == .histogram || bounds.isEmpty, "\(name) has bounds and is no histogram")
         self.name = name
         self.kind = kind
         self.unit = unit

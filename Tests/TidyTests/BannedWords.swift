@@ -30,6 +30,8 @@ enum BannedWords {
         ("SystemRandomNumberGenerator", "SeededRandom"),
         ("Hasher()", "StableHash; Hasher differs from process to process"),
         (".hashValue", "StableHash; hashValue differs from process to process"),
+        ("assert(", "`precondition` or `invariant`; the simulator runs in release builds, which omit `assert`"),
+        ("assertionFailure(", "`preconditionFailure` or `invariant`; release builds omit `assertionFailure`"),
     ]
 
     static let everywhere: [(word: String, instead: String)] = [

@@ -35,6 +35,8 @@ struct BadSample: Sendable, CustomTestStringConvertible {
         BadSample(testDescription: "a monotonic clock", rule: Rules.impureWords, text: "let a = Clock.now"),
         BadSample(testDescription: "a clock by inference", rule: Rules.impureWords, text: "let a: Clock = .now"),
         BadSample(testDescription: "a clock's function", rule: Rules.impureWords, text: "let a = clock.now()"),
+        BadSample(testDescription: "an assertion", rule: Rules.impureWords, text: "assert(a < b)"),
+        BadSample(testDescription: "a failed assertion", rule: Rules.impureWords, text: "assertionFailure()"),
         BadSample(testDescription: "a task", rule: Rules.impureWords, text: "Task { work() }"),
         BadSample(testDescription: "a sleep", rule: Rules.impureWords, text: "\n\nTask.sleep(for: x)", line: 3),
         BadSample(testDescription: "async", rule: Rules.impureWords, text: "func a() async {}"),

@@ -1,3 +1,4 @@
+import GyreBase
 package import NIOCore
 
 /// Decides whom to read, how deeply, and when enough is known (Dynamo §4.5 and §5, read repair).
@@ -56,7 +57,7 @@ package struct GetMachine: Sendable {
 
     /// Starts with the whole record of `own` (the coordinator's slot) and digests of others; `own` is read by the caller.
     package mutating func start(own: Int) -> Step {
-        assert(self.idle.contains(own), "the coordinator's slot \(own) is not reachable")
+        invariant(self.idle.contains(own), "the coordinator's slot \(own) is not reachable")
         self.idle.remove(own)
         self.recordAsked.insert(own)
         return self.next()

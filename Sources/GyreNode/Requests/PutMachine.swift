@@ -1,3 +1,5 @@
+import GyreBase
+
 /// Counts who has a write on disk (Dynamo §4.5; W counts distinct nodes, the coordinator's disk as one).
 ///
 /// Each replica is a slot of the preference list, so one replica that answers twice counts once.
@@ -75,7 +77,7 @@ package struct PutMachine: Sendable {
     package func needs(_ slots: SlotSet) -> Bool { !self.isEnough(self.acked.union(self.waiting.subtracting(slots))) }
 
     private mutating func verdict(expired: Bool) -> Verdict {
-        assert(self.acked.subtracting(self.waiting) == self.acked, "an acknowledged replica is waited for")
+        invariant(self.acked.subtracting(self.waiting) == self.acked, "an acknowledged replica is waited for")
         if self.answered { return .pending }
         let acks = self.writes.tally(self.acked, in: self.lists).got
         if self.isEnough(self.acked) {

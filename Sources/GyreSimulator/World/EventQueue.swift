@@ -55,7 +55,7 @@ package struct EventQueue<Event> {
     /// Takes the next event and moves the clock to its time; nil when nothing is due by `limit`.
     package mutating func next(until limit: Instant) -> Event? {
         guard let first = self.heap.min, first.time <= limit else { return nil }
-        assert(first.time >= self.now, "event at \(first.time) before \(self.now)")
+        precondition(first.time >= self.now, "event at \(first.time) before \(self.now)")
         self.now = first.time
         self.heap.removeMin()
         let event = self.pool[first.slot]

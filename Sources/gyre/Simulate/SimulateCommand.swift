@@ -67,6 +67,10 @@ struct SimulateCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        Invariants.enable { failure in
+            let run = Self.currentSeed.map { "seed \($0)" } ?? "the scenario"
+            StandardStreams.writeError("\(run) broke an invariant at \(failure)")
+        }
         if let path = self.scenario {
             return try await reportingFailures(json: self.json) {
                 guard let node = self.crash else { return try self.play(path) }
@@ -89,6 +93,9 @@ struct SimulateCommand: AsyncParsableCommand {
 
     // MARK: - Running
 
+    /// The seed that this task is running, for the report of a failed `invariant`.
+    @TaskLocal private static var currentSeed: UInt64?
+
     /// The sum of all runs, and the only run when there is one.
     private struct Outcome: Sendable {
         var total = SimulationBatch()
@@ -104,7 +111,7 @@ struct SimulateCommand: AsyncParsableCommand {
                     for offset in stride(from: lane, to: seeds, by: 2) {
                         var options = first
                         options.seed += offset
-                        let result = Simulation.run(options)
+                        let result = Self.$currentSeed.withValue(options.seed) { Simulation.run(options) }
                         outcome.total.add(result)
                         outcome.last = result
                     }
