@@ -139,9 +139,9 @@ final class PartitionCopy {
                         sums[place * MerkleShape.fanOut + leaf] != self.tree.leaf(inner * MerkleShape.fanOut + leaf)
                     }.map { inner * MerkleShape.fanOut + $0 }
                 }
-            default: throw BackupError.nonsense
+            default: throw BackupError.unexpectedResponse
             }
-        default: throw BackupError.nonsense
+        default: throw BackupError.unexpectedResponse
         }
     }
 
@@ -151,11 +151,13 @@ final class PartitionCopy {
         while true {
             let question = ExchangeQuestion.objects(first: tokens.lowerBound, last: tokens.upperBound, after: after)
             guard case .objects(let page, let isComplete) = try await self.ask(question, owner) else {
-                throw BackupError.nonsense
+                throw BackupError.unexpectedResponse
             }
             try await self.merge(page)
             guard !isComplete else { return }
-            guard let last = page.last?.name, after.map({ $0 < last }) ?? true else { throw BackupError.nonsense }
+            guard let last = page.last?.name, after.map({ $0 < last }) ?? true else {
+                throw BackupError.unexpectedResponse
+            }
             after = last
         }
     }
@@ -181,11 +183,13 @@ final class PartitionCopy {
         while true {
             let question = ExchangeQuestion.keys(first: tokens.lowerBound, last: tokens.upperBound, after: after)
             guard case .keys(let page, let isComplete) = try await self.ask(question, owner) else {
-                throw BackupError.nonsense
+                throw BackupError.unexpectedResponse
             }
             try await take(page)
             guard !isComplete else { return }
-            guard let last = page.last?.name, after.map({ $0 < last }) ?? true else { throw BackupError.nonsense }
+            guard let last = page.last?.name, after.map({ $0 < last }) ?? true else {
+                throw BackupError.unexpectedResponse
+            }
             after = last
         }
     }
@@ -197,7 +201,7 @@ final class PartitionCopy {
         while !rest.isEmpty {
             guard case .records(let records) = try await self.ask(.records(Array(rest.prefix(Self.recordsMax))), owner),
                 !records.isEmpty
-            else { throw BackupError.nonsense }
+            else { throw BackupError.unexpectedResponse }
             // An empty record is one that is gone since, or that the node cannot read: another owner has it.
             try await take(records.filter { $0.record.readableBytes > 0 })
             rest = rest.dropFirst(records.count)
@@ -411,5 +415,5 @@ extension [Int] {
 }
 
 extension BackupError {
-    static let nonsense = BackupError("a node sent an unexpected answer")
+    static let unexpectedResponse = BackupError("a node sent an unexpected answer")
 }

@@ -52,13 +52,13 @@ final class RestoreRequests: Sendable {
         case .found(let record): if let siblings = try? Siblings(encoded: record) { return siblings.withoutJournals() }
         default: break
         }
-        throw GyreError(.unavailable, "\(BackupError.nonsense)")
+        throw GyreError(.unavailable, "\(BackupError.unexpectedResponse)")
     }
 
     /// `recordBytes` is the size of all siblings of the key, which the coordinator sends to the other replicas with each put.
     func put(_ put: PutRequest, recordBytes: Int = 0) async throws {
         guard case .stored = try await self.client.call(.put(put), timeout: Self.timeout(forBytes: recordBytes)) else {
-            throw GyreError(.unavailable, "\(BackupError.nonsense)")
+            throw GyreError(.unavailable, "\(BackupError.unexpectedResponse)")
         }
     }
 
@@ -84,7 +84,9 @@ final class RestoreRequests: Sendable {
 extension GyreClient {
     /// The properties of all buckets that were ever given some.
     func bucketRecords() async throws -> [BucketRecord] {
-        guard case .buckets(let report) = try await self.call(.admin(.bucketList)) else { throw BackupError.nonsense }
+        guard case .buckets(let report) = try await self.call(.admin(.bucketList)) else {
+            throw BackupError.unexpectedResponse
+        }
         // A home belongs to the regions of today, which no backup has.
         return report.buckets.map(\.withoutHome)
     }

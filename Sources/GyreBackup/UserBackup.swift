@@ -73,7 +73,7 @@ extension GyreClient {
     /// What a node answers about users.
     func accessReport(_ request: AccessRequest) async throws -> AccessReport {
         guard case .access(let report) = try await self.call(.admin(.access(request)), timeout: Self.accessPatience)
-        else { throw BackupError.nonsense }
+        else { throw BackupError.unexpectedResponse }
         return report
     }
 

@@ -136,12 +136,12 @@ extension GyreClient {
             cursor = page.cursor
         } while cursor != nil
         guard case .buckets(let report) = try await self.call(.admin(.bucketList), timeout: timeout) else {
-            throw Self.nonsense
+            throw Self.unexpectedResponse
         }
         var records = report.buckets
         let known = Set(records.map(\.name.bytes))
         for name in used where !known.contains(name) {
-            guard let name = try? BucketName(name) else { throw Self.nonsense }
+            guard let name = try? BucketName(name) else { throw Self.unexpectedResponse }
             let unset = BucketVersion(counter: 0, node: NodeID(rawValue: 0))
             records.append(BucketRecord(name: name, properties: BucketProperties(), version: unset))
         }
@@ -184,13 +184,13 @@ extension GyreClient {
     }
 
     private static func buckets(in response: ClientResponse) throws(GyreError) -> [Bucket] {
-        guard case .buckets(let report) = response else { throw Self.nonsense }
+        guard case .buckets(let report) = response else { throw Self.unexpectedResponse }
         return report.buckets.map { Bucket($0, report) }
     }
 
     /// The bucket in the answer to `bucketShow` or `bucketSet`.
     package static func bucket(in response: ClientResponse) throws(GyreError) -> Bucket {
-        guard let bucket = try Self.buckets(in: response).first else { throw Self.nonsense }
+        guard let bucket = try Self.buckets(in: response).first else { throw Self.unexpectedResponse }
         return bucket
     }
 }

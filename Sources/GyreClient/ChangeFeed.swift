@@ -67,7 +67,7 @@ public struct ChangeFeed: AsyncSequence, Sendable {
             guard case .inquired(let body) = try await self.ask(self.request.request),
                 let page = try? FeedPage(fieldBytes: body)
             else {
-                throw GyreClient.nonsense
+                throw GyreClient.unexpectedResponse
             }
             return page
         }
@@ -133,12 +133,13 @@ public struct ChangeFeed: AsyncSequence, Sendable {
             do {
                 switch try await ask(.get(GetRequest(name: one.name, reads: reads, primaryReads: .matching))) {
                 case .found(let record):
-                    return (try? Siblings(encoded: record)).map { change($0) } ?? .failure(GyreClient.nonsense)
+                    return (try? Siblings(encoded: record)).map { change($0) }
+                        ?? .failure(GyreClient.unexpectedResponse)
                 case .notFound(let context): return change(Siblings(context: context, sorted: []))
-                default: return .failure(GyreClient.nonsense)
+                default: return .failure(GyreClient.unexpectedResponse)
                 }
             } catch {
-                if error.message == GyreError(GyreMessages.Failure.longList).message {
+                if error.isLongList {
                     return change(Siblings(), isLongList: true)
                 }
                 guard reads == .all, error.code == .unavailable else { return .failure(error) }

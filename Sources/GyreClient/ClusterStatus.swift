@@ -65,7 +65,7 @@ extension ClusterStatus.Silence {
 extension GyreClient {
     /// What every member says about itself, asked directly and all at once.
     package func gatherStatus(timeout: Duration = .milliseconds(500)) async throws(GyreError) -> ClusterStatus {
-        guard case .status(let first) = try await self.call(.admin(.status)) else { throw Self.nonsense }
+        guard case .status(let first) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
         let others = first.members.map(\.record).filter { $0.state != .removed && $0.node != first.me }
         let span = timeout.span
         return await withCheckedContinuation { (continuation: CheckedContinuation<ClusterStatus, Never>) in

@@ -99,7 +99,7 @@ extension Explanation {
     private static func siblings(_ inspection: Inspection?) throws(GyreError) -> Siblings? {
         guard let heads = inspection?.heads, heads.readableBytes > 0 else { return nil }
         guard let siblings = try? Siblings(encoded: heads) else {
-            throw GyreClient.nonsense
+            throw GyreClient.unexpectedResponse
         }
         return siblings
     }
@@ -117,7 +117,7 @@ extension GyreClient {
     package func explain(_ name: ObjectName, timeout: Duration? = nil) async throws(GyreError) -> Explanation {
         let deadline = NIODeadline.now() + self.amount(timeout)
         guard case .explained(let report) = try await self.call(.admin(.explain(name)), until: deadline) else {
-            throw Self.nonsense
+            throw Self.unexpectedResponse
         }
         let nodes = report.entries.map(\.node) + report.readers
         // Names are for people: without them there is still something to show.

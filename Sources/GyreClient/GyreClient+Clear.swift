@@ -28,14 +28,16 @@ extension GyreClient {
         progress: @escaping @Sendable (ClearProgress) -> Void = { _ in }
     ) async throws(GyreError) -> Int {
         // A node of an older program would close the connection.
-        guard case .status(let status) = try await self.call(.admin(.status)) else { throw Self.nonsense }
+        guard case .status(let status) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
         let members = status.members.map(\.record).filter { $0.state != .removed }
         if let late = members.first(where: { $0.format < .tombstoneGC }) {
             throw GyreError(
                 .badRequest, "\(late.name) runs an older program, which cannot clear buckets",
                 try: "upgrade all nodes first")
         }
-        guard case .moment(let moment) = try await self.call(.admin(.moment(after: nil))) else { throw Self.nonsense }
+        guard case .moment(let moment) = try await self.call(.admin(.moment(after: nil))) else {
+            throw Self.unexpectedResponse
+        }
         var walk = ClearWalk(buckets: [ByteBuffer(string: bucket)], prefix: prefix, moment: moment)
         let patience = self.options.timeout * Self.patience
         return try await withTaskGroup(of: (ClearRequest, Result<ClearedKeys, GyreError>).self) { group in
@@ -66,7 +68,7 @@ extension GyreClient {
     private func clear(_ request: ClearRequest, timeout: Duration) async -> Result<ClearedKeys, GyreError> {
         do throws(GyreError) {
             guard case .cleared(let page) = try await self.call(.admin(.clear(request)), timeout: timeout) else {
-                return .failure(Self.nonsense)
+                return .failure(Self.unexpectedResponse)
             }
             return .success(page)
         } catch {

@@ -100,6 +100,6 @@ extension GyreClient {
             try key.request(self.requests.next(), writes: writes.size)
         }
         guard let request else { return }
-        guard case .stored = try await self.call(request, timeout: timeout) else { throw Self.nonsense }
+        guard case .stored = try await self.call(request, timeout: timeout) else { throw Self.unexpectedResponse }
     }
 }

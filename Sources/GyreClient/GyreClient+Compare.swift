@@ -12,7 +12,7 @@ extension GyreClient {
         var pause = Duration.milliseconds(20)
         while true {
             guard case .compared(let answer) = try await self.ask(node, request, until: deadline) else {
-                throw Self.nonsense
+                throw Self.unexpectedResponse
             }
             guard answer == .overloaded else { return answer }
             guard NIODeadline.now() < deadline, (try? await Task.sleep(for: pause)) != nil else {

@@ -45,7 +45,7 @@ extension GyreClient {
                 var segment = try KeyState(try await self.stored(id.name), id.name, at: now)
                 values[id] = try segment.collection(.hash).segmentBytes
                 guard values[id] == nil else { continue }
-                guard gone.insert(id).inserted, gone.count < 100 else { throw GyreError(Failure.lostSegment) }
+                guard gone.insert(id).inserted, gone.count < 100 else { throw GyreError(Failure.missingSegment) }
                 continue reading
             }
             guard let list = head.expanded(from: values) else { throw GyreError(Failure.corrupt) }
@@ -82,11 +82,6 @@ extension GyreClient {
         try await head()
         try await change { $0.remove(pin, at: 0) }
     }
-}
-
-extension GyreError {
-    /// Whether a get was refused because its key is a long list.
-    package var isLongList: Bool { self.message == GyreError(Failure.longList).message }
 }
 
 extension [SegmentID] {

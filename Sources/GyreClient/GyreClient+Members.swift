@@ -16,7 +16,7 @@ extension GyreClient {
     /// A report of any node, which is also taken into this client's view of the cluster.
     package func freshReport(until deadline: NIODeadline) async throws(GyreError) -> StatusReport {
         guard case .status(let report) = try await self.call(.admin(.status), until: deadline) else {
-            throw Self.nonsense
+            throw Self.unexpectedResponse
         }
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             self.onLoop { client in

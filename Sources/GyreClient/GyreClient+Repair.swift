@@ -112,7 +112,7 @@ extension GyreClient {
     private static func progress(
         _ response: ClientResponse, of id: RepairID, members: [MemberRecord]
     ) throws(GyreError) -> RepairProgress {
-        guard case .repairing(let counts, let isOver, let silent) = response else { throw Self.nonsense }
+        guard case .repairing(let counts, let isOver, let silent) = response else { throw Self.unexpectedResponse }
         return RepairProgress(
             id: id, isOver: isOver, planned: counts.planned, compared: counts.compared, inSync: counts.inSync,
             failed: counts.failed, keysDiffering: counts.keysDiffering, keysRepaired: counts.keysRepaired,

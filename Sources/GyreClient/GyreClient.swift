@@ -295,23 +295,23 @@ public final class GyreClient: Sendable {
         switch response {
         case .found(let record):
             guard let siblings = try? Siblings(encoded: record) else {
-                throw Self.nonsense
+                throw Self.unexpectedResponse
             }
             return (siblings.context, siblings.versions)
         case .notFound(let context): return (context, [])
         case .stored, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .compared, .moment,
             .cleared, .access, .inquired, .failed:
-            throw Self.nonsense
+            throw Self.unexpectedResponse
         }
     }
 
     private static func writeResult(_ response: ClientResponse, of name: ObjectName) throws(GyreError) -> WriteResult {
-        guard case .stored(let context, let acks, let needed) = response else { throw Self.nonsense }
+        guard case .stored(let context, let acks, let needed) = response else { throw Self.unexpectedResponse }
         return WriteResult(context: CausalContext(context, of: name), acks: Int(acks), needed: Int(needed))
     }
 
     /// What to say about an answer that does not belong to its question.
-    static var nonsense: GyreError {
+    static var unexpectedResponse: GyreError {
         GyreError(.unavailable, "the node sent an unexpected answer")
     }
 }

@@ -22,7 +22,7 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
         case badRequest
         /// No node that could be reached is a member of the cluster yet.
         case notMember
-        /// Every replica that answered holds a corrupt record.
+        /// Every replica that answered holds a corrupt record, or a part of the value is missing.
         case corrupt
         /// A live value is there, and the put asked for none; or a transaction had a conflict in every attempt.
         case exists
@@ -56,6 +56,8 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
     public internal(set) var isCancelled = false
     /// What a key holds whose value was asked for as one type, when it has several values or one of another type.
     public internal(set) var found: GetResult?
+    /// The failure that this error reports; nil for errors that only clients have.
+    package private(set) var cause: Failure?
 
     /// Joins the parts.
     package init(
@@ -141,14 +143,36 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
                 .badRequest, reason, try: "log in as a user who may do that: ClientOptions.login",
                 command: "name a user who may do that: --user NAME")
             self.isDenied = true
+        case .readOnly(let home): self.init(.badRequest, home.refusalText)
+        case .longList:
+            self.init(
+                .badRequest, "the list is larger than 32 MiB and is stored in segments",
+                try: "read it with LRANGE from a Redis client")
+        case .missingSegment:
+            self.init(
+                .corrupt, "a segment of this list is missing",
+                try: "repair the cluster or restore a backup, or drop the lost elements with LTRIM",
+                command: "run 'gyre repair' or restore a backup, or drop the lost elements with LTRIM")
+        case .lockBusy:
+            self.init(
+                .exists, "the key is locked by another request; nothing was changed", try: "send the request again")
+        case .conflict:
+            self.init(
+                .exists, "another request changed the key at the same time; nothing was changed",
+                try: "read the key again")
+        case .unexpectedResponse: self.init(.badRequest, "the node sent an unexpected response")
         }
+        self.cause = failure
     }
 
     /// Whether a put was refused because disks are full; deletes still work then.
-    public var isDiskFull: Bool { self.code == .unavailable && self.needed == 0 }
+    public var isDiskFull: Bool { self.cause == .diskFull }
 
     /// Whether a write was refused because the home of its bucket is another region.
-    package var isReadOnly: Bool { self.code == .badRequest && Failure.badRequest(self.message).isReadOnly }
+    package var isReadOnly: Bool { if case .readOnly = self.cause { true } else { false } }
+
+    /// Whether a get was refused because its key is a long list.
+    package var isLongList: Bool { self.cause == .longList }
 
     /// Whether the same request may succeed later, when nodes are back or less busy.
     package var isTemporary: Bool {

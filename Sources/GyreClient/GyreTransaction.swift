@@ -100,7 +100,7 @@ public final class GyreTransaction: Sendable {
             name, GetOptions(reads: .quorum, timeout: self.timeout))
         // The node compares the version of the head, which does not depend on the time.
         guard let head = try? KeyState(response, name, at: WallTime(milliseconds: 0), isHead: true) else {
-            throw GyreClient.nonsense
+            throw GyreClient.unexpectedResponse
         }
         return try self.update(name) { key in
             // Concurrent gets of one key all show the read that is validated.
@@ -137,7 +137,7 @@ public final class GyreTransaction: Sendable {
         guard !commit.reads.isEmpty || !commit.writes.isEmpty else { return true }
         do throws(GyreError) {
             let response = try await self.client.call(.admin(.transact(commit)), timeout: self.timeout)
-            guard case .stored = response else { throw GyreClient.nonsense }
+            guard case .stored = response else { throw GyreClient.unexpectedResponse }
             return true
         } catch {
             guard error.code == .exists else { throw error }

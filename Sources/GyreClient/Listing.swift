@@ -59,7 +59,7 @@ extension GyreClient {
         let request = ListRequest(bucket: bucket, prefix: prefix, from: position, limit: UInt32(limit))
         let patience = timeout ?? self.options.timeout * Self.patience
         guard case .listed(let page) = try await self.call(.list(request), timeout: patience) else {
-            throw Self.nonsense
+            throw Self.unexpectedResponse
         }
         return NamePage(names: page.names, cursor: page.next.map { String($0.rawValue) })
     }

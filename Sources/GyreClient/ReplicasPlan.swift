@@ -50,7 +50,7 @@ extension GyreClient {
     package func replicas() async throws(GyreError) -> (today: Int, coming: Int) {
         let state = try await self.ringReport().state
         if let replicas = state.replicas { return (replicas, state.nextReplicas ?? replicas) }
-        guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.nonsense }
+        guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
         return (Int(report.replicas), Int(report.replicas))
     }
 
@@ -59,7 +59,9 @@ extension GyreClient {
     package func plan(replicas count: Int) async throws(GyreError) -> ReplicasPlan {
         let status = try await self.gatherStatus()
         let state = try await self.ringReport().state
-        guard case .buckets(let buckets) = try await self.call(.admin(.bucketList)) else { throw Self.nonsense }
+        guard case .buckets(let buckets) = try await self.call(.admin(.bucketList)) else {
+            throw Self.unexpectedResponse
+        }
         let change = ReplicasChange(to: count, from: Int(buckets.replicas), state: state, members: status.members)
         let silent = state.base.map(\.node).filter { status.report(of: $0) == nil }
         if let reason = change.objection(nodes: state.base.count, silent: silent) {
@@ -75,7 +77,7 @@ extension GyreClient {
     package func change(replicas count: Int) async throws(GyreError) {
         // The first time, every node has to note the format on its disk.
         guard case .ring = try await self.call(.admin(.ring(.replicas(count))), timeout: .seconds(10)) else {
-            throw Self.nonsense
+            throw Self.unexpectedResponse
         }
     }
 }

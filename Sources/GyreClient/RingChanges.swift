@@ -87,14 +87,16 @@ package struct RingPlan: Sendable {
 extension GyreClient {
     /// The ring as any node knows it.
     package func ringReport() async throws(GyreError) -> RingReport {
-        guard case .ring(let report) = try await self.call(.admin(.ring(.report))) else { throw Self.nonsense }
+        guard case .ring(let report) = try await self.call(.admin(.ring(.report))) else {
+            throw Self.unexpectedResponse
+        }
         return report
     }
 
     /// The one member with a name or NodeID; removed ones only with their NodeID.
     /// - Throws: `badRequest` when there is none, or several.
     package func member(_ wanted: String) async throws(GyreError) -> MemberRecord {
-        guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.nonsense }
+        guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
         let found = report.members.map(\.record).filter {
             $0.node.description == wanted || ($0.name == wanted && $0.state != .removed)
         }
@@ -155,7 +157,7 @@ extension GyreClient {
     /// The partitions that have no known copy without `gone`; nil when there are none.
     private func lastCopies(of gone: [NodeID]) async throws(GyreError) -> LastCopies? {
         let state = try await self.ringReport().state
-        guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.nonsense }
+        guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
         let members = report.members.map(\.record)
         // Founders take writes once all of them have said their word.
         let founders = state.participants.allSatisfy { state.stage(of: $0) != nil } ? state.next : nil
@@ -171,7 +173,9 @@ extension GyreClient {
 
     @discardableResult
     private func asked(_ request: RingRequest) async throws(GyreError) -> RingReport {
-        guard case .ring(let report) = try await self.call(.admin(.ring(request))) else { throw Self.nonsense }
+        guard case .ring(let report) = try await self.call(.admin(.ring(request))) else {
+            throw Self.unexpectedResponse
+        }
         return report
     }
 

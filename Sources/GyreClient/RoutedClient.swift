@@ -206,12 +206,14 @@ package final class RoutedClient {
             self.view.onStale?()
             self.retryOnce(operation, error)
         case .timeout where operation.isRead: self.retryOnce(operation, error)
-        case .unavailable:
+        case .unavailable, .diskFull, .clocksDisagree:
             // Nothing happened, and a node that has just come back, or is cut off, speaks for itself alone.
             operation.refusal = error
             guard self.hasHealthyLine(besides: operation.tried) else { return operation.fail(error) }
             self.retryOnce(operation, error)
-        case .unknown, .tooLarge, .timeout, .badRequest, .corrupt, .exists, .denied: operation.fail(error)
+        case .unknown, .tooLarge, .timeout, .badRequest, .corrupt, .exists, .denied, .readOnly, .longList,
+            .missingSegment, .lockBusy, .conflict, .unexpectedResponse:
+            operation.fail(error)
         }
     }
 

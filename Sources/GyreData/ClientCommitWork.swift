@@ -66,7 +66,7 @@ private final class ClientCommitWork: Work {
     func restart() { self.hasConflict = false }
 
     func finish(_ error: ExecutionError?) {
-        if self.hasConflict { return self.reply(.failed(.exists)) }
+        if self.hasConflict { return self.reply(.failed(.conflict)) }
         if let error { return self.reply(.failed(Self.failure(for: error))) }
         self.reply(.stored(context: VersionVector(), acks: 0, needed: 0))
     }

@@ -41,7 +41,7 @@ extension Execution {
             room.bytes = 0
             self.forwardAt = self.executor.store.instant
             // Without a lock, the list may have gone on since its head was read.
-            if failure == .lostSegment, self.way == .unlocked, self.attempts < 2 { self.interruption = .again }
+            if failure == .missingSegment, self.way == .unlocked, self.attempts < 2 { self.interruption = .again }
             let result: Result<[KeyState], Failure> = failure.map { .failure($0) } ?? .success(found)
             // What was at hand comes back at once, and must not nest without end.
             self.segmentReads += 1

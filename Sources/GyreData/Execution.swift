@@ -131,7 +131,9 @@ package final class Execution {
         (self.number, self.executor.renewing[number]) = (number, self)
     }
 
-    private func fail(_ failure: Failure) { if failure == .exists { self.retry() } else { self.end(.failed(failure)) } }
+    private func fail(_ failure: Failure) {
+        if failure.isRetryableConflict { self.retry() } else { self.end(.failed(failure)) }
+    }
 
     /// Gives all locks back and begins again, with the keys that were asked for meanwhile. Nothing was written.
     func retry() {
@@ -192,7 +194,7 @@ package final class Execution {
                 switch result.flatMap(self.keep) {
                 case .success(let key): found[place] = key
                 case .failure(let error):
-                    if error != .exists { failure = failure ?? error }
+                    if !error.isRetryableConflict { failure = failure ?? error }
                     fanout.stop()
                 }
                 fanout.end(bytes: found[place]?.bytes ?? 0)
@@ -264,7 +266,7 @@ package final class Execution {
     package func read(_ names: [ObjectName], then: @escaping (Result<[KeyState], Failure>) -> Void) {
         func interrupt(_ reason: Interruption) {
             self.interruption = reason
-            then(.failure(.exists))
+            then(.failure(.conflict))
         }
         if names.first?.bucket == SegmentID.bucket { return self.read(segments: names, then: then) }
         let isFirst = self.undeclared.isEmpty
@@ -467,7 +469,8 @@ package final class Execution {
     private func sortOut(_ queue: Executor.Queue, after error: ExecutionError) -> [Executor.Job] {
         let isSlow = self.executor.store.instant.since(self.beganAt) >= Self.slowFailure
         switch error {
-        case .failed(.unavailable) where !isSlow, .abandoned, .tooLarge, .notAtomic, .key, .failed(.tooLarge),
+        case .failed(.unavailable) where !isSlow, .failed(.clocksDisagree) where !isSlow, .abandoned, .tooLarge,
+            .notAtomic, .key, .failed(.tooLarge),
             .failed(.diskFull), .failed(.overloaded):
             guard self.jobs.count > 1 else { return [] }
             for job in self.jobs { job.work.restart() }

@@ -106,7 +106,7 @@ package struct KeyState: Sendable {
             else { return }
             (self.isHollow, self.isReplaced, self.value, self.kind, self.expiry) = (true, true, nil, nil, nil)
         case .failed(let failure): throw failure
-        default: throw .unexpectedReply
+        default: throw .unexpectedResponse
         }
     }
 
@@ -432,21 +432,6 @@ package struct KeyState: Sendable {
             members.hideNumbers(of: old)
         }
         (put.value, put.metadata) = (byRules ? members.encodedWithHidden : members.encoded, kind.metadata)
-    }
-}
-
-extension Failure {
-    /// The node has replied something else than what was asked; a bug.
-    package static let unexpectedReply = Failure.badRequest("the node answered something else")
-
-    /// Why a `TransactionRequest` has failed; nil where it has not.
-    package static func of(_ response: ClientResponse) -> Failure? {
-        if case .stored = response { nil } else { Failure(response) }
-    }
-
-    /// Why a request has failed that was replied `response` instead of what it asked for.
-    package init(_ response: ClientResponse) {
-        if case .failed(let failure) = response { self = failure } else { self = .unexpectedReply }
     }
 }
 

@@ -24,7 +24,7 @@ final class SegmentStore {
         self.store.ask(request, timeout: self.timeout, then: then)
     }
 
-    /// Any copy will do, so one replica is asked first. `Failure.lostSegment` where most owners have none.
+    /// Any copy will do, so one replica is asked first. `Failure.missingSegment` where most owners have none.
     func read(_ name: ObjectName, reads: QuorumSize = .one, then: @escaping (Result<KeyState, Failure>) -> Void) {
         if let key = self.known[name]?.key {
             self.known[name]?.usedAt = self.store.instant
@@ -37,7 +37,7 @@ final class SegmentStore {
                 return then(.success(key))
             }
             if reads == .one { return self.read(name, reads: .quorum, then: then) }
-            if case .failed(let failure) = response { then(.failure(failure)) } else { then(.failure(.lostSegment)) }
+            if case .failed(let failure) = response { then(.failure(failure)) } else { then(.failure(.missingSegment)) }
         }
     }
 
@@ -58,12 +58,6 @@ final class SegmentStore {
     private func forget(_ name: ObjectName) {
         self.reservation.bytes -= self.known.removeValue(forKey: name)?.key.bytes ?? 0
     }
-}
-
-extension Failure {
-    /// A list names a segment that its owners do not have.
-    package static let lostSegment = Failure.badRequest(
-        "a segment of this list is missing; run 'gyre repair' or restore a backup, or drop its elements with LTRIM")
 }
 
 extension SegmentID {

@@ -3,30 +3,6 @@ package import GyreCausality
 package import GyreMembership
 package import NIOCore
 
-/// Why an operation did not succeed, as a value.
-package enum Failure: Error, Hashable, Sendable {
-    /// Too few replicas could be reached; the operation had no effect that the coordinator knows of.
-    case unavailable(needed: UInt8, got: UInt8)
-    /// Some replicas took the write, fewer than W: it may yet take effect.
-    case unknown(needed: UInt8, got: UInt8)
-    /// A limit of the node was reached; try again later.
-    case overloaded
-    /// Something exceeds a limit, in bytes or in siblings.
-    case tooLarge(limit: UInt64)
-    /// The deadline passed; a write may yet take effect.
-    case timeout
-    /// The request makes no sense; the reason is for people.
-    case badRequest(String)
-    /// The node is not (yet) a normal member of the cluster.
-    case notMember
-    /// Every replica that answered holds a corrupt record.
-    case corrupt
-    /// A live sibling is there, and the put asked for none.
-    case exists
-    /// Whoever asks may not do that; the reason is for people.
-    case denied(String)
-}
-
 /// One member as a node sees it.
 package struct MemberView: Hashable, Sendable {
     /// The member's record, liveness included.
@@ -217,19 +193,9 @@ extension ClientResponse {
     /// Whether a put that appends to a journal has done nothing, where one of the whole value could succeed.
     package var refusesAppending: Bool {
         switch self {
-        case .failed(.diskFull): false
-        case .failed(.exists), .failed(.unavailable): true
+        case .failed(.unavailable), .failed(.clocksDisagree): true
+        case .failed(let failure): failure.isRetryableConflict
         default: false
         }
     }
-}
-
-extension Failure {
-    /// The disks of all owners that could be asked are full but for a reserve; nothing was changed. To programs that know no such failure
-    /// it is one of too few replicas.
-    package static let diskFull = Failure.unavailable(needed: 0, got: 0)
-
-    /// What a get of a long list is answered, unless its reader knows journals. Programs compare its text, which is therefore frozen.
-    package static let longList = Failure.badRequest(
-        "the list has passed 32 MiB and lies in segments; read it with LRANGE of a Redis client")
 }

@@ -17,9 +17,3 @@ package struct ClockReading: Hashable, Sendable {
         self.ageMilliseconds = ageMilliseconds
     }
 }
-
-extension Failure {
-    /// The result of the request depends on the time, and the node cannot tell which of the clocks that it reaches is right.
-    /// Nothing was changed. Older programs report it as too few replicas, which is also a temporary failure.
-    package static let clocksDisagree = Failure.unavailable(needed: .max, got: .max)
-}

@@ -108,7 +108,7 @@ package enum RecordRules {
             let mark = version.metadata.appendsTo
             if let mark, mark != .start {
                 guard let longer = self.append(version, at: mark, to: siblings, seen) else {
-                    return RecordDecision(.refused(.exists))
+                    return RecordDecision(.refused(.journalChanged))
                 }
                 (version, entry) = (longer, longer.last(longer.bytes(after: mark)))
             } else {

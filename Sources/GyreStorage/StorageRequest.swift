@@ -234,6 +234,8 @@ package enum StorageRefusal: Hashable, Sendable {
     case malformed
     /// The object already has a live sibling and the put asked for none, or it is not the journal that the put appends to.
     case exists
+    /// The put appends to a journal that no longer ends where its writer saw it end.
+    case journalChanged
     /// The tail to merge does not go on from what is held, which is a journal up to this mark, or none.
     case behind(JournalMark)
     /// The dot of the put is covered by the context held: somebody forged a context. Another coordinator can do it.

@@ -141,10 +141,25 @@ private func withNode(_ body: (GyreClient) async throws -> Void) async throws {
         }
     }
 
+    @Test(
+        "each cause has a public code, and lost data is not a usage error",
+        arguments: [
+            (Failure.missingSegment, "corrupt"), (.diskFull, "diskFull"), (.clocksDisagree, "unavailable"),
+            (.longList, "badRequest"), (.readOnly(BucketHome("eu")), "badRequest"), (.lockBusy, "exists"),
+            (.conflict, "exists"),
+        ])
+    func publicCodes(failure: Failure, name: String) { #expect(GyreError(failure).name == name) }
+
+    @Test("the text of a bad request does not decide its cause")
+    func textIsNotACause() {
+        #expect(!GyreError(.badRequest(GyreError(Failure.longList).message)).isLongList)
+        #expect(!GyreError(.badRequest(BucketHome("eu").refusalText)).isReadOnly)
+    }
+
     @Test func errorsSpeakToProgramsAndToTheCommandLineInTheirOwnWords() {
         let failures: [Failure] = [
             .unavailable(needed: 2, got: 1), .unknown(needed: 2, got: 1), .overloaded, .tooLarge(limit: 1), .timeout,
-            .notMember, .corrupt, .exists,
+            .notMember, .corrupt, .exists, .diskFull, .clocksDisagree, .longList, .missingSegment, .lockBusy, .conflict,
         ]
         for error in failures.map({ GyreError($0) }) {
             #expect(!error.description.contains("--") && !error.description.contains("'gyre"), "\(error)")

@@ -125,7 +125,7 @@ struct AdminRoutes: Sendable {
                     "a bucket has 1 to \(ObjectName.bucketBytesMax) bytes, a key 1 to \(ObjectName.keyBytesMax)")
             }
             guard case .location(let location) = try await self.objects.ask(.admin(.locate(name)), Self.timeout) else {
-                throw Self.nonsense
+                throw Self.unexpectedResponse
             }
             return Answer(json: location.json(bucket: bucket, key: key, report))
         }
@@ -175,14 +175,14 @@ struct AdminRoutes: Sendable {
 
     private func report() async throws(Refusal) -> StatusReport {
         guard case .status(let report) = try await self.objects.ask(.admin(.status), Self.timeout) else {
-            throw Self.nonsense
+            throw Self.unexpectedResponse
         }
         return report
     }
 
     private static let timeout = TimeSpan.seconds(1)
 
-    private static var nonsense: Refusal {
+    private static var unexpectedResponse: Refusal {
         Refusal(.internalServerError, "failed", "the node sent an unexpected answer")
     }
 }

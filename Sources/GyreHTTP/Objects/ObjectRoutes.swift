@@ -131,12 +131,14 @@ struct ObjectRoutes: Sendable {
             }
             return siblings
         case .notFound(let context): return Siblings(context: context, sorted: [])
-        default: throw Self.nonsense
+        default: throw Self.unexpectedResponse
         }
     }
 
     func written(_ write: ClientRequest, _ request: ObjectRequest) async throws(Refusal) -> VersionVector {
-        guard case .stored(let context, _, _) = try await self.ask(write, request.timeout) else { throw Self.nonsense }
+        guard case .stored(let context, _, _) = try await self.ask(write, request.timeout) else {
+            throw Self.unexpectedResponse
+        }
         return context
     }
 
@@ -145,7 +147,7 @@ struct ObjectRoutes: Sendable {
         let response: ClientResponse
         do {
             response = try await self.local.submit(request, timeout: timeout, trace: RequestTrace.current).get()
-        } catch { throw Self.nonsense }
+        } catch { throw Self.unexpectedResponse }
         if case .failed(let failure) = response {
             let isWrite =
                 switch request {
@@ -157,7 +159,7 @@ struct ObjectRoutes: Sendable {
         return response
     }
 
-    static var nonsense: Refusal {
+    static var unexpectedResponse: Refusal {
         Refusal(.internalServerError, "failed", "the node sent an unexpected answer")
     }
 

@@ -73,18 +73,3 @@ package struct BucketHome: Field, Hashable, Sendable {
         guard RegionRecord.objection(toName: self.region) == nil else { throw .invalid(field: "home") }
     }
 }
-
-extension Failure {
-    /// Programs compare this text, which is therefore frozen.
-    private static let readOnlyText = "the bucket is read-only here: "
-
-    /// What a write gets outside of its bucket's home.
-    package static func readOnly(_ home: BucketHome) -> Failure {
-        .badRequest(Self.readOnlyText + "its home \(home.isMoving ? "is moving to" : "is") region \(home.region)")
-    }
-
-    /// Whether it is that.
-    package var isReadOnly: Bool {
-        if case .badRequest(let text) = self { text.hasPrefix(Self.readOnlyText) } else { false }
-    }
-}

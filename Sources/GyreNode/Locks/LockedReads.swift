@@ -140,7 +140,7 @@ extension Node {
     /// All is known: the client is told, or the put is done.
     private mutating func concludeLock(_ index: Int) {
         let transaction = self.locks[index].transaction
-        if let transaction, !self.keepReaders(index, in: transaction) { return self.endLock(index, .failed(.exists)) }
+        if let transaction, !self.keepReaders(index, in: transaction) { return self.endLock(index, .failed(.conflict)) }
         if let failure = self.locks[index].shortage {
             self.counters.unavailable += 1
             return self.endLock(index, .failed(failure))

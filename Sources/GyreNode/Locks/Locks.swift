@@ -154,7 +154,7 @@ extension Node {
         else { return }
         switch answer {
         case .waits:
-            guard self.locks[index].waits else { return self.endLock(index, .failed(.exists)) }
+            guard self.locks[index].waits else { return self.endLock(index, .failed(.lockBusy)) }
             if self.locks[index].isQuick == true { return self.chooseOthers(index, than: nil) }
             self.locks[index].phase = .asking(since: since, isInLine: true)
             self.locks[index].inLineSince = self.locks[index].inLineSince ?? self.now.instant

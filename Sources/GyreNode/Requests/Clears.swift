@@ -57,7 +57,7 @@ extension Node {
             moment.merge(other, isDateFixed: isDateFixed)
             self.clears[index].phase = .fixing(moment, isDateFixed: isDateFixed)
         // It went away: it counts among those who cannot be reached.
-        case .failed(.unavailable): break
+        case .failed(.unavailable), .failed(.clocksDisagree): break
         case .failed(let failure): return self.endClear(index, .failed(failure))
         default: return self.endClear(index, .failed(.unavailable(needed: 1, got: 0)))
         }

@@ -247,7 +247,8 @@ extension Node {
         self.requestLog.forget(operation.id)
         let failure: Failure
         switch refusal {
-        case .exists, .behind: failure = .exists
+        case .exists: failure = .exists
+        case .journalChanged, .behind: failure = .conflict
         case .prepared: failure = .overloaded
         case .hintsFull:
             self.counters.hintsRefused += 1

@@ -68,7 +68,7 @@ extension Node {
             }
         }
         // Fails where the author's lock has ended, and a later dot of it was read.
-        guard let record = RecordRules.updated(read.record, update, name: write.name) else { throw .exists }
+        guard let record = RecordRules.updated(read.record, update, name: write.name) else { throw .conflict }
         own.keys[place].record = record
         own.bytes += record.readableBytes
         guard own.bytes <= TransactionLimits.bytesMax else {
@@ -95,7 +95,7 @@ extension Node {
 
     mutating func onDecided(_ own: Coordination, _ outcome: TransactionOutcome) {
         switch (own.phase, outcome) {
-        case (.voting, .abort): self.abort(own, .exists)
+        case (.voting, .abort): self.abort(own, .conflict)
         case (.deciding, .abort):
             // It may be that of a recovery which came after a commit was forgotten.
             self.end(own, .failed(.unknown(needed: UInt8(self.quorum.majority), got: 0)))

@@ -60,7 +60,7 @@ extension Node {
             for holder in missing { self.askLocks(of: holder, own, most: TransactionState.pieceMax) }
             return
         }
-        guard own.waits else { return self.abort(own, .exists) }
+        guard own.waits else { return self.abort(own, .lockBusy) }
         let taken = own.order(of: first, first.count)
         for holder in own.holders where holder !== first {
             let before = holder.count
@@ -134,7 +134,7 @@ extension Node {
         let now = self.now.instant
         switch own.phase {
         case .over: return
-        case .pausing: return self.end(own, .failed(.exists))
+        case .pausing: return self.end(own, .failed(.conflict))
         case .committed: return self.hintMissing(own)
         case .locking, .locked, .voting, .deciding: own.lookAt = now.advanced(by: TransactionState.repeatInterval)
         }
@@ -175,7 +175,7 @@ extension Node {
 
     /// The executor is done with a transaction. A commit that is under way goes on.
     mutating func release(_ own: Coordination) {
-        if own.phase == .locking || own.phase == .locked { self.abort(own, .exists) }
+        if own.phase == .locking || own.phase == .locked { self.abort(own, .conflict) }
     }
 
     /// Ends a transaction whose commit was not proposed.

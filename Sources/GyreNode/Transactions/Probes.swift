@@ -64,7 +64,7 @@ extension Node {
         guard var probe = self.transactions.probes.removeValue(forKey: number) else { return }
         // Twice the time and a millisecond allow for clocks of other rates, and for the age of a node's last look at its clock.
         let took = UInt64(clamping: self.now.instant.since(probe.since).nanoseconds / 1_000)
-        guard microseconds > 2 * took + 1_000 else { return self.answer(probe.target, .failed(.exists)) }
+        guard microseconds > 2 * took + 1_000 else { return self.answer(probe.target, .failed(.conflict)) }
         probe.answered.append(node)
         probe.open.removeAll { [answered = probe.answered] in
             $0.suffices($0.reachablePlaces(answered.contains), overlap: 0)
@@ -82,7 +82,7 @@ extension Node {
             $0.key < $1.key
         }) {
             self.transactions.probes[number] = nil
-            self.answer(probe.target, .failed(.exists))
+            self.answer(probe.target, .failed(.conflict))
         }
     }
 }

@@ -11,7 +11,7 @@ extension Node {
 
     mutating func read(_ get: GetRequest, in own: Coordination, _ target: ReplyTarget) {
         guard own.phase == .locked, let place = own.places[get.name] else {
-            return self.answer(target, .failed(.exists))
+            return self.answer(target, .failed(.conflict))
         }
         var operation = LockOperation(
             id: RequestID(client: own.id.number, sequence: self.transactions.nextTag()), name: get.name, target: target,

@@ -72,7 +72,7 @@ extension Node {
             } else if self.expectsTransactions || !hasWaited {
                 self.transactions.early.append((request, target, deadline))
             } else {
-                self.answer(target, .failed(.exists))
+                self.answer(target, .failed(.conflict))
             }
         case .extend(let id, let names):
             if let own = self.takeUp(id, target) { self.lock(names, for: own, waits: false) }
@@ -84,7 +84,7 @@ extension Node {
 
     private mutating func takeUp(_ id: RequestID, _ target: ReplyTarget) -> Coordination? {
         guard let own = self.transactions.requests[id], own.phase == .locked else {
-            self.answer(target, .failed(.exists))
+            self.answer(target, .failed(.conflict))
             return nil
         }
         own.target = target

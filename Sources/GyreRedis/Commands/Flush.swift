@@ -48,7 +48,7 @@ final class Flush {
                 self.walk = ClearWalk(buckets: self.buckets, moment: moment)
                 self.goOn()
             case .failed(let failure): self.pause(after: failure) { self.fixMoment() }
-            default: self.end(Reply(.unexpectedReply))
+            default: self.end(Reply(.unexpectedResponse))
             }
         }
     }
@@ -68,7 +68,7 @@ final class Flush {
                         self.walk?.giveBack(request)
                         self.goOn()
                     }
-                default: self.end(Reply(.unexpectedReply))
+                default: self.end(Reply(.unexpectedResponse))
                 }
             }
         }
@@ -81,7 +81,11 @@ final class Flush {
 
     /// Lets a failure pass, such as that of a node that has died, unless that takes too long or cannot be.
     private func pause(after failure: Failure, then: @escaping () -> Void) {
-        let isLasting = if case .badRequest = failure { true } else { false }
+        let isLasting =
+            switch failure {
+            case .badRequest, .readOnly, .longList, .missingSegment, .unexpectedResponse: true
+            default: false
+            }
         let hasTime = self.service.host.instant.since(self.lastForward) < Self.timeout
         guard !isLasting, hasTime, !self.service.host.isStopping else {
             return self.end(self.walk == nil ? Reply(failure) : Reply(ExecutionError.partial(.failed(failure))))

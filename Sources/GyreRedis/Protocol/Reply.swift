@@ -230,7 +230,7 @@ extension Reply {
             self = .error(
                 "UNAVAILABLE at most \(Executor.leasesMax) keys can be locked until all nodes are upgraded and up; nothing was changed"
             )
-        case .abandoned: self.init(Failure.unexpectedReply)
+        case .abandoned: self.init(Failure.unexpectedResponse)
         }
     }
 
@@ -250,12 +250,17 @@ extension Reply {
             "TOOLARGE the key has \(limit) siblings; read it with GYRE.GET, and GYRE.PUT one value with the context"
         case .tooLarge(let limit): "TOOLARGE above the limit of \(limit)"
         case .timeout: "TIMEOUT the time is up; a write may yet take effect"
-        case _ where failure == .longList: "WRONGTYPE Operation against a key holding the wrong kind of value"
-        case .badRequest(let reason) where failure.isReadOnly: "READONLY \(reason)"
+        case .longList: "WRONGTYPE Operation against a key holding the wrong kind of value"
+        case .readOnly(let home): "READONLY \(home.refusalText)"
+        case .missingSegment:
+            "ERR a segment of this list is missing; run 'gyre repair' or restore a backup, or drop its elements with LTRIM"
+        case .unexpectedResponse: "ERR the node sent an unexpected response"
         case .badRequest(let reason): "ERR \(reason)"
         case .notMember: "NOTMEMBER this node is not serving, or not yet; try another"
         case .corrupt: "CORRUPT every replica that answered holds a damaged record"
         case .exists: "ERR there is a value already"
+        case .lockBusy: "ERR the key is locked by another command; nothing was changed"
+        case .conflict: "ERR another command changed the key at the same time; nothing was changed"
         case .denied(let reason): "NOPERM \(reason)"
         }
     }

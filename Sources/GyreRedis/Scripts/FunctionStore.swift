@@ -59,7 +59,7 @@ final class FunctionStore {
             guard place < libraries.count else { return then(libraries) }
             self.service.host.compile(ScriptSource(libraries[place]), for: user) { reply in
                 guard case .raw(var entries)? = reply, entries.readInteger() == UInt8(ascii: "+") else {
-                    return fail(reply ?? Reply(Failure.unexpectedReply))
+                    return fail(reply ?? Reply(Failure.unexpectedResponse))
                 }
                 do { try libraries[place].register(entries) } catch { return fail(Reply(thrown: error)) }
                 guard

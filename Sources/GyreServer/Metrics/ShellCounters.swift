@@ -40,12 +40,13 @@ enum OutcomeLabel: Int, CaseIterable {
         case .notFound: .notFound
         case .failed(let failure):
             switch failure {
-            case .diskFull: .refused
-            case .unavailable: .unavailable
+            case .unavailable, .clocksDisagree: .unavailable
             case .unknown: .unknown
             case .overloaded: .overloaded
             case .timeout: .timeout
-            case .tooLarge, .badRequest, .notMember, .corrupt, .exists, .denied: .refused
+            case .tooLarge, .badRequest, .notMember, .corrupt, .exists, .denied, .diskFull, .readOnly, .longList,
+                .missingSegment, .lockBusy, .conflict, .unexpectedResponse:
+                .refused
             }
         }
     }

@@ -58,6 +58,9 @@ enum ScenarioText {
         case .notMember: "refused: not yet a member\(never)"
         case .corrupt: "corrupt: no sound copy answered\(never)"
         case .exists: "refused: it exists\(never)"
+        case .diskFull, .clocksDisagree, .readOnly, .longList, .missingSegment, .lockBusy, .conflict,
+            .unexpectedResponse:
+            "refused: \(failure)\(never)"
         case .denied(let reason): "denied: \(reason)"
         }
     }

@@ -205,7 +205,8 @@ extension SimWorld {
             try self.demandAnswer(operation, "was told \(failure)")
             self.operations[index].isUncertain = true
             self.mark(.writeUnknown)
-        case .unavailable, .overloaded, .tooLarge, .badRequest, .notMember, .corrupt, .exists, .denied:
+        case .unavailable, .overloaded, .tooLarge, .badRequest, .notMember, .corrupt, .exists, .denied, .diskFull,
+            .clocksDisagree, .readOnly, .longList, .missingSegment, .lockBusy, .conflict, .unexpectedResponse:
             if case .unavailable = failure { self.mark(.unavailable) }
             // Where nothing happens but that N changes, every owner is there.
             if self.plan.faults == [.replicas], self.plan.nodeCount > 1, operation.request.name != nil,

@@ -132,8 +132,10 @@ extension Failure {
     /// Whether it is about what was asked, or by whom, and not about the cluster.
     var isOfRequest: Bool {
         switch self {
-        case .badRequest, .denied, .tooLarge, .exists: true
-        case .unavailable, .unknown, .overloaded, .timeout, .notMember, .corrupt: false
+        case .badRequest, .denied, .tooLarge, .exists, .readOnly, .longList, .lockBusy, .conflict: true
+        case .unavailable, .unknown, .overloaded, .timeout, .notMember, .corrupt, .diskFull, .clocksDisagree,
+            .missingSegment, .unexpectedResponse:
+            false
         }
     }
 }

@@ -40,7 +40,7 @@ final class RedisDatabases: Sendable {
         _ = try await client.call(.admin(.status))
         guard
             case .moment(let moment) = try await Self.patiently({ try await client.call(.admin(.moment(after: nil))) })
-        else { throw GyreError(Failure.unexpectedReply) }
+        else { throw GyreError(Failure.unexpectedResponse) }
         (self.client, self.date) = (client, moment.date)
     }
 

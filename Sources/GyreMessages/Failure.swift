@@ -1,0 +1,66 @@
+/// Why an operation did not succeed. There is one case for each cause.
+///
+/// Each protocol maps the cases to its own codes in one exhaustive switch: `FailureCodec.swift` for the wire, `GyreError` for the
+/// Swift client, HTTP and the command line, and `Reply.text(of:)` for Redis clients.
+package enum Failure: Error, Hashable, Sendable {
+    /// Too few replicas could be reached; the operation had no effect that the coordinator knows of.
+    case unavailable(needed: UInt8, got: UInt8)
+    /// Some replicas took the write, but fewer than W. It may yet take effect.
+    case unknown(needed: UInt8, got: UInt8)
+    /// A limit of the node was reached; try again later.
+    case overloaded
+    /// Something exceeds a limit, in bytes or in siblings.
+    case tooLarge(limit: UInt64)
+    /// The deadline passed; a write may yet take effect.
+    case timeout
+    /// The request is invalid. The reason is for people, and no code may depend on it.
+    case badRequest(String)
+    /// The node is not (yet) a normal member of the cluster.
+    case notMember
+    /// The user may not do this. The reason is for people.
+    case denied(String)
+    /// The disks of all reachable owners are full, except for their reserve. Nothing was changed.
+    case diskFull
+    /// The result depends on the time, and the node cannot tell which of the clocks that it reaches is right. Nothing was changed.
+    case clocksDisagree
+    /// The bucket is written only in its home, which is another region.
+    case readOnly(BucketHome)
+    /// The key is a list that is stored in segments, and the request cannot read segments.
+    case longList
+    /// Every replica that answered holds a corrupt record.
+    case corrupt
+    /// A list refers to a segment that its owners do not have.
+    case missingSegment
+    /// The key has a value, and the put required that it has none.
+    case exists
+    /// Another request holds the key's lock, and this one does not wait. Nothing was changed.
+    case lockBusy
+    /// What the operation had read or locked is no longer valid. Nothing was changed, and it can start again.
+    case conflict
+    /// The node's response does not fit the request, which is a bug.
+    case unexpectedResponse
+}
+
+extension Failure {
+    /// The cause of a `response` that is not the one that the request asked for.
+    package init(_ response: ClientResponse) {
+        if case .failed(let failure) = response { self = failure } else { self = .unexpectedResponse }
+    }
+
+    /// Why a `TransactionRequest` has failed; nil if it has not.
+    package static func of(_ response: ClientResponse) -> Failure? {
+        if case .stored = response { nil } else { Failure(response) }
+    }
+
+    /// Whether another request got in the way, so that the operation should release its locks and start again.
+    ///
+    /// This includes `exists`, because `lockBusy` and `conflict` arrive as `exists` when another node has answered.
+    package var isRetryableConflict: Bool { self == .lockBusy || self == .conflict || self == .exists }
+}
+
+extension BucketHome {
+    /// Why a write in another region is refused.
+    package var refusalText: String {
+        "the bucket is read-only here: its home \(self.isMoving ? "is moving to" : "is") region \(self.region)"
+    }
+}

@@ -1,0 +1,110 @@
+import GyreBase
+import GyreMessages
+
+/// The wire has ten kinds of failure. The other causes are sent as one of those, so that programs of every version can read them.
+extension Failure {
+    private enum Kind {
+        // On the wire; never renumber.
+        static let unavailable: UInt8 = 1
+        static let unknown: UInt8 = 2
+        static let overloaded: UInt8 = 3
+        static let tooLarge: UInt8 = 4
+        static let timeout: UInt8 = 5
+        static let badRequest: UInt8 = 6
+        static let notMember: UInt8 = 7
+        static let corrupt: UInt8 = 8
+        static let exists: UInt8 = 9
+        static let denied: UInt8 = 10
+    }
+
+    /// Reasons that stand for a cause. Programs of all versions compare them, so they must never change.
+    private enum Reason {
+        static let longList = "the list has passed 32 MiB and lies in segments; read it with LRANGE of a Redis client"
+        static let missingSegment =
+            "a segment of this list is missing; run 'gyre repair' or restore a backup, or drop its elements with LTRIM"
+        static let unexpectedResponse = "the node answered something else"
+        static let home = "the bucket is read-only here: its home is region "
+        static let movingHome = "the bucket is read-only here: its home is moving to region "
+    }
+
+    /// Appends the kind, then its numbers; a reason that is too long is cut.
+    func encode(into buffer: inout ByteWriter) {
+        switch self {
+        case .unavailable(let needed, let got):
+            buffer.writeInteger(Kind.unavailable)
+            buffer.writeInteger(needed)
+            buffer.writeInteger(got)
+        case .unknown(let needed, let got):
+            buffer.writeInteger(Kind.unknown)
+            buffer.writeInteger(needed)
+            buffer.writeInteger(got)
+        case .overloaded: buffer.writeInteger(Kind.overloaded)
+        case .tooLarge(let limit):
+            buffer.writeInteger(Kind.tooLarge)
+            buffer.writeInteger(limit)
+        case .timeout: buffer.writeInteger(Kind.timeout)
+        case .badRequest(let reason):
+            buffer.writeInteger(Kind.badRequest)
+            buffer.writeReason(reason)
+        case .notMember: buffer.writeInteger(Kind.notMember)
+        case .corrupt: buffer.writeInteger(Kind.corrupt)
+        case .exists, .lockBusy, .conflict: buffer.writeInteger(Kind.exists)
+        case .denied(let reason):
+            buffer.writeInteger(Kind.denied)
+            buffer.writeReason(reason)
+        case .diskFull: Self.unavailable(needed: 0, got: 0).encode(into: &buffer)
+        case .clocksDisagree: Self.unavailable(needed: .max, got: .max).encode(into: &buffer)
+        case .longList: Self.badRequest(Reason.longList).encode(into: &buffer)
+        case .missingSegment: Self.badRequest(Reason.missingSegment).encode(into: &buffer)
+        case .unexpectedResponse: Self.badRequest(Reason.unexpectedResponse).encode(into: &buffer)
+        case .readOnly(let home):
+            Self.badRequest((home.isMoving ? Reason.movingHome : Reason.home) + home.region).encode(into: &buffer)
+        }
+    }
+
+    /// Reads what `encode` wrote.
+    init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        switch try buffer.readFixed(as: UInt8.self) {
+        case Kind.unavailable:
+            let needed = try buffer.readFixed(as: UInt8.self)
+            switch (needed, try buffer.readFixed(as: UInt8.self)) {
+            case (0, 0): self = .diskFull
+            case (.max, .max): self = .clocksDisagree
+            case (_, let got): self = .unavailable(needed: needed, got: got)
+            }
+        case Kind.unknown:
+            let needed = try buffer.readFixed(as: UInt8.self)
+            self = .unknown(needed: needed, got: try buffer.readFixed(as: UInt8.self))
+        case Kind.overloaded: self = .overloaded
+        case Kind.tooLarge: self = .tooLarge(limit: try buffer.readFixed(as: UInt64.self))
+        case Kind.timeout: self = .timeout
+        case Kind.badRequest: self.init(reason: try buffer.readReason())
+        case Kind.notMember: self = .notMember
+        case Kind.corrupt: self = .corrupt
+        case Kind.exists: self = .exists
+        case Kind.denied: self = .denied(try buffer.readReason())
+        default: throw .invalid(field: "failure")
+        }
+    }
+
+    /// The cause that the reason of a bad request stands for.
+    private init(reason: String) {
+        func region(after prefix: String) -> String? {
+            guard reason.utf8.starts(with: prefix.utf8) else { return nil }
+            return String(decoding: reason.utf8.dropFirst(prefix.utf8.count), as: UTF8.self)
+        }
+        if reason == Reason.longList {
+            self = .longList
+        } else if reason == Reason.missingSegment {
+            self = .missingSegment
+        } else if reason == Reason.unexpectedResponse {
+            self = .unexpectedResponse
+        } else if let region = region(after: Reason.home) {
+            self = .readOnly(BucketHome(region))
+        } else if let region = region(after: Reason.movingHome) {
+            self = .readOnly(BucketHome(region, isMoving: true))
+        } else {
+            self = .badRequest(reason)
+        }
+    }
+}

@@ -1,0 +1,53 @@
+import GyreMessages
+import GyreWire
+import NIOCore
+import Testing
+
+@Suite("Failures on the wire")
+struct FailureCodecTests {
+    private func bytes(of failure: Failure) throws -> ByteBuffer {
+        var buffer = ByteBuffer()
+        try FrameEncoder.encode(.response(tag: 1, .failed(failure)), into: &buffer)
+        return buffer
+    }
+
+    private func received(_ failure: Failure) throws -> Frame? {
+        var decoder = FrameDecoder(handshakeDone: true)
+        decoder.append(try self.bytes(of: failure))
+        return try decoder.next()
+    }
+
+    @Test(
+        "a cause has the bytes that older programs send for it, and is recognized by them",
+        arguments: [
+            (Failure.diskFull, Failure.unavailable(needed: 0, got: 0)),
+            (.clocksDisagree, .unavailable(needed: 255, got: 255)),
+            (
+                .longList,
+                .badRequest("the list has passed 32 MiB and lies in segments; read it with LRANGE of a Redis client")
+            ),
+            (
+                .missingSegment,
+                .badRequest(
+                    "a segment of this list is missing; run 'gyre repair' or restore a backup, or drop its elements with LTRIM"
+                )
+            ),
+            (.unexpectedResponse, .badRequest("the node answered something else")),
+            (.readOnly(BucketHome("eu")), .badRequest("the bucket is read-only here: its home is region eu")),
+            (
+                .readOnly(BucketHome("eu", isMoving: true)),
+                .badRequest("the bucket is read-only here: its home is moving to region eu")
+            ),
+        ])
+    func frozenForms(cause: Failure, form: Failure) throws {
+        #expect(try self.bytes(of: cause) == self.bytes(of: form))
+        #expect(try self.received(form) == .response(tag: 1, .failed(cause)))
+    }
+
+    @Test("a conflict arrives as a failure that is still retried", arguments: [Failure.lockBusy, .conflict])
+    func conflicts(cause: Failure) throws {
+        #expect(cause.isRetryableConflict)
+        #expect(try self.received(cause) == .response(tag: 1, .failed(.exists)))
+        #expect(Failure.exists.isRetryableConflict)
+    }
+}
