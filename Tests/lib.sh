@@ -16,9 +16,20 @@ export GYRE_CLIENT_CONFIG=/dev/null GYRE_CONFIG=/dev/null
 # shellcheck source=cluster/lib.sh
 source cluster/lib.sh
 
-started=() passed=0 failed=0
+started=() node_logs=() node_wrapper=() passed=0 failed=0
+
+# Prints the end of the log of each node that the step has started.
+print_node_logs() {
+    local log
+    for log in "${node_logs[@]}" "$home"/logs/*.log; do
+        if [[ -s $log ]]; then say "--- the end of ${log##*/}" && tail --lines=15 "$log"; fi
+    done
+}
+
 clean_up() {
+    local code=$?
     trap '' INT TERM
+    if ((failed > 0 || (code != 0 && code != 77))); then print_node_logs; fi
     if ((${#started[@]})); then
         kill "${started[@]}" 2>/dev/null || true
         wait "${started[@]}" 2>/dev/null || true
@@ -103,14 +114,31 @@ await_line() {
     fail "no line matches '$1' after a minute: $(<"$2")"
 }
 
-# Starts a node that is a cluster of its own, at `address`. Its process is the last of `started`.
-start_one_node() {
-    "$gyre" serve --name n1 --data "$home/n1" --listen 127.0.0.1:0 --replicas 1 >"$home/n1.log" 2>&1 &
-    started+=($!)
-    await_line '^ready ' "$home/n1.log"
+# Starts `gyre serve` with the arguments after $1, and waits until the node is ready. The command in the array `node_wrapper`, if any,
+# runs it. Its output is appended to `$home/$1.log`, which is printed if the step fails. Sets `node_pid`, `address` and `redis_address`.
+start_node() {
+    local log=$home/$1.log first_line ready
+    [[ " ${node_logs[*]} " == *" $log "* ]] || node_logs+=("$log")
+    touch "$log"
+    first_line=$(($(wc --lines <"$log") + 1))
+    "${node_wrapper[@]}" "$gyre" serve "${@:2}" </dev/null >>"$log" 2>&1 &
+    node_pid=$!
+    started+=("$node_pid")
+    for _ in {1..1200}; do
+        ready=$(sed -n "$first_line,\${/^ready /p}" "$log")
+        [[ -z $ready ]] || break
+        kill -0 "$node_pid" 2>/dev/null || fail "node $1 has exited before it was ready"
+        sleep 0.05
+    done
+    [[ -n $ready ]] || fail "node $1 is not ready after a minute"
     # shellcheck disable=SC2034 # The step reads it.
-    address=$(sed -n 's/^ready .* listen=\([^ ]*\).*/\1/p' "$home/n1.log")
+    address=$(sed -n 's/.* listen=\([^ ]*\).*/\1/p' <<<"$ready")
+    # shellcheck disable=SC2034 # The step reads it.
+    redis_address=$(sed -n 's/.* resp=\([^ ]*\).*/\1/p' <<<"$ready")
 }
+
+# Starts a node that is a cluster of its own, at `address`.
+start_one_node() { start_node n1 --name n1 --data "$home/n1" --listen 127.0.0.1:0 --replicas 1; }
 
 # Starts a redis-server beside the cluster, at `redis_port`.
 start_redis() {

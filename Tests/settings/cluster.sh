@@ -4,15 +4,11 @@
 # Starts node $1 with the flags behind it, and waits until it listens. Its process is in `pids`.
 start_secure_node() {
     local name=n$1
-    : >"$home/$name.log"
-    "$gyre" serve --name "$name" --data "$home/$name" --listen "$(node_address "$1")" --http "$(node_page "$1")" \
+    start_node "$name" --name "$name" --data "$home/$name" --listen "$(node_address "$1")" --http "$(node_page "$1")" \
         --resp "$(resp_address "$1")" --seed "$(node_address 1)" --seed "$(node_address 2)" --seed "$(node_address 3)" --auth on \
-        --tls-cert "$home/certs/$name.pem" --tls-key "$home/certs/$name-key.pem" --tls-ca "$home/certs/ca.pem" "${@:2}" \
-        >>"$home/$name.log" 2>&1 &
-    started+=($!)
+        --tls-cert "$home/certs/$name.pem" --tls-key "$home/certs/$name-key.pem" --tls-ca "$home/certs/ca.pem" "${@:2}"
     # shellcheck disable=SC2034 # The step reads it.
-    pids[$1]=$!
-    await_line '^ready ' "$home/$name.log"
+    pids[$1]=$node_pid
 }
 
 # Takes ports, and makes the certificates in `$home/certs`.
