@@ -1,18 +1,46 @@
-"""Python's redis package against a cluster: basics, pipelines, times to live, scans. Run by Tests/steps/70-redis-clients."""
+"""Python's redis package against a cluster, in its current and its previous major version."""
 
+import importlib
 import os
 import sys
 import time
+from pathlib import Path
 
-import redis
-
-protocol = int(sys.argv[1])
-ports = [int(text) for text in sys.argv[2:]]
-nodes = [redis.Redis(port=port, protocol=protocol, socket_timeout=10) for port in ports]
-first, second, third = nodes
+import pytest
 
 
-def basics():
+@pytest.fixture(scope="module", params=["8", "7"], ids=["redis-py8", "redis-py7"])
+def redis(request):
+    """The package. `use_python` in Tests/lib.sh installs version 7 in a directory of its own."""
+
+    def imported():
+        return [name for name in sys.modules if name.partition(".")[0] == "redis"]
+
+    with pytest.MonkeyPatch.context() as patch:
+        for name in imported():
+            patch.delitem(sys.modules, name)
+        if request.param == "7":
+            patch.syspath_prepend(Path(sys.prefix, "redis-7"))
+        package = importlib.import_module("redis")
+        assert package.__version__.split(".")[0] == request.param
+        yield package
+        for name in imported():
+            del sys.modules[name]
+
+
+@pytest.fixture(params=[2, 3], ids=["resp2", "resp3"])
+def protocol(request):
+    return request.param
+
+
+@pytest.fixture
+def clients(nodes, redis, protocol):
+    """One client for each of the three nodes."""
+    return [redis.Redis("127.0.0.1", node.ports["resp"], protocol=protocol, socket_timeout=60) for node in nodes]
+
+
+def test_basic_commands(clients):
+    first, second, third = clients
     assert first.ping()
     assert first.set("k", "v") is True
     assert second.get("k") == b"v"
@@ -34,20 +62,19 @@ def basics():
     assert first.echo("x") == b"x"
 
 
-def binary():
+def test_binary_keys_and_the_largest_value(clients, redis):
+    first, second, _ = clients
     key, value = bytes(range(256)), os.urandom(8 << 20)
     assert first.set(key, value) is True
     assert second.get(key) == value
-    try:
+    with pytest.raises(redis.ResponseError, match="TOOLARGE"):
         first.set(key, value + b"1")
-        raise AssertionError("a value that is too long was taken")
-    except redis.ResponseError as error:
-        assert "TOOLARGE" in str(error), error
     assert first.get(key) == value
     assert first.delete(key) == 1
 
 
-def pipelines():
+def test_pipelines(clients):
+    first = clients[0]
     with first.pipeline(transaction=False) as pipe:
         for index in range(500):
             pipe.set(f"p{index}", index).get(f"p{index}")
@@ -59,8 +86,9 @@ def pipelines():
     assert answers[1000:] == [250, 250]
 
 
-def transactions():
-    # What the library does unless it is told otherwise.
+def test_transactions_and_watch(clients, redis):
+    first, second, third = clients
+    # A pipeline is a transaction by default.
     assert first.pipeline().set("tx", "1").incr("tx").get("tx").execute() == [True, 2, b"2"]
     assert second.get("tx") == b"2"
 
@@ -69,25 +97,23 @@ def transactions():
         pipe.multi()
         pipe.set("tx", value * 2)
 
-    # Somebody writes in between once, and the library tries again.
+    # Another client changes the watched key before EXEC.
     watched = second.pipeline()
     watched.watch("tx")
     third.incr("tx")
     watched.multi()
     watched.set("tx", "lost")
-    try:
+    with pytest.raises(redis.WatchError):
         watched.execute()
-        raise AssertionError("a watched key has changed and nobody noticed")
-    except redis.WatchError:
-        pass
     third.transaction(double, "tx")
     assert first.get("tx") == b"6" and first.delete("tx") == 1
 
 
-def scripts():
+def test_scripts_and_locks(clients):
+    first, second, third = clients
     add = first.register_script("return redis.call('INCRBY', KEYS[1], ARGV[1])")
     assert add(keys=["sum"], args=[40]) == 40
-    # Every node knows it.
+    # The script is known on every node.
     assert second.evalsha(add.sha, 1, "sum", 2) == 42 and second.delete("sum") == 1
     with first.lock("lock", timeout=10, blocking_timeout=1):
         assert not second.lock("lock", timeout=10).acquire(blocking=False)
@@ -95,10 +121,12 @@ def scripts():
     assert third.delete("lock") == 1
 
 
-def lives():
-    assert first.set("t", "v", px=2000) is True
-    assert 0 < second.pttl("t") <= 2000
-    time.sleep(2.1)
+def test_expiration(clients):
+    first, second, third = clients
+    assert first.set("t", "v", px=60_000) is True
+    assert 0 < second.pttl("t") <= 60_000
+    assert first.set("t", "v", px=100) is True
+    time.sleep(0.2)
     assert third.get("t") is None and third.ttl("t") == -2
     assert first.setex("t", 100, "v") is True and 90 <= second.ttl("t") <= 100
     assert first.persist("t") in (1, True) and second.ttl("t") == -1
@@ -107,7 +135,8 @@ def lives():
     assert first.expire("t", 0) in (1, True) and second.get("t") is None
 
 
-def scans():
+def test_scans_and_databases(clients, nodes, redis, protocol):
+    first, second, third = clients
     names = {f"scan:{index}".encode() for index in range(300)}
     with first.pipeline(transaction=False) as pipe:
         for name in names:
@@ -115,14 +144,15 @@ def scans():
         pipe.execute()
     assert set(second.scan_iter(match="scan:*", count=50)) == names
     assert set(third.keys("scan:1?")) == {f"scan:1{index}".encode() for index in range(10)}
-    other = redis.Redis(port=ports[0], db=5, protocol=protocol)
+    other = redis.Redis("127.0.0.1", nodes[0].ports["resp"], db=5, protocol=protocol)
     assert other.dbsize() == 0
     other.set("only", "here")
     assert other.dbsize() == 1 and list(other.scan_iter()) == [b"only"]
     assert other.delete("only") == 1
 
 
-def siblings():
+def test_siblings(clients, protocol):
+    first, second, third = clients
     name = f"cart-{protocol}-{time.time()}"
     for value in ("apples", "pears"):
         first.execute_command("GYRE.PUT", "carts", name, value)
@@ -131,9 +161,3 @@ def siblings():
     third.execute_command("GYRE.PUT", "carts", name, "both", context)
     _, left = first.execute_command("GYRE.GET", "carts", name)
     assert [sibling[0] for sibling in left] == [b"both"]
-
-
-for part in (basics, binary, pipelines, transactions, scripts, lives, scans, siblings):
-    begun = time.time()
-    part()
-    print(f"RESP{protocol} {part.__name__}: {time.time() - begun:.2f} s")

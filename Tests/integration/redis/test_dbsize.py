@@ -1,22 +1,18 @@
-"""Measures DBSIZE on three nodes with many keys: at rest, under writes, after an expiry, with a node down, and after restarts.
+"""DBSIZE on three nodes with many keys: at rest, under writes, after an expiry, with a node down, and after restarts.
 
-python3 dbsize.py GYRE KEYS
-
-Every reply at rest must be exact, and every reply must come within half a second, but while all nodes count anew after a crash.
+DBSIZE_KEYS selects another number of keys.
 """
 
+import os
 import signal
-import subprocess
-import sys
-import tempfile
 import threading
 import time
 
-from nodes import cluster, encoded, served, settle, together, until
+import pytest
+from harness import encoded, served, together, until
 
-GYRE, KEYS = sys.argv[1], int(sys.argv[2])
+KEYS = int(os.environ.get("DBSIZE_KEYS", "2000000"))
 BATCH = 500
-slow = []
 
 
 def fill(node, prefix, numbers, *rest, stop=None):
@@ -42,8 +38,8 @@ def measure(what, node, least, most=None):
         assert least <= size <= (most or least), f"{what}: {size}, not {least}"
         time.sleep(0.05)
     print(f"{what:34} {size:>9} keys   median {sorted(times)[5] * 1000:6.1f} ms   longest {max(times) * 1000:6.1f} ms", flush=True)
-    if max(times) > 0.5:
-        slow.append(what)
+    # The bound is the promise under test: DBSIZE does not scan the keys.
+    assert max(times) <= 0.5, what
 
 
 def restart(nodes, how):
@@ -56,7 +52,10 @@ def restart(nodes, how):
     return began
 
 
-def main(nodes):
+@pytest.mark.long
+@pytest.mark.timeout(3600)
+def test_dbsize_is_exact_and_fast_with_millions_of_keys(cluster):
+    nodes = cluster(3)
     began = time.monotonic()
     together(*[lambda place=place: fill(nodes[place], b"key", range(place, KEYS, 3)) for place in range(3)])
     print(f"{KEYS / (time.monotonic() - began):.0f} SET a second", flush=True)
@@ -76,13 +75,13 @@ def main(nodes):
     time.sleep(2)
     measure("a tenth more has expired", nodes[1], count)
     began = time.monotonic()
-    print(subprocess.check_output([GYRE, "usage", f"--node=127.0.0.1:{nodes[0].ports['listen']}"], text=True), end="")
+    print(nodes[0].gyre("usage").stdout, end="")
     print(f"gyre usage took {time.monotonic() - began:.2f} s")
 
     restart(nodes, signal.SIGTERM)
-    settle(GYRE, nodes)
+    nodes.wait_until_healthy()
     measure("after a restart of all", nodes[2], count)
-    nodes[2].stop(signal.SIGKILL)
+    nodes[2].kill()
     measure("with a node down", nodes[0], count)
     nodes[2].start()
     served(lambda: nodes[2].client()("GET", "key:0"))
@@ -95,8 +94,3 @@ def main(nodes):
     until(lambda: all("db0:" in client("INFO", "keyspace") for client in clients), "all have counted", 600)
     print(f"all have counted anew after {time.monotonic() - began:.1f} s")
     measure("after a crash of all", nodes[0], count)
-
-
-with tempfile.TemporaryDirectory() as home, cluster(GYRE, home, 3) as three:
-    main(three)
-sys.exit(f"slower than 0.5 s: {slow}" if slow else 0)

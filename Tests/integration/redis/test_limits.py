@@ -1,25 +1,20 @@
-"""Limits hold on every route: no input fills a node's memory or holds its other clients up.
+"""Limits hold on every route: no input exhausts a node's memory or stalls its other clients.
 
-Every command of the node's table gets the largest input that its row allows: alone, in MULTI and in a script. Then come many commands that
-are each within the limits. A stall is measured in the processor time of the node's thread, which a busy machine does not stretch.
-
-usage: limits.py GYRE [COMMAND_OR_CASE...]
+Every command in the node's table gets the largest input that its row allows: alone, in MULTI and in a script. Other tests send many commands
+that are each within the limits. A stall is measured in processor time of the node's thread, which does not grow on a busy machine.
 """
 
-import http.client
 import json
 import os
 import re
-import sys
-import tempfile
 import threading
 import time
 from contextlib import contextmanager, suppress
 from functools import cache, partial
 from pathlib import Path
 
-from nodes import cluster, encoded, is_error, together, until
-from servers import BinaryClient
+import pytest
+from harness import encoded, is_error, together, until
 
 MEMORY = 256 << 20
 # Three times the budget, as in docs/operations.md, and room for the caches and the store's buffers.
@@ -85,13 +80,16 @@ class Observer:
     """Another client of the node, which pings all the time."""
 
     def __init__(self, node):
-        self.process, self.client, self.lock = Path(f"/proc/{node.process.pid}"), node.client(), threading.Lock()
-        (self.thread,) = (task for task in (self.process / "task").iterdir() if (task / "comm").read_text().startswith("gyre-node"))
-        self.stall, self.longest = 0, (0, "")
+        self.node = node
+        self.client = node.client()
+        self.lock = threading.Lock()
+        tasks = Path(f"/proc/{node.pid}/task").iterdir()
+        (self.thread,) = (task for task in tasks if (task / "comm").read_text().startswith("gyre-node"))
+        self.stall = 0
         threading.Thread(target=self.run, daemon=True).start()
 
     def peak(self):
-        return int(re.search(r"VmHWM:\s*(\d+)", (self.process / "status").read_text())[1]) << 10
+        return self.node.memory_bytes("VmHWM")
 
     def ping(self):
         with self.lock:
@@ -113,7 +111,19 @@ class Observer:
         self.ping()
         assert self.stall < STALL_MOST, f"{what}: a PING has waited for {self.stall:.1f} s of work"
         assert self.peak() < PEAK_MOST, f"{what}: the node has taken {self.peak() >> 20} MiB"
-        self.longest = max(self.longest, (self.stall, what))
+
+
+@pytest.fixture(scope="module")
+def observer(module_cluster):
+    (node,) = module_cluster(1, durability="none", memory=MEMORY)
+    return Observer(node)
+
+
+@pytest.fixture
+def node(observer, request):
+    """The shared node. Its memory and its stalls are checked when the test ends."""
+    with observer.during(request.node.name):
+        yield observer.node
 
 
 def talk(node, commands, pause=0):
@@ -189,36 +199,40 @@ def fill(client):
     assert client("XREADGROUP", "GROUP", "group", "first", "COUNT", MEMBERS // 2, "STREAMS", "stream", ">")
 
 
-def walk_table(node, observer, names):
-    client = node.client()
+@pytest.fixture(scope="module")
+def command_table(observer):
+    """The rows of COMMAND by name. Also stores the large keys and the large function library."""
+    client = observer.node.client()
     fill(client)
-    WORDS["PAYLOAD"] = BinaryClient(node.ports["resp"]).do("SELECT 1", "DUMP hash")[1]
+    WORDS["PAYLOAD"] = observer.node.client(decode=False).pipeline([["SELECT", 1], ["DUMP", "hash"]])[1]
     functions = b"for i=1,1024 do redis.register_function{function_name='f'..i,callback=function(k) return k end,flags={'no-writes'}} end"
     WORDS["LIBRARY"] = b"#!lua name=large\n" + functions.ljust((8 << 20) - 100)
     assert client("FUNCTION", "LOAD", WORDS["LIBRARY"]) == "large"
-    # A flush takes the large keys away.
-    rows = sorted(client("COMMAND"), key=lambda row: row[0].startswith("flush"))
-    assert not (unknown := SHAPES.keys() - {row[0] for row in rows}), f"no such commands: {unknown}"
-    count, source = 0, None
-    for name, arity, flags, first_key, last_key, step, categories, *_ in rows:
-        if name == "quit" or (names and name not in names):
-            continue
-        kind, heads = next((TYPES[one] for one in categories if one in TYPES), "string"), []
-        for shape in shapes(name, arity, first_key, last_key, step):
-            alone = list(inputs(f"{name} {shape}", ARGUMENTS))
-            routes = [("alone", one) for one in alone] + [("in MULTI", multi(one)) for one in alone]
-            routes += [("in a script", one) for one in inputs(f"EVAL return(redis.call(unpack(ARGV))) 0 {name} {shape}", SCRIPT_ARGUMENTS)]
-            for route, commands in routes:
-                if source != kind:
-                    talk(node, encoded(["DEL", "new"]) + encoded(["SELECT", 1]) + encoded(["COPY", kind, "K", "DB", 0, "REPLACE"]))
-                source = None if "write" in flags else kind
-                with observer.during(f"{name} {shape}, {route}"):
-                    heads.append((route, talk(node, commands)[0]))
-                count += 1
-        # A command that only ever fails for its syntax has not been tried.
-        is_tried = any(not re.match(rb"-(ERR|WRONGTYPE) (?!the pattern takes)", head) for route, head in heads if route == "alone")
-        assert is_tried or name in REFUSED, f"{name} needs a line in SHAPES: {heads[0]}"
-    return count
+    return {row[0]: row for row in client("COMMAND")}
+
+
+def send_largest_inputs(observer, row):
+    name, arity, flags, first_key, last_key, step, categories, *_ = row
+    node = observer.node
+    kind = next((TYPES[one] for one in categories if one in TYPES), "string")
+    heads = []
+    key_is_intact = False
+    for shape in shapes(name, arity, first_key, last_key, step):
+        alone = list(inputs(f"{name} {shape}", ARGUMENTS))
+        routes = [("alone", one) for one in alone] + [("in MULTI", multi(one)) for one in alone]
+        routes += [("in a script", one) for one in inputs(f"EVAL return(redis.call(unpack(ARGV))) 0 {name} {shape}", SCRIPT_ARGUMENTS)]
+        for route, commands in routes:
+            if not key_is_intact:
+                with node.client() as client:
+                    assert client.pipeline([["DEL", "new"], ["SELECT", 1], ["COPY", kind, "K", "DB", 0, "REPLACE"]])[-1] == 1
+            key_is_intact = "write" not in flags
+            with observer.during(f"{name} {shape}, {route}"):
+                heads.append((route, talk(node, commands)[0]))
+    if name == "flushall":
+        fill(node.client())
+    # A command that only ever fails for its syntax has not been tried.
+    is_tried = any(not re.match(rb"-(ERR|WRONGTYPE) (?!the pattern takes)", head) for route, head in heads if route == "alone")
+    assert is_tried or name in REFUSED, f"{name} needs a line in SHAPES: {heads[0]}"
 
 
 def is_done(reply, wanted):
@@ -226,20 +240,20 @@ def is_done(reply, wanted):
     return reply == wanted or is_error(reply, "TOOLARGE a transaction runs for at most")
 
 
-def replies_of_a_transaction(node):
+def test_transaction_with_too_large_replies_is_refused(node):
     client = node.client()
     client("SET", "k", b"x" * (1 << 20))
     assert is_error(client.multi(["SET", "refused", 1], *[["GET", "k"]] * 5_000), "OVERLOADED")
     assert client("EXISTS", "refused") == 0
 
 
-def replies_that_nobody_reads(node):
+def test_unread_replies_wait_without_a_refusal(node):
     node.client()("SET", "k", b"x" * 60_000)
     for commands in (b"DBSIZE\r\n" + b"GET k\r\n" * 20_000, b"GET k\r\n" + b"PUBSUB NUMSUB\r\n" * 20_000):
         assert b"OVERLOADED" not in talk(node, multi(commands), pause=1.5)[1]
 
 
-def drawn_members(node):
+def test_too_many_random_members_are_refused(node):
     client = node.client()
     client("SADD", "m", b"x" * 400)
     assert is_error(client("SRANDMEMBER", "m", -2_000_000), "TOOLARGE")
@@ -247,7 +261,7 @@ def drawn_members(node):
     assert is_error(client("EVAL", "return #redis.call('SRANDMEMBER', 'm', -1000000)", 1, "m"), "")
 
 
-def growing_keys(node):
+def test_transaction_that_grows_too_many_keys_is_refused(node):
     client = node.client()
     client("WATCH", "grown:0")
     assert is_error(client.multi(*(["SETRANGE", f"grown:{number}", (8 << 20) - 1, "x"] for number in range(300))), "TOOLARGE")
@@ -257,7 +271,7 @@ def growing_keys(node):
     assert client("EXISTS", "grown:0") == 0
 
 
-def many_patterns(node):
+def test_subscriber_with_too_costly_patterns_is_disconnected(node):
     client, publisher = node.client(), node.client()
     for first in range(0, 12_000, 1_000):
         client.pipeline([["PSUBSCRIBE", f"*{'?' * 4_000}{number}*"] for number in range(first, first + 1_000)])
@@ -266,36 +280,36 @@ def many_patterns(node):
     assert client.file.read() == b""
 
 
-def many_messages(node):
+def test_many_messages_against_many_patterns(node):
     client = node.client()
     client.pipeline([["PSUBSCRIBE", f"*{'a' * 100}{number}*"] for number in range(100)])
     assert is_done(node.client().multi(["SET", "k", 1], *[["PUBLISH", "a" * 1_000, "message"]] * 60), ["OK", *[0] * 60])
     client.close()
 
 
-def many_watches(node):
+def test_too_many_watched_keys_are_refused(node):
     assert b"at most 16384 keys" in talk(node, b"".join(b"WATCH %d\r\n" % number for number in range(30_000)))[1]
 
 
-def many_bits(node):
+def test_many_bit_changes_in_a_large_string(node):
     client = node.client()
     client("SETBIT", "bits", (64 << 20) - 1, 1)
     assert client.multi(*(["SETBIT", "bits", bit, 1] for bit in range(20_000))) == [0] * 20_000
     assert client("BITCOUNT", "bits") == 20_001
 
 
-def many_searches(node):
+def test_many_searches_in_a_long_list(node):
     client = node.client()
     client("RPUSH", "searched", *range(60_000))
     assert is_done(client.multi(*[["LPOS", "searched", "none"]] * 500), [None] * 500)
 
 
-def many_members(node):
+def test_repeated_adds_of_many_members(node):
     talk(node, encoded(["SADD", "members", *range(30_000)]) * 20)
     assert node.client()("SCARD", "members") == 30_000
 
 
-def many_consumers(node):
+def test_large_entry_for_many_blocked_consumers(node):
     client, consumers = node.client(), [node.client() for _ in range(200)]
     for group, consumer in enumerate(consumers):
         client("XGROUP", "CREATE", "fanned", group, 0, "MKSTREAM")
@@ -317,7 +331,7 @@ def many_consumers(node):
     client("DEL", "fanned")
 
 
-def repeated_stream(node):
+def test_reading_one_stream_thousands_of_times_is_refused(node):
     client = node.client()
     client.multi(*(["XADD", "pending", "*", "field", 1] for _ in range(MEMBERS)), ["XGROUP", "CREATE", "pending", "group", 0])
     assert len(client("XREADGROUP", "GROUP", "group", "other", "STREAMS", "pending", ">")[0][1]) == MEMBERS
@@ -325,54 +339,38 @@ def repeated_stream(node):
         assert is_error(client(*command, "STREAMS", *["pending"] * 8_000, *[0] * 8_000), "TOOLARGE")
 
 
-def many_counters(node):
-    client, keys = BinaryClient(node.ports["resp"]), [f"counter:{number}" for number in range(8_000)]
-    _, count, dense = client.do(["PFADD", "counter", *range(20_000)], "PFCOUNT counter", "GET counter")
+def test_pfcount_of_thousands_of_keys(node):
+    client, keys = node.client(decode=False), [f"counter:{number}" for number in range(8_000)]
+    _, count, dense = client.pipeline([["PFADD", "counter", *range(20_000)], ["PFCOUNT", "counter"], ["GET", "counter"]])
     for first in range(0, len(keys), 500):
-        client.do(*(["SET", key, dense] for key in keys[first : first + 500]))
+        assert client.pipeline([["SET", key, dense] for key in keys[first : first + 500]]) == ["OK"] * 500
     assert client("PFCOUNT", *keys) == count
     client("DEL", *keys)
 
 
-def deep_map(node):
-    process = Path(f"/proc/{node.process.pid}")
+def test_deep_map_costs_about_as_much_as_a_flat_one(node):
+    process = Path(f"/proc/{node.pid}")
 
     def post(depth, attempt):
         document = {"update": {f"{number}_counter": 1 for number in range(20_000)}}
         for _ in range(depth):
             document = {"update": {"a_map": document}}
-        client, body = http.client.HTTPConnection("127.0.0.1", node.ports["http"], timeout=60), json.dumps(document)
+        body = json.dumps(document)
         before = seconds(process)
-        client.request(
-            "POST", f"/types/maps/buckets/b/datatypes/{depth}-{attempt}?timeout=60000", body, {"Content-Type": "application/json"}
-        )
-        assert (reply := client.getresponse()).status == 204, reply.read()
+        path = f"/types/maps/buckets/b/datatypes/{depth}-{attempt}?timeout=60000"
+        response = node.http("POST", path, body, {"Content-Type": "application/json"})
+        assert response.status == 204, response.text
         return seconds(process) - before
 
     flat, deep = (min(post(depth, attempt) for attempt in range(3)) for depth in (0, 15))
     assert deep < 4 * flat + 0.1, f"a deep map takes {deep:.2f} s, and a flat one {flat:.2f} s"
 
 
-CASES = [
-    replies_of_a_transaction, replies_that_nobody_reads, drawn_members, growing_keys, many_patterns, many_messages, many_watches, many_bits,
-    many_searches, many_members, many_consumers, repeated_stream, many_counters, deep_map,
-]  # fmt: skip
+@pytest.mark.parametrize("name", SHAPES)
+def test_largest_input(observer, command_table, name):
+    send_largest_inputs(observer, command_table[name])
 
 
-def main(gyre, *names):
-    with (
-        tempfile.TemporaryDirectory() as home,
-        cluster(gyre, home, 1, "--replicas=1", "--durability=none", f"--memory={MEMORY}") as (node,),
-    ):
-        observer = Observer(node)
-        for case in CASES:
-            if not names or case.__name__ in names:
-                with observer.during(case.__name__):
-                    case(node)
-        count = walk_table(node, observer, names)
-        stall, what = observer.longest
-        print(f"{count} inputs; the node took {observer.peak() >> 20} MiB at most, and a PING waited for {stall:.2f} s of work ({what})")
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])
+def test_largest_input_of_commands_without_a_shape(observer, command_table):
+    for name in sorted(command_table.keys() - SHAPES.keys() - {"quit"}):
+        send_largest_inputs(observer, command_table[name])

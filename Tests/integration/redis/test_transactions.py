@@ -1,47 +1,15 @@
-"""Transactions and scripts over several keys are atomic and isolated, with clients at each of three nodes.
-
-usage: transactions.py GYRE [NAME…]
-"""
+"""Transactions and scripts over several keys are atomic and isolated, with clients at each of three nodes."""
 
 import collections
-import contextlib
 import random
-import re
-import signal
-import sys
-import threading
 import time
-import urllib.request
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from nodes import Error, is_error, run_tests, settle, together, until
+from concurrent_clients import repeating, tally
+from harness import Error, is_error, together, until
 
-GYRE = sys.argv[1]
 KEYS_MAX = 16_384
 MOVE = "redis.call('decrby', KEYS[1], 7) return redis.call('incrby', KEYS[2], 7)"
-
-
-@contextlib.contextmanager
-def repeating(jobs):
-    """Each (node, job) has a client that does the job again and again, at least once. Gives the list of what they return."""
-    over, results = threading.Event(), []
-
-    def repeat(node, job):
-        with contextlib.closing(node.client()) as client:
-            while True:
-                results.append(job(client))
-                if over.is_set():
-                    return
-
-    with ThreadPoolExecutor(len(jobs)) as pool:
-        futures = [pool.submit(repeat, *pair) for pair in jobs]
-        try:
-            yield results
-        finally:
-            over.set()
-        for future in futures:
-            future.result()
 
 
 def total(values):
@@ -49,17 +17,7 @@ def total(values):
     return sum(int(value or 0) for value in values)
 
 
-def metric(node, name):
-    with urllib.request.urlopen(f"http://127.0.0.1:{node.ports['http']}/metrics", timeout=60) as page:
-        return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", page.read().decode(), re.MULTILINE)))
-
-
-def tally(replies):
-    """Short enough for a message, also of thousands."""
-    return collections.Counter(replies) if isinstance(replies, list) else replies
-
-
-def nobody_comes_between_the_commands_of_an_exec(nodes):
+def test_exec_is_isolated_from_concurrent_writes(nodes):
     def collect(client):
         reply = client.multi(["GET", "hits"], ["DEL", "hits"], ["INCR", "flushes"])
         assert isinstance(reply, list), reply
@@ -76,7 +34,7 @@ def nobody_comes_between_the_commands_of_an_exec(nodes):
     assert client("GET", "flushes") == str(len(collected))
 
 
-def no_reader_sees_half_of_a_script(nodes):
+def test_no_reader_sees_half_of_a_script(nodes):
     readers = [
         lambda client: ("MGET", client("MGET", "a", "b")),
         lambda client: ("EVAL_RO", client("EVAL_RO", "return {redis.call('get', KEYS[1]), redis.call('get', KEYS[2])}", 2, "a", "b")),
@@ -92,7 +50,7 @@ def no_reader_sees_half_of_a_script(nodes):
     assert nodes[0].client()("MGET", "a", "b") == [str(-7 * len(moves)), str(7 * len(moves))]
 
 
-def unnamed_keys_are_isolated(nodes):
+def test_undeclared_keys_of_a_script_are_isolated(nodes):
     script = "redis.call('srem', ARGV[1], ARGV[2]) return redis.call('scard', ARGV[1])"
     clients, seen = [node.client() for node in nodes], []
     for key in (f"children:{number}" for number in range(20)):
@@ -102,7 +60,7 @@ def unnamed_keys_are_isolated(nodes):
     assert not wrong, f"{len(wrong)} of {len(seen)} times not one after the other, such as {wrong[0]}"
 
 
-def watch_notices_a_key_that_came_and_went(nodes):
+def test_watch_notices_a_key_that_was_created_and_deleted(nodes):
     client = nodes[0].client()
     for number, node in enumerate(nodes):
         other, key = node.client(), f"fleeting:{number}"
@@ -115,7 +73,7 @@ def watch_notices_a_key_that_came_and_went(nodes):
         assert client.multi(["GET", "unnoticed"], ["SET", key, 1]) == [None, "OK"], "an earlier deletion is no change"
 
 
-def listings_and_flushes_see_the_mset_before_them(nodes):
+def test_listings_and_flushes_see_a_preceding_mset(nodes):
     clients = [node.client() for node in nodes]
     assert [client("SELECT", 5) for client in clients] == ["OK"] * 3
     writer = clients[0]
@@ -131,7 +89,7 @@ def listings_and_flushes_see_the_mset_before_them(nodes):
         assert writer("EXISTS", *keys) == 0, "keys have outlived the flush"
 
 
-def half_of_a_script_never_stays(nodes, name, fault):
+def assert_scripts_are_atomic_during(nodes, name, fault):
     """Clients push to two to seven lists each, and out of step, so that one fault of their node meets scripts at all stages."""
     script = "for _, key in ipairs(KEYS) do redis.call('rpush', key, 'x') end return 1"
     groups = [tuple(f"{name}:{number}:{index}" for index in range(2 + number % 6)) for number in range(24)]
@@ -172,28 +130,22 @@ def read_locked(node, keys):
     return dict(zip(keys, replies[-1], strict=True))
 
 
-def a_pause_leaves_no_half(nodes):
+def test_scripts_are_atomic_when_their_node_is_paused(nodes):
     def pause():
         with nodes[0].paused():
             time.sleep(2.2)
 
-    try:
-        half_of_a_script_never_stays(nodes, "paused", pause)
-    finally:
-        settle(GYRE, nodes)
+    assert_scripts_are_atomic_during(nodes, "paused", pause)
+    nodes.wait_until_healthy()
 
 
-def a_kill_leaves_no_half(nodes):
-    try:
-        values = half_of_a_script_never_stays(nodes, "killed", lambda: nodes[0].stop(signal.SIGKILL))
-    finally:
-        if nodes[0].process.poll() is not None:
-            nodes[0].start()
-        settle(GYRE, nodes)
+def test_scripts_are_atomic_when_their_node_is_killed(nodes):
+    values = assert_scripts_are_atomic_during(nodes, "killed", nodes[0].kill)
+    nodes.start()
     assert read_locked(nodes[0], list(values)) == values, "the node has brought back what the others had dropped"
 
 
-def a_transaction_has_16384_keys(nodes):
+def test_transaction_can_have_16384_keys(nodes):
     client, reader = nodes[0].client(), nodes[1].client()
     keys = [f"most:{number}" for number in range(KEYS_MAX)]
     assert (reply := client("WATCH", *keys)) == "OK", reply
@@ -204,7 +156,7 @@ def a_transaction_has_16384_keys(nodes):
     assert (values := tally(reader("MGET", *keys))) == {"exec script": KEYS_MAX}, values
 
 
-def one_key_more_is_refused_without_effect(nodes):
+def test_transaction_with_too_many_keys_is_refused_without_effect(nodes):
     client = nodes[0].client()
     keys = [f"more:{number}" for number in range(KEYS_MAX + 1)]
     script = "for _, keys in ipairs{KEYS, ARGV} do for _, k in ipairs(keys) do redis.call('set', k, 1) end end"
@@ -217,20 +169,10 @@ def one_key_more_is_refused_without_effect(nodes):
     assert nodes[1].client()("MSETNX", keys[0], 1, keys[-1], 1) == 1, "no lock is left"
 
 
-def a_larger_exec_runs_in_parts(nodes):
+def test_larger_exec_without_watch_runs_in_parts(nodes):
     name, keys = "gyre_transactions_split_total", [f"part:{number}" for number in range(20_000)]
-    assert metric(nodes[0], name) == 0, "what fits into one transaction, or is refused, is not split"
+    assert nodes[0].metric(name) == 0, "what fits into one transaction, or is refused, is not split"
     replies = tally(nodes[0].client().multi(*(["HSET", key, "field", 1] for key in keys)))
     assert replies == {1: len(keys)}, replies
     assert set(nodes[1].client()("KEYS", "part:*")) == set(keys)
-    until(lambda: metric(nodes[0], name) > 0, f"{name} counts it", 10)
-
-
-TESTS = [
-    nobody_comes_between_the_commands_of_an_exec, no_reader_sees_half_of_a_script, unnamed_keys_are_isolated,
-    watch_notices_a_key_that_came_and_went, listings_and_flushes_see_the_mset_before_them, a_transaction_has_16384_keys,
-    one_key_more_is_refused_without_effect, a_larger_exec_runs_in_parts, a_pause_leaves_no_half, a_kill_leaves_no_half,
-]  # fmt: skip
-
-if __name__ == "__main__":
-    sys.exit(run_tests(GYRE, 3, TESTS, sys.argv[2:]))
+    until(lambda: nodes[0].metric(name) > 0, f"{name} counts it", 10)

@@ -1,20 +1,13 @@
-"""Pages, HyperLogLogs, places and SORT at real sizes, through three nodes and against a real redis-server.
-
-usage: data.py GYRE PORT_OF_REDIS [TEST...]
-"""
+"""Scans, HyperLogLogs, GEO searches and SORT at realistic sizes, on three nodes and compared with a real redis-server."""
 
 import itertools
 import random
 import re
-import sys
 
-from nodes import Client, is_error, run_tests, together, until
-from same import Server
-
-REDIS = int(sys.argv[2])
+from harness import is_error, together, until
 
 
-def scans_return_what_stays_once_while_others_write(nodes):
+def test_scans_return_each_remaining_member_once_during_writes(nodes):
     clients, writer = itertools.cycle([node.client() for node in nodes]), nodes[0].client()
     for kind, add, step in (("S", "SADD", 1), ("H", "HSET", 2), ("Z", "ZADD", 2)):
         remove, names = "HDEL" if kind == "H" else f"{kind}REM", [str(10**17 + number) for number in range(3_000)]
@@ -37,15 +30,15 @@ def scans_return_what_stays_once_while_others_write(nodes):
             names = [name for name in names + added if name not in removed]
 
 
-def hyperloglogs_count_as_in_redis_and_move_both_ways(nodes):
-    clients, redis = [node.client() for node in nodes], Client(REDIS)
-    raw = [Server(port, 2) for port in (nodes[0].ports["resp"], REDIS)]
+def test_hyperloglogs_match_redis_and_move_both_ways(nodes, redis_server):
+    clients, redis = [node.client() for node in nodes], redis_server.client()
+    binary_clients = [server.client(decode=False) for server in (nodes[0], redis_server)]
     redis("DEL", "visits")
     for size in (1, 30, 300, 500, 4_000, 30_000):
         adds = [["PFADD", "visits", *(f"visitor-{size}-{part}-{number}" for number in range(size))] for part in range(3)]
         together(*(lambda client=client, add=add: client(*add) for client, add in zip(clients, adds, strict=True)))
         redis.pipeline(adds)
-        strings = [server.ask([b"GET", b"visits"]).partition(b"\n")[2][:-2] for server in raw]
+        strings = [client("GET", "visits") for client in binary_clients]
         assert strings[0][:5] == strings[1][:5], "another encoding"
         count = redis("PFCOUNT", "visits")
         assert clients[1]("PFCOUNT", "visits") == count
@@ -53,8 +46,8 @@ def hyperloglogs_count_as_in_redis_and_move_both_ways(nodes):
             assert client.pipeline([["SET", "moved", string], ["PFADD", "moved", *adds[0][2:]], ["PFCOUNT", "moved"]]) == ["OK", 0, count]
 
 
-def searches_find_what_redis_finds(nodes):
-    chance, both = random.Random(1), (nodes[0].client(), Client(REDIS))
+def test_geo_searches_match_redis(nodes, redis_server):
+    chance, both = random.Random(1), (nodes[0].client(), redis_server.client())
     middles = [(0, 0), (180, 60), (-74, 41), (20, -78)]
 
     def place(degrees):
@@ -73,7 +66,7 @@ def searches_find_what_redis_finds(nodes):
     assert len(both[0]("GEORADIUS", "places", 5, 85, 20_100, "km")) == 2_000
 
 
-def sort_sees_no_half_of_a_transaction(nodes):
+def test_sort_never_sees_part_of_a_transaction(nodes):
     writer, reader, storer = (node.client() for node in nodes)
     writer("RPUSH", "ids", *range(20))
 
@@ -96,7 +89,7 @@ def sort_sees_no_half_of_a_transaction(nodes):
     assert reader("SORT", "ids", "LIMIT", 0, 1, "GET", "turn:*") == ["39"]
 
 
-def a_worker_is_found_by_its_library_and_unblocked_without_losing_a_job(nodes):
+def test_worker_is_listed_by_library_and_unblocked_without_losing_a_job(nodes):
     worker, admin = nodes[0].client(), nodes[0].client()
     _, number = worker.pipeline([["CLIENT", "SETINFO", "lib-name", "jobs"], ["CLIENT", "ID"]])
     for pushes in (False, True):
@@ -107,15 +100,3 @@ def a_worker_is_found_by_its_library_and_unblocked_without_losing_a_job(nodes):
         admin("CLIENT", "UNBLOCK", number, "ERROR")
         reply = worker.reply()
         assert reply == ["jobs", "job"] or (is_error(reply, "UNBLOCKED") and admin("LLEN", "jobs") == pushes)
-
-
-TESTS = [
-    a_worker_is_found_by_its_library_and_unblocked_without_losing_a_job,
-    scans_return_what_stays_once_while_others_write,
-    hyperloglogs_count_as_in_redis_and_move_both_ways,
-    searches_find_what_redis_finds,
-    sort_sees_no_half_of_a_transaction,
-]
-
-if __name__ == "__main__":
-    sys.exit(run_tests(sys.argv[1], 3, TESTS, sys.argv[3:]))

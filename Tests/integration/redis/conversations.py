@@ -1,16 +1,8 @@
-"""Asks a node and a real redis-server the same, in both versions of the protocol, and compares the bytes of every reply.
-Also compares the keyspace notifications of each conversation, and what COMMAND says of each command.
-
-usage: same.py PORT_OF_THE_NODE PORT_OF_REDIS
-"""
+"""Command sequences that are compared with a real redis-server. Every Redis command needs at least one line here or in the files beside it."""
 
 import re
-import socket
-import sys
-import time
 
-from collection_talk import COLLECTIONS, UNORDERED
-from data_talk import DATA, REDIS_8
+from collection_conversations import UNORDERED
 
 # The dump of a list of a and b.
 PAYLOAD = bytes.fromhex("0102016101620600a445f8fe205626d6")
@@ -90,27 +82,6 @@ PING | PING hello | PING a b | ECHO x | SELECT 99 | SELECT x | SELECT 0 | FOO ba
 """
 
 
-class Server:
-    def __init__(self, port, version):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=10)
-        self.file = self.socket.makefile("rb")
-        self.ask([b"HELLO", b"%d" % version])
-
-    def ask(self, words):
-        self.socket.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words))
-        return self.answer()
-
-    def answer(self):
-        """The bytes of one reply; those of an aggregate as a list of its head and its parts."""
-        line = self.file.readline()
-        kind, rest = line[:1], line[1:-2]
-        if kind in b"$=" and rest != b"-1":
-            return line + self.file.read(int(rest) + 2)
-        if kind in b"*~%>" and rest != b"-1":
-            return [line, *(self.answer() for _ in range(int(rest) * (2 if kind == b"%" else 1)))]
-        return line
-
-
 def words_of(text, prefix):
     """The words of a command, with keys that no other conversation has."""
     words = [word[1:-1].replace("¶", "\n") if word[0] in "'\"" else word for word in re.findall(r'"[^"]*"|\'\'|\S+', text)]
@@ -125,112 +96,3 @@ def in_order(command, reply):
         return [*reply[:2], in_order("HGETALL" if command == "HSCAN" else "SMEMBERS", reply[2])]
     step = 2 if command == "HGETALL" else 1
     return [reply[0], *sorted(reply[place : place + step] for place in range(1, len(reply), step))]
-
-
-def as_doubles(reply):
-    """Coordinates have their shortest spelling, as from Redis 8; earlier versions give 17 decimals."""
-    if isinstance(reply, list):
-        return [as_doubles(part) for part in reply]
-    found = re.fullmatch(rb"(?:\$\d+\r\n|,)(-?\d+\.\d{5,})\r\n", reply)
-    return (reply[:1], float(found[1])) if found else reply
-
-
-def alike(command, ours, theirs, seconds):
-    """A TTL is rounded, and may differ only once the conversation has taken so long that the two can have rounded differently."""
-    if command == "TTL" and seconds > 0.4 and ours[:1] == theirs[:1] == b":" and min(int(ours[1:]), int(theirs[1:])) > 0:
-        return abs(int(ours[1:]) - int(theirs[1:])) <= seconds + 1
-    if command.startswith("GEO"):
-        return as_doubles(ours) == as_doubles(theirs)
-    return in_order(command, ours) == in_order(command, theirs)
-
-
-def events(server, listener):
-    """By key, the notifications since the last call."""
-    server.ask([b"PUBLISH", b"__keyevent@0__:over", b""])
-    found = {}
-    while not (message := listener.answer())[3].endswith(b":over\r\n"):
-        found.setdefault(message[4].split()[1].decode(), []).append(message[3].split(b":")[1].strip().decode())
-    return found
-
-
-def pop_first(events):
-    events[3:] = ["lpop", "rpush", "rpop", "lpush"]
-
-
-# Where Gyre differs, by a command of the conversation: the key, and what makes Redis's events of it into Gyre's. A
-# list that is rotated is popped first.
-OTHER_EVENTS = [
-    ("RPOPLPUSH m m", "m", pop_first),
-]
-
-
-def conversations(ports, version):
-    """What the node and Redis have said to the same, and whether that is alike. Nobody listens to the first run."""
-    node, redis = servers = [Server(port, version) for port in ports]
-    listeners = [Server(port, 2) for port in ports if version == 3]
-    for listener in listeners:
-        listener.ask([b"CONFIG", b"SET", b"notify-keyspace-events", b"EA"])
-        listener.ask([b"PSUBSCRIBE", b"__keyevent@0__:*"])
-    later = REDIS_8.lstrip() if isinstance(redis.ask([b"COMMAND", b"INFO", b"hsetex"])[1], list) else ""
-    for number, conversation in enumerate((CONVERSATIONS + COLLECTIONS.lstrip() + DATA.lstrip() + later).strip().split("\n"), 1):
-        began = time.monotonic()
-        for text in conversation.split(" | "):
-            words = [PAYLOAD if word == "PAYLOAD" else word.encode() for word in words_of(text, f"same{version}.{number}.")]
-            ours, theirs = node.ask(words), redis.ask(words)
-            yield f"RESP{version}, line {number}, {text}", ours, theirs, alike(text.split()[0], ours, theirs, time.monotonic() - began)
-        if listeners:
-            ours, theirs = map(events, servers, listeners)
-            for word, key, change in OTHER_EVENTS:
-                if word in conversation:
-                    change(theirs[f"same{version}.{number}.{key}"])
-            yield f"the notifications of line {number}", ours, theirs, ours == theirs
-    node.ask([b"CONFIG", b"SET", b"notify-keyspace-events", b""])
-
-
-# Gyre hides no command from monitors, and has no slow log of commands or busy scripts.
-# OBJECT, MEMORY, XGROUP and XINFO have their keys in their own rows, as in Redis 6;
-# ZRANK and ZREVRANK take WITHSCORE, as in Redis 7.2.
-OTHER_FLAGS = {b"+asking\r\n", b"+skip_monitor\r\n", b"+skip_slowlog\r\n", b"+allow_busy\r\n", b"+no_mandatory_keys\r\n"}
-OTHER_ROWS = {b"object", b"memory", b"zrank", b"zrevrank", b"xgroup", b"xinfo"}
-# Redis calls shard channels keys, by which its cluster clients find their node.
-OTHER_ROWS |= {b"spublish", b"ssubscribe", b"sunsubscribe"}
-
-
-def table(ports):
-    """The number of fields, name, arity, flags and keys of each command that both have, and the fields of CLIENT LIST."""
-    servers = [Server(port, 2) for port in ports]
-    ours, theirs = (
-        {row[1].split()[1]: [*row[:3], [flag for flag in row[3][1:] if flag not in OTHER_FLAGS], *row[4:7]] for row in rows[1:]}
-        for rows in (server.ask([b"COMMAND"]) for server in servers)
-    )
-    for name in sorted(ours.keys() & theirs.keys() - OTHER_ROWS):
-        yield f"COMMAND INFO {name.decode()}", ours[name], theirs[name], ours[name] == theirs[name]
-    # Redis counts idle time by whole seconds of its clock, so 1 can be a moment.
-    ours, theirs = (re.findall(rb"(cmd=\S+|idle=(?=[01] )|\b(?!idle)[a-z-]+=)", server.ask([b"CLIENT", b"INFO"])) for server in servers)
-    yield "CLIENT INFO", ours, theirs, ours == [*theirs, b"lib-name=", b"lib-ver="]
-
-
-def libraries(ports):
-    """Each server restores the function library that the other has dumped."""
-    servers = [Server(port, 2) for port in ports]
-    for server in servers:
-        server.ask([b"FUNCTION", b"LOAD", b"#!lua name=moved\nredis.register_function('moved', function() end) --" + b"long" * 50])
-    payloads = [server.ask([b"FUNCTION", b"DUMP"]).split(b"\r\n", 1)[1][:-2] for server in reversed(servers)]
-    for policy in b"APPEND", b"REPLACE", b"FLUSH":
-        ours, theirs = (
-            [server.ask([b"FUNCTION", b"RESTORE", payload, policy]), server.ask([b"FUNCTION", b"LIST", b"WITHCODE"])]
-            for server, payload in zip(servers, payloads, strict=True)
-        )
-        yield f"FUNCTION RESTORE {policy.decode()}", ours, theirs, ours == theirs
-
-
-def main():
-    ports = [int(port) for port in sys.argv[1:3]]
-    results = [*conversations(ports, 2), *conversations(ports, 3), *libraries(ports), *table(ports)]
-    differences = [f"{what}: {ours} instead of {theirs}" for what, ours, theirs, is_alike in results if not is_alike]
-    print(*differences, f"{len(results)} replies compared, {len(differences)} differ", sep="\n")
-    return bool(differences) or len(results) < 500
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,41 +1,33 @@
-"""A SET ends what its node has missed, and a flush ends what came before it and nothing after it. On three nodes.
+"""A SET replaces the writes that its node has missed, and a flush deletes the writes before it and none after it."""
 
-usage: merging.py GYRE [NAME…]
-"""
-
-import sys
 import time
 
-from nodes import run_tests, served, settle, until
-from transactions import repeating, tally
-
-GYRE = sys.argv[1]
+from concurrent_clients import repeating, tally
+from harness import served, until
 
 
 def after_an_absence(nodes, name, missed, then):
     """What all nodes show a second after the last one has missed one command and taken the other. Many keys, to outrun the hints."""
     keys = [f"{name}:{number}" for number in range(50)]
     nodes[2].stop()
-    try:
-        client = nodes[0].client()
-        for key in keys:
-            assert (reply := client(*missed(key))) in ("OK", 50), reply
-    finally:
-        nodes[2].start()
+    client = nodes[0].client()
+    for key in keys:
+        assert (reply := client(*missed(key))) in ("OK", 50), reply
+    nodes[2].start()
     client = nodes[2].client()
     assert served(lambda: client("SET", name, 1)) == "OK"
     assert (replies := tally(client.pipeline([then(key) for key in keys]))) == {"OK": len(keys)}, replies
     time.sleep(1)
-    settle(GYRE, nodes)
+    nodes.wait_until_healthy()
     return tally([value for node in nodes for value in node.client()("MGET", *keys)])
 
 
-def an_expired_set_uncovers_no_older_value(nodes):
+def test_expired_set_uncovers_no_older_value(nodes):
     values = after_an_absence(nodes, "brief", lambda key: ["SET", key, "v1"], lambda key: ["SET", key, "v2", "PX", 300])
     assert set(values) == {None}, values
 
 
-def a_set_ends_the_increments_before_it(nodes):
+def test_set_replaces_earlier_increments(nodes):
     values = after_an_absence(nodes, "reset", lambda key: ["INCRBY", key, 50], lambda key: ["SET", key, 0])
     assert set(values) == {"0"}, values
 
@@ -58,16 +50,16 @@ def flush_beside(nodes, first, change, is_gone):
         assert is_gone(client), f"{first} is back"
 
 
-def a_flush_takes_the_old_fields_of_a_busy_hash(nodes):
+def test_flush_deletes_the_old_fields_of_a_busy_hash(nodes):
     flush_beside(nodes, ["HSET", "hot", "old", 1], ["HSET", "hot", "new", 1], lambda client: client("HGET", "hot", "old") is None)
 
 
-def a_flush_takes_the_old_sum_of_a_busy_field(nodes):
+def test_flush_deletes_the_old_sum_of_a_busy_field(nodes):
     first, change = ["HINCRBY", "hot", "sum", 10**9], ["HINCRBY", "hot", "sum", 1]
     flush_beside(nodes, first, change, lambda client: 0 <= int(client("HGET", "hot", "sum") or 0) < 10**9)
 
 
-def a_flush_takes_the_old_sum_of_a_busy_counter(nodes):
+def test_flush_deletes_the_old_sum_of_a_busy_counter(nodes):
     flush_beside(nodes, ["INCRBY", "hot", 10**9], ["INCR", "hot"], lambda client: 0 <= int(client("GET", "hot") or 0) < 10**9)
 
 
@@ -94,19 +86,9 @@ def write_after(nodes, *flush):
         assert not wrong, tally(wrong)
 
 
-def just_the_writes_after_a_flush_stay(nodes):
+def test_only_writes_after_a_flush_survive(nodes):
     write_after(nodes, "FLUSHDB")
 
 
-def just_the_writes_after_an_async_flush_stay(nodes):
+def test_only_writes_after_an_async_flush_survive(nodes):
     write_after(nodes, "FLUSHDB", "ASYNC")
-
-
-TESTS = [
-    a_flush_takes_the_old_fields_of_a_busy_hash, a_flush_takes_the_old_sum_of_a_busy_field, a_flush_takes_the_old_sum_of_a_busy_counter,
-    just_the_writes_after_a_flush_stay, just_the_writes_after_an_async_flush_stay, an_expired_set_uncovers_no_older_value,
-    a_set_ends_the_increments_before_it,
-]  # fmt: skip
-
-if __name__ == "__main__":
-    sys.exit(run_tests(GYRE, 3, TESTS, sys.argv[2:]))

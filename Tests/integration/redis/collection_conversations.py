@@ -1,4 +1,4 @@
-"""Conversations about sets, hashes, sorted sets and lists, in the form that same.py explains."""
+"""Conversations about sets, hashes, sorted sets and lists, in the form that conversations.py explains."""
 
 COLLECTIONS = """
 SADD s m1 m2 m1 | SADD s m2 m3 | SCARD s | SISMEMBER s m1 | SISMEMBER s m9 | SMISMEMBER s m1 m9 | SMISMEMBER n m1 | SMEMBERS s | SREM s m1 m9 | SMEMBERS s | SREM s m2 m3 | EXISTS s | TYPE s | SMEMBERS s

@@ -1,21 +1,12 @@
-"""Consumer groups on three nodes: several clients, a node that is killed, a full stream, and a backup.
-
-usage: streams.py GYRE [TEST…]
-"""
+"""Consumer groups on three nodes: several clients, a node that is killed, a full stream, and a backup."""
 
 import itertools
-import json
-import signal
-import subprocess
-import sys
-import tempfile
 import time
-import urllib.request
 from functools import partial
 
-from nodes import Error, is_error, run_tests, settle, together, until
+from harness import Error, is_error, together, until
 
-GYRE, ENTRIES = sys.argv[1], 6_000
+ENTRIES = 6_000
 
 
 def pass_entries(nodes, key, meanwhile):
@@ -53,39 +44,37 @@ def pass_entries(nodes, key, meanwhile):
     return added, got
 
 
-def each_entry_goes_to_one_consumer(nodes):
+def test_each_entry_is_delivered_to_one_consumer(nodes):
     added, got = pass_entries(nodes, "calm", lambda _: None)
     assert sorted(got) == sorted(added)
     assert nodes[1].client()("XPENDING", "calm", "g")[0] == 0
 
 
-def a_killed_node_loses_no_entry(nodes):
+def test_no_entry_is_lost_when_a_node_is_killed(nodes):
     def kill(got):
         until(lambda: len(got) > ENTRIES // 4, "entries flow")
-        nodes[1].stop(signal.SIGKILL)
+        nodes[1].kill()
         nodes[1].start()
 
     added, got = pass_entries(nodes, "killed", kill)
     assert not set(added) - set(got)
-    settle(GYRE, nodes)
+    nodes.wait_until_healthy()
 
 
-def groups_are_in_a_backup_and_are_no_entries(nodes):
+def test_groups_are_backed_up_and_not_shown_as_entries(nodes, tmp_path):
     client = nodes[0].client()
     client.multi(*(["XADD", "kept", number, "f", "v"] for number in (1, 2, 3)), ["XGROUP", "CREATE", "kept", "g", 0])
     assert client("XREADGROUP", "GROUP", "g", "c", "COUNT", 2, "STREAMS", "kept", ">")
     before = client("XINFO", "STREAM", "kept", "FULL")
-    with tempfile.TemporaryDirectory() as home:
-        gyre = partial(subprocess.run, check=True, capture_output=True)
-        gyre([GYRE, "backup", f"{home}/b", f"--node=127.0.0.1:{nodes[0].ports['listen']}"])
-        assert client("DEL", "kept") == 1
-        gyre([GYRE, "restore", f"{home}/b", "--bucket=redis", "--key=kept", f"--node=127.0.0.1:{nodes[0].ports['listen']}"])
+    nodes[0].gyre("backup", tmp_path / "backup")
+    assert client("DEL", "kept") == 1
+    nodes[0].gyre("restore", tmp_path / "backup", "--bucket=redis", "--key=kept")
     assert client("XINFO", "STREAM", "kept", "FULL") == before
-    with urllib.request.urlopen(f"http://127.0.0.1:{nodes[0].ports['http']}/v1/key?bucket=redis&key=kept") as page:
-        assert [one["id"] for one in json.load(page)["siblings"][0]["members"]] == ["1-0", "2-0", "3-0"]
+    (sibling,) = nodes[0].http("GET", "/v1/key?bucket=redis&key=kept").json()["siblings"]
+    assert [member["id"] for member in sibling["members"]] == ["1-0", "2-0", "3-0"]
 
 
-def a_full_stream_can_be_consumed(nodes):
+def test_full_stream_can_be_consumed(nodes):
     client = nodes[0].client()
     for size in (1 << 20, 1 << 14, 100, 1):
         while not isinstance(reply := client("XADD", "full", "*", "f", "x" * size), Error):
@@ -94,13 +83,3 @@ def a_full_stream_can_be_consumed(nodes):
     assert client("XGROUP", "CREATE", "full", "g", 0) == "OK"
     ids = [entry[0] for entry in client("XREADGROUP", "GROUP", "g", "c", "STREAMS", "full", ">")[0][1]]
     assert client("XACK", "full", "g", *ids) == client("XTRIM", "full", "MAXLEN", 0) == len(ids) > 31
-
-
-if __name__ == "__main__":
-    tests = [
-        each_entry_goes_to_one_consumer,
-        a_killed_node_loses_no_entry,
-        groups_are_in_a_backup_and_are_no_entries,
-        a_full_stream_can_be_consumed,
-    ]
-    sys.exit(run_tests(GYRE, 3, tests, sys.argv[2:]))

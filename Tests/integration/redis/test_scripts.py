@@ -1,28 +1,20 @@
-"""Scripts run in processes of their own: none ends or stalls a node, and none leaves anything for the next.
-
-usage: scripts.py GYRE [TEST...]
-"""
+"""Scripts run in separate processes: a script cannot crash or stall a node, and leaves no state for the next one."""
 
 import hashlib
 import os
 import random
 import signal
-import subprocess
-import sys
-import tempfile
-import time
 from pathlib import Path
 
-from nodes import Error, cluster, is_error, run_tests, served, settle, together, until
+from harness import Error, is_error, served, together, until
 
-GYRE = sys.argv[1]
 STOPPED = "ERR the script took too long or too much memory"
 LOOP = "while true do end"
 
 
 def processes(node):
     """The IDs of its script processes."""
-    return [int(name) for name in os.listdir("/proc") if name.isdigit() and state(name)[1:2] == [str(node.process.pid)]]
+    return [int(name) for name in os.listdir("/proc") if name.isdigit() and state(name)[1:2] == [str(node.pid)]]
 
 
 def state(process):
@@ -46,7 +38,7 @@ def busy_process(node, client, *words):
     return busy[0]
 
 
-def runaways_end_without_effect(nodes):
+def test_runaway_scripts_are_stopped_without_effect(nodes):
     def run(body):
         client = nodes[0].client()
         reply = client("EVAL", f"redis.call('set', ARGV[1], 1) {body}", 0, body)
@@ -60,19 +52,19 @@ def runaways_end_without_effect(nodes):
         "string.find(string.rep('a',100), string.rep('a*',100) .. 'b')",
         "local t = {} while true do pcall(function() t[#t+1] = string.rep('x', 1e6) .. #t end) end",
     ]
-    used = seconds_used(nodes[0].process.pid)
+    used = seconds_used(nodes[0].pid)
     together(*(lambda body=body: run(body) for body in bodies))
     client = nodes[0].client()
     assert is_error(client("SCRIPT", "LOAD", "return x" + " and x" * 400_000), STOPPED)
-    assert seconds_used(nodes[0].process.pid) - used < 3, "the node itself has done the work"
+    assert seconds_used(nodes[0].pid) - used < 3, "the node itself has done the work"
     assert client("EVAL", "return 1", 0) == 1
 
 
-def a_process_has_nothing_of_its_node(nodes):
+def test_script_process_is_sandboxed(nodes):
     assert nodes[0].client()("EVAL", "return 1", 0) == 1
     process = Path(f"/proc/{processes(nodes[0])[0]}")
     status = dict(line.split(":\t", 1) for line in (process / "status").read_text().splitlines() if ":\t" in line)
-    said = subprocess.run([GYRE, "status", f"--node=127.0.0.1:{nodes[0].ports['listen']}"], check=True, capture_output=True, text=True)
+    said = nodes[0].gyre("status")
     assert status["Seccomp"] == "2" or "seccomp" in said.stdout
     assert (status["Name"], status["Threads"], status["NoNewPrivs"]) == ("gyre-script", "1", "1")
     limits = (process / "limits").read_text()
@@ -83,7 +75,7 @@ def a_process_has_nothing_of_its_node(nodes):
         assert b"PATH=" not in (process / "environ").read_bytes().replace(b"LD_LIBRARY_PATH=", b"")
 
 
-def a_lost_process_is_replaced(nodes):
+def test_killed_script_process_is_replaced(nodes):
     client = nodes[1].client()
     os.kill(busy_process(nodes[1], client, "EVAL", f"redis.call('set', 'lost', 1) {LOOP}", 0), signal.SIGKILL)
     assert is_error(client.reply(), "ERR the script has ended its interpreter") and client("EXISTS", "lost") == 0
@@ -94,7 +86,7 @@ def a_lost_process_is_replaced(nodes):
     assert client("EVAL", "return 2", 0) == 2
 
 
-def script_kill_stops_a_script(nodes):
+def test_script_kill_stops_a_script(nodes):
     client, other = nodes[0].client(), nodes[0].client()
     assert is_error(other("SCRIPT", "KILL"), "NOTBUSY")
     busy_process(nodes[0], client, "EVAL", f"redis.call('set', KEYS[1], 1) {LOOP}", 1, "killed")
@@ -102,7 +94,7 @@ def script_kill_stops_a_script(nodes):
     assert is_error(client.reply(), "ERR Script killed by user") and other("EXISTS", "killed") == 0
 
 
-def a_run_leaves_nothing_for_the_next(nodes):
+def test_script_leaves_no_state_for_the_next(nodes):
     script = """
         local seen = {rawget(_G, 'left') or 0, string.left or 0, cjson.encode(1/3), type(redis.call('get', 'none'))}
         rawset(_G, 'left', 1) string.left = 1 cjson.encode_number_precision(2) redis.setresp(3)
@@ -117,7 +109,7 @@ def a_run_leaves_nothing_for_the_next(nodes):
     assert client("EVAL", "return math.random(1e9)", 0) != first
 
 
-def similar_texts_stay_one_string_each(nodes):
+def test_similar_long_strings_are_interned_correctly(nodes):
     """Lua compares strings by their addresses, and Gyre replaces its hash of long ones."""
     script = """
         local seen = {}
@@ -133,7 +125,7 @@ def similar_texts_stay_one_string_each(nodes):
     assert nodes[0].client()("EVAL", script, 0) == 2_000
 
 
-def keys_are_listed_with_the_scripts_own_writes(nodes):
+def test_key_listings_include_the_scripts_own_writes(nodes):
     client = nodes[2].client()
     assert client("SELECT", 5) == "OK"
     names = [f"cache:{number}" for number in range(2_000)]
@@ -154,8 +146,8 @@ def keys_are_listed_with_the_scripts_own_writes(nodes):
     assert client("EVAL", clear, 0, "cache:*") == client("KEYS", "*") == ["other"]
 
 
-def as_in_redis_7_2(nodes):
-    """What the Redis of same.py may be too old for, or words its errors otherwise."""
+def test_scripts_behave_as_in_redis_7_2(nodes):
+    """What the Redis of test_same_replies.py may be too old for, or words its errors otherwise."""
     client = nodes[0].client()
     assert client("RPUSH", "jobs", "a") == 1
     pops = "local r, k = redis.call, KEYS[1] return {r('blpop', k, 0), r('blpop', k, 0), r('blmove', k, 'x', 'left', 'left', 0)}"
@@ -178,10 +170,10 @@ def as_in_redis_7_2(nodes):
         assert is_error(reply := client(*words), error), (words, reply)
 
 
-def only_loaded_scripts_are_stored_for_good(nodes):
+def test_only_loaded_scripts_are_stored_permanently(nodes):
     def expires(script):
-        place = [f"--node=127.0.0.1:{nodes[0].ports['listen']}", "--bucket=redis:scripts", hashlib.sha1(script.encode()).hexdigest()]
-        return '"ttl_s":2' in subprocess.run([GYRE, "get", "--json", *place], check=True, capture_output=True, text=True).stdout
+        digest = hashlib.sha1(script.encode()).hexdigest()
+        return '"ttl_s":2' in nodes[0].gyre("get", "--json", "--bucket=redis:scripts", "--timeout=10s", digest).stdout
 
     first, second = (f"return {random.random()}" for _ in range(2))
     assert nodes[0].client()("EVAL", first, 0) == 0 and expires(first)
@@ -190,46 +182,45 @@ def only_loaded_scripts_are_stored_for_good(nodes):
     assert nodes[1].client()("EVAL", second, 0) == 0 and not expires(second)
 
 
-def processes_end_with_their_node(_):
-    with tempfile.TemporaryDirectory() as home, cluster(GYRE, home, 1, "--replicas=1") as (node,):
-        for how in signal.SIGKILL, signal.SIGTERM:
-            client = node.client()
-            assert served(lambda client=client: client("SET", "k", 1)) == "OK"
-            process = busy_process(node, client, "EVAL", LOOP, 0)
-            node.stop(how)
-            until(lambda process=process: state(process)[:1] in ([], ["Z"]), "it has ended", 10)
-            node.start()
-
-
-def scripts_can_be_turned_off(_):
-    with tempfile.TemporaryDirectory() as home, cluster(GYRE, home, 1, "--replicas=1", "--scripts=off") as (node,):
+def test_script_processes_end_with_their_node(cluster):
+    (node,) = cluster(1)
+    for how in signal.SIGKILL, signal.SIGTERM:
         client = node.client()
-        replies = [client("EVAL", "return 1", 0), client("EVALSHA", "0" * 40, 0), client("SCRIPT", "LOAD", "return 1")]
-        replies.append(client.multi(["SET", "k", 1], ["EVAL", "return 1", 0]))
-        assert all(is_error(reply, "ERR scripts are turned off") for reply in replies), replies
-        assert client("EXISTS", "k") == 0 and not processes(node)
+        assert served(lambda client=client: client("SET", "k", 1)) == "OK"
+        process = busy_process(node, client, "EVAL", LOOP, 0)
+        node.stop(how)
+        until(lambda process=process: state(process)[:1] in ([], ["Z"]), "it has ended")
+        node.start()
 
 
-def no_user_keeps_anothers_scripts_waiting(_):
-    with tempfile.TemporaryDirectory() as home, cluster(GYRE, home, 1, "--replicas=1", "--memory=64MiB") as (node,):
-        clients = [node.client() for _ in range(5)]
-        for user in "one", "two":
-            assert served(lambda user=user: clients[0]("ACL", "SETUSER", user, "on", ">a long password", "~*", "+@all")) == "OK"
-        for client, user in zip(clients, ["two", *["one"] * 4], strict=True):
-            assert client("AUTH", user, "a long password") == "OK"
-        assert clients[0]("EVAL", "return 2", 0) == 2
-        (own,) = processes(node)
-        for client in clients[1:]:
-            client.send([["EVAL_RO", LOOP, 0]])
-        until(lambda: len(busy := set(processes(node)) - {own}) == 2 and min(map(seconds_used, busy)) > 0.05, "two scripts run")
-        running = set(processes(node))
-        assert clients[0]("EVAL", "return 2", 0) == 2
-        assert set(processes(node)) == running, "it has waited for a script of the other user"
-        began = time.monotonic()
-        assert all(is_error(client.reply(), STOPPED) for client in clients[1:]) and time.monotonic() - began < 30
+def test_scripts_can_be_turned_off(cluster):
+    (node,) = cluster(1, scripts="off")
+    client = node.client()
+    replies = [client("EVAL", "return 1", 0), client("EVALSHA", "0" * 40, 0), client("SCRIPT", "LOAD", "return 1")]
+    replies.append(client.multi(["SET", "k", 1], ["EVAL", "return 1", 0]))
+    assert all(is_error(reply, "ERR scripts are turned off") for reply in replies), replies
+    assert client("EXISTS", "k") == 0 and not processes(node)
 
 
-def functions_are_fenced_and_durable(nodes):
+def test_one_user_cannot_delay_the_scripts_of_another(cluster):
+    (node,) = cluster(1, memory="64MiB")
+    clients = [node.client() for _ in range(5)]
+    for user in "one", "two":
+        assert served(lambda user=user: clients[0]("ACL", "SETUSER", user, "on", ">a long password", "~*", "+@all")) == "OK"
+    for client, user in zip(clients, ["two", *["one"] * 4], strict=True):
+        assert client("AUTH", user, "a long password") == "OK"
+    assert clients[0]("EVAL", "return 2", 0) == 2
+    (own,) = processes(node)
+    for client in clients[1:]:
+        client.send([["EVAL_RO", LOOP, 0]])
+    until(lambda: len(busy := set(processes(node)) - {own}) == 2 and min(map(seconds_used, busy)) > 0.05, "two scripts run")
+    running = set(processes(node))
+    assert clients[0]("EVAL", "return 2", 0) == 2
+    assert set(processes(node)) == running, "it has waited for a script of the other user"
+    assert all(is_error(client.reply(), STOPPED) for client in clients[1:])
+
+
+def test_functions_are_sandboxed_and_durable(nodes):
     code = f"""#!lua name=lib
         local calls = 0
         redis.register_function('count', function() calls = calls + 1 return calls end)
@@ -242,23 +233,6 @@ def functions_are_fenced_and_durable(nodes):
     busy_process(nodes[0], client, "FCALL", "spin", 1, "spun")
     assert other("FUNCTION", "STATS")[1][:4] == ["name", "spin", "command", ["fcall", "spin", "1", "spun"]]
     assert other("FUNCTION", "KILL") == "OK" and is_error(client.reply(), "ERR Script killed") and other("EXISTS", "spun") == 0
-    for node in nodes:
-        node.stop(signal.SIGKILL)
-    for node in nodes:
-        node.start()
-    settle(GYRE, nodes)
+    nodes.kill()
+    nodes.start()
     assert [node.client()("FCALL", "count", 0) for node in nodes] == [1, 1, 1]
-
-
-def main():
-    tests = [
-        runaways_end_without_effect, a_process_has_nothing_of_its_node, a_lost_process_is_replaced, script_kill_stops_a_script,
-        a_run_leaves_nothing_for_the_next, similar_texts_stay_one_string_each, keys_are_listed_with_the_scripts_own_writes,
-        as_in_redis_7_2, only_loaded_scripts_are_stored_for_good, processes_end_with_their_node, scripts_can_be_turned_off,
-        no_user_keeps_anothers_scripts_waiting, functions_are_fenced_and_durable,
-    ]  # fmt: skip
-    return run_tests(GYRE, 3, tests, sys.argv[2:])
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,18 +1,16 @@
-"""One client sends random commands, one after the other, through three nodes that go and come in turn. It gets the replies of Redis.
+"""One client sends random commands through three nodes that are restarted in turn, and must get the same replies as from Redis.
 
-usage: sequence.py GYRE REDIS_PORT COMMANDS [SEED]
-
-The seed fixes commands, nodes and faults, but not how soon a node learns what it has missed.
+SEQUENCE_SEED repeats a run. The seed determines the commands, nodes and faults, but not how soon a node catches up.
 """
 
+import os
 import random
 import re
 import signal
-import sys
-import tempfile
 import time
 
-from nodes import Client, cluster, served, settle
+import pytest
+from harness import served
 
 KEYS = [f"k{number}" for number in range(12)]
 # Long lives are multiples of this many seconds, so that a TTL can be compared after hours.
@@ -59,12 +57,13 @@ def ask(client, block):
 
 
 class Script:
-    def __init__(self, gyre, nodes, redis, seed):
-        self.gyre, self.nodes, self.redis = gyre, nodes, redis
+    def __init__(self, nodes, redis, seed):
+        self.nodes = nodes
+        self.redis = redis
         self.chance = random.Random(seed)
         self.clients = {number: node.client() for number, node in enumerate(nodes)}
         self.log = []
-        self.commands = self.restarts = 0
+        self.commands = 0
 
     def fill(self, templates, key):
         choice = self.chance.choice
@@ -137,32 +136,23 @@ class Script:
         self.nodes[number].start()
         self.clients[number] = self.nodes[number].client()
         self.log.append((None, f"n{number + 1} is back"))
-        self.restarts += 1
         # It is behind only until hints or reads reach it. A plain SET is the one write that reads nothing first.
         for key in self.chance.sample(KEYS, len(KEYS)):
             plain = self.fill(f"SET key number|SET key value EX life|{BRIEF}", key)
             self.compare(number, plain if self.chance.random() < 0.4 else self.command(key))
         self.read_all()
         self.wander()
-        settle(self.gyre, self.nodes)
+        self.nodes.wait_until_healthy()
 
 
-def main():
-    gyre, redis, count = sys.argv[1], Client(int(sys.argv[2])), int(sys.argv[3])
-    seed = int(sys.argv[4]) if sys.argv[4:] else random.randrange(10**9)
-    print(f"seed {seed}", flush=True)
-    assert redis("FLUSHDB") == "OK"
-    # The shortest delay that a node takes.
-    with tempfile.TemporaryDirectory() as home, cluster(gyre, home, 3, "--expiry-delay=10s") as nodes:
-        script = Script(gyre, nodes, redis, seed)
-        try:
-            while script.commands < count:
-                script.restart_one()
-            script.read_all()
-        except AssertionError as failure:
-            sys.exit(f"{failure}\nFAILED with seed {seed}")
-    print(f"commands across {script.restarts} restarts: {script.commands} passed, 0 failed")
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize(
+    ("count", "seed"), [(2_000, 1), pytest.param(100_000, None, marks=[pytest.mark.long, pytest.mark.timeout(7200)], id="100000-random")]
+)
+def test_random_commands_match_redis_while_nodes_restart(cluster, count, seed):
+    seed = int(os.environ.get("SEQUENCE_SEED") or seed or random.randrange(10**9))
+    print(f"SEQUENCE_SEED={seed}")
+    # Ten seconds is the shortest delay that a node accepts.
+    script = Script(cluster(3, expiry_delay="10s"), cluster.redis().client(), seed)
+    while script.commands < count:
+        script.restart_one()
+    script.read_all()

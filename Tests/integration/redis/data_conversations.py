@@ -1,4 +1,4 @@
-"""More conversations for same.py: bits, HyperLogLogs, places, sorting, and what only later versions of Redis have."""
+"""Conversations (see conversations.py) about bits, HyperLogLogs, GEO commands, sorting, and what only later versions of Redis have."""
 
 DATA = """
 BITFIELD b SET i8 0 -100 GET u4 #1 INCRBY u13 5 9000 | GET b | BITFIELD_RO b GET i64 3 | BITFIELD n GET u8 0 | EXISTS n | BITFIELD b

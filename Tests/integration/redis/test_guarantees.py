@@ -1,23 +1,22 @@
-"""What counters, transactions and scripts promise, tried through four nodes, so that the node that is asked is not always an owner.
-
-usage: promises.py GYRE [NAME…]
-"""
+"""The guarantees of counters, transactions and scripts, on four nodes, so that the node that is asked is not always an owner."""
 
 import hashlib
 import socket
 import struct
-import subprocess
-import sys
 import time
-from http.client import HTTPConnection
 
-from nodes import Error, is_error, run_tests, settle, together, until
+import pytest
+from harness import Error, is_error, together, until
 
-GYRE = sys.argv[1]
 SET_ALL = "for i=1,tonumber(ARGV[2]) do redis.call('set',ARGV[1]..i,i) end"
 
 
-def watch_protects_beside_any_command(nodes):
+@pytest.fixture(scope="module")
+def shared_nodes(module_cluster):
+    return module_cluster(4)
+
+
+def test_watch_protects_a_transaction_with_any_command(nodes):
     others = [
         ["PUBLISH", "c", "x"], ["MSET", "w:a", 1, "w:b", 2], ["MGET", "w:a", "w:b"], ["TIME"], ["DEL", "w:a", "w:b"], ["INFO", "server"],
         ["EVAL", "return redis.call('INCR', KEYS[1])", 1, "w:c"], ["RENAME", "w:a", "w:b"], ["EXISTS", "w:a", "w:b"], ["SELECT", 0],
@@ -38,7 +37,7 @@ def watch_protects_beside_any_command(nodes):
         assert done > 0 and nodes[0].client()("GET", key) == str(done), (other, done, nodes[0].client()("GET", key))
 
 
-def what_cannot_be_isolated_is_refused(nodes):
+def test_commands_that_cannot_be_isolated_are_refused(nodes):
     client = nodes[0].client()
     for other in (["KEYS", "*"], ["FLUSHDB"], ["SCAN", 0], ["DBSIZE"], ["RANDOMKEY"], ["GYRE.PUT", "redis", "iso", 2]):
         client("WATCH", "iso")
@@ -50,7 +49,7 @@ def what_cannot_be_isolated_is_refused(nodes):
     assert client("GET", "iso") == "0", "an aborted EXEC selects no database"
 
 
-def a_push_follows_the_writes_before_it(nodes):
+def test_push_is_visible_only_after_earlier_writes(nodes):
     script = "redis.call('HSET', KEYS[1], 'data', ARGV[1]) redis.call('LPUSH', KEYS[2], KEYS[1])"
     data = "x" * 20_000
 
@@ -77,7 +76,7 @@ def a_push_follows_the_writes_before_it(nodes):
     assert not missing, f"{len(missing)} jobs were in the queue before their hashes"
 
 
-def a_message_follows_the_writes_before_it(nodes):
+def test_message_is_delivered_only_after_earlier_writes(nodes):
     listener, reader, client = nodes[1].client(), nodes[1].client(), nodes[0].client()
     listener("SUBSCRIBE", "results")
     for number in range(100):
@@ -89,7 +88,7 @@ def a_message_follows_the_writes_before_it(nodes):
             client.reply()
 
 
-def an_exec_outlives_its_client(nodes):
+def test_exec_completes_after_its_client_disconnects(nodes):
     client = nodes[0].client()
     client.send([["MULTI"], *(["RPUSH", f"chain:{number}", "x"] for number in range(200)), ["EXEC"]])
     reader = nodes[1].client()
@@ -99,7 +98,7 @@ def an_exec_outlives_its_client(nodes):
     until(lambda: reader("EXISTS", "chain:199"), "the EXEC has ended", 20)
 
 
-def thousands_of_keys_are_one_script(nodes):
+def test_script_can_use_thousands_of_keys(nodes):
     client = nodes[0].client()
     keys = [f"many:{number}" for number in range(1, 4097)]
     assert client("EVAL", SET_ALL, 0, "many:", 4096) is None
@@ -110,7 +109,7 @@ def thousands_of_keys_are_one_script(nodes):
     assert client("SADD", keys[-1], "m") == 1 and client("SUNIONSTORE", "union", *keys) == 1
 
 
-def a_limit_stops_a_script_without_effect(nodes):
+def test_script_that_exceeds_a_limit_has_no_effect(nodes):
     client = nodes[0].client()
     for rest in [
         "pcall(redis.call, 'set', string.rep('k', 5000), 1)", "redis.pcall('get', '')", "redis.pcall('setrange', 'long', 9000000, 'x')",
@@ -124,7 +123,7 @@ def a_limit_stops_a_script_without_effect(nodes):
     assert client("GET", "kept") == "x", "after an error that Redis has too, earlier writes stay"
 
 
-def a_script_is_known_once_it_was_sent(nodes):
+def test_script_is_known_on_all_nodes_once_sent(nodes):
     clients = [node.client() for node in nodes]
     for number in range(40):
         script = f"return {number}"
@@ -141,7 +140,7 @@ def a_script_is_known_once_it_was_sent(nodes):
     assert [client("EVALSHA", digest, 0) for client in clients] == [number] * 4
 
 
-def a_script_keeps_its_place_in_a_pipeline(nodes):
+def test_script_keeps_its_place_in_a_pipeline(nodes):
     client = nodes[0].client()
     for key in (f"place:{number}" for number in range(10)):
         commands = [["EVAL", "redis.call('set', ARGV[1], 'old')", 1, "named", key], ["GET", key], ["SET", key, "new"]]
@@ -151,7 +150,7 @@ def a_script_keeps_its_place_in_a_pipeline(nodes):
     assert nodes[1].client()("EVALSHA", digest, 0) == 80
 
 
-def a_node_that_is_behind_loses_no_increment(nodes):
+def test_stale_node_loses_no_increment(nodes):
     keys = [f"counter:{number}" for number in range(200)]
     deleted = keys[::2]
     client = nodes[0].client()
@@ -166,38 +165,17 @@ def a_node_that_is_behind_loses_no_increment(nodes):
     assert behind.pipeline([["INCR", key] for key in keys]) == wanted
     wrong = [(key, value) for key, value, right in zip(keys, client("MGET", *keys), wanted, strict=True) if value != str(right)]
     assert not wrong, (len(wrong), wrong[:3])
-    settle(GYRE, nodes)
+    nodes.wait_until_healthy()
 
 
-def a_node_alone_answers_nothing_from_its_copy(nodes):
-    client = nodes[2].client()
-    keys = [f"absent:{number}" for number in range(12)]
-    with nodes[0].paused(), nodes[1].paused(), nodes[3].paused():
-        # Once it takes the others for dead, it is refused at once.
-        def is_alone():
-            began = time.monotonic()
-            replies = client.pipeline([["SET", f"alone:{key}", 1, "NX"] for key in keys])
-            return all(is_error(reply, "UNAVAILABLE") for reply in replies) and time.monotonic() - began < 0.5
-
-        until(is_alone, "the others are dead")
-        for words in (["GET"], ["DEL"], ["SREM", "m"], ["EXPIRE", 5], ["RPOP"], ["GETDEL"], ["SET", "v", "XX"]):
-            for reply in client.pipeline([[words[0], key, *words[1:]] for key in keys]):
-                assert is_error(reply, "UNAVAILABLE"), (words, reply)
-        for key in keys:
-            assert is_error(client("EVAL", "return redis.call('get', KEYS[1])", 1, key), "UNAVAILABLE")
-
-
-def other_protocols_follow_the_same_rules(nodes):
+def test_http_and_cli_follow_the_rules_of_redis_commands(nodes):
     client, listener, most = nodes[0].client(), nodes[1].client(), 2**63 - 1
 
     def gyre(*words):
-        command = [GYRE, *words, "--bucket=redis", "--timeout=10s", f"--node=127.0.0.1:{nodes[2].ports['listen']}"]
-        return subprocess.run(command, check=False, capture_output=True).returncode
+        return nodes[2].gyre(*words, "--bucket=redis", "--timeout=10s", code=None).code
 
     def http(method, path, body=None):
-        connection = HTTPConnection("127.0.0.1", nodes[3].ports["http"], timeout=60)
-        connection.request(method, f"{path}?timeout=10000", body, {"Content-Type": "application/json"})
-        return connection.getresponse().status
+        return nodes[3].http(method, f"{path}?timeout=10000", body, {"Content-Type": "application/json"}).status
 
     client.pipeline([["SET", "o:ttl", 5, "EX", 1000], ["SET", "o:top", most], ["MSET", "o:a", 1, "o:b", 1]])
     counter = "/types/counters/buckets/redis/datatypes/"
@@ -214,15 +192,20 @@ def other_protocols_follow_the_same_rules(nodes):
     listener.close()
 
 
-def main():
-    tests = [
-        watch_protects_beside_any_command, what_cannot_be_isolated_is_refused, a_push_follows_the_writes_before_it,
-        a_message_follows_the_writes_before_it, an_exec_outlives_its_client, thousands_of_keys_are_one_script,
-        a_limit_stops_a_script_without_effect, a_script_is_known_once_it_was_sent, a_node_that_is_behind_loses_no_increment,
-        a_script_keeps_its_place_in_a_pipeline, other_protocols_follow_the_same_rules, a_node_alone_answers_nothing_from_its_copy,
-    ]  # fmt: skip
-    return run_tests(GYRE, 4, tests, sys.argv[2:])
+def test_isolated_node_does_not_answer_from_its_own_copy(nodes):
+    client = nodes[2].client()
+    keys = [f"absent:{number}" for number in range(12)]
+    with nodes[0].paused(), nodes[1].paused(), nodes[3].paused():
+        # Once the node considers its peers dead, it refuses requests without waiting for a timeout. That is what the bound detects.
+        def is_alone():
+            began = time.monotonic()
+            replies = client.pipeline([["SET", f"alone:{key}", 1, "NX"] for key in keys])
+            return all(is_error(reply, "UNAVAILABLE") for reply in replies) and time.monotonic() - began < 0.5
 
-
-if __name__ == "__main__":
-    sys.exit(main())
+        until(is_alone, "the others are dead")
+        for words in (["GET"], ["DEL"], ["SREM", "m"], ["EXPIRE", 5], ["RPOP"], ["GETDEL"], ["SET", "v", "XX"]):
+            for reply in client.pipeline([[words[0], key, *words[1:]] for key in keys]):
+                assert is_error(reply, "UNAVAILABLE"), (words, reply)
+        for key in keys:
+            assert is_error(client("EVAL", "return redis.call('get', KEYS[1])", 1, key), "UNAVAILABLE")
+    nodes.wait_until_healthy()

@@ -1,21 +1,18 @@
-"""No number ends a node: every command, option and stored number is given the ends of 64 bits and of doubles.
+"""No number crashes a node: every command, option and stored number is given the limits of 64-bit integers and of doubles.
 
-The commands are those that same.py compares. First each number in turn is replaced by each extreme, and each command is cut short; then, by the seed,
-many numbers at once. The functions of Lua get the extremes too.
-
-usage: extremes.py GYRE [SEED=1]
+The commands are those of conversations.py. First each number in turn is replaced by each extreme, and each command is truncated. Then
+many numbers are replaced at once, at random; EXTREMES_SEED selects other combinations. The Lua functions get the extremes too.
 """
 
-import itertools
+import os
 import random
 import re
-import sys
-import tempfile
 
-from collection_talk import COLLECTIONS
-from data_talk import DATA, REDIS_8
-from nodes import Error, cluster, encoded
-from same import CONVERSATIONS, words_of
+import pytest
+from collection_conversations import COLLECTIONS
+from conversations import CONVERSATIONS, words_of
+from data_conversations import DATA, REDIS_8
+from harness import Error, encoded
 
 EXTREMES = [
     -(2**63), -(2**63) + 1, 2**63 - 1, 2**63, 2**64 - 1, -(2**31), 2**31 - 1, 2**32, 2**53, 2**63 // 1000, -(2**63 // 1000), 0, -1,
@@ -53,6 +50,16 @@ end
 LUA_LOOPS = {"table.insert", "string.rep"}
 
 
+@pytest.fixture(scope="module")
+def shared_nodes(module_cluster):
+    return module_cluster(1, durability="none")
+
+
+@pytest.fixture
+def node(nodes):
+    return nodes[0]
+
+
 def conversations():
     lines = (CONVERSATIONS + COLLECTIONS + DATA + REDIS_8 + MORE).split("\n")
     return [line.split(" | ") for line in lines if line]
@@ -60,7 +67,8 @@ def conversations():
 
 class Sweep:
     def __init__(self, node):
-        self.node, self.client, self.count = node, node.client(), 0
+        self.client = node.client()
+        self.count = 0
 
     def run(self, texts, is_isolated):
         """A conversation on keys of its own. Isolated, it is one write and nothing waits; otherwise each command reads what the one before stored."""
@@ -86,12 +94,13 @@ def extremes_for(text):
     return [one for one in EXTREMES if "RAND" not in text or one == EXTREMES[0] or not isinstance(one, int) or one >= -1]
 
 
-def variants(text):
-    """The command with one number replaced by an extreme, or with its last words left out."""
+def variants(text, select):
+    """The command with one number replaced by each extreme that `select` picks, or with its last words left out."""
     if text.startswith("EVAL"):
         return
-    for found, extreme in itertools.product(NUMBER.finditer(text), extremes_for(text)):
-        yield f"{text[: found.start()]}{extreme}{text[found.end() :]}"
+    for found in NUMBER.finditer(text):
+        for extreme in select(extremes_for(text)):
+            yield f"{text[: found.start()]}{extreme}{text[found.end() :]}"
     words = text.split()
     if '"' not in text:
         yield from (" ".join(words[:count]) for count in range(2, len(words)))
@@ -102,19 +111,30 @@ def may_be_queued(client, text):
     return replies[2] == "QUEUED"
 
 
-def sweep_commands(node, seed):
-    sweep, asker, chance = Sweep(node), node.client(), random.Random(seed)
+def test_every_command_is_in_a_conversation(node):
     named = {text.split()[0].lower() for texts in conversations() for text in texts}
-    assert not (missing := set(asker("COMMAND", "LIST")) - named - {"quit"}), f"not swept: {missing}"
+    assert set(node.client()("COMMAND", "LIST")) - named - {"quit"} == set()
+
+
+@pytest.mark.parametrize("is_complete", [pytest.param(False, id="sample"), pytest.param(True, id="complete", marks=pytest.mark.long)])
+def test_commands_survive_extreme_numbers(node, is_complete):
+    sweep = Sweep(node)
+    asker = node.client()
+    chance = random.Random(int(os.environ.get("EXTREMES_SEED", "1")))
+
+    def select(extremes):
+        """The sample has the smallest and the largest 64-bit integer, which cause most overflows, and one other extreme."""
+        return extremes if is_complete else dict.fromkeys([-(2**63), 2**63 - 1, chance.choice(extremes)])
+
     for texts in conversations():
         queued = [text for text in texts if may_be_queued(asker, text)]
         for text in dict.fromkeys(texts):
-            for variant in variants(text):
+            for variant in variants(text, select):
                 if text in queued:
                     sweep.run([variant if other == text else other for other in queued], is_isolated=True)
                 elif variant.split()[0] not in WAITING:
                     sweep.run([variant], is_isolated=False)
-        for _ in range(20):
+        for _ in range(20 if is_complete else 3):
             share = chance.random()
 
             def replace(found, share=share):
@@ -123,19 +143,22 @@ def sweep_commands(node, seed):
             sweep.run(
                 [text if text.startswith("EVAL") or "RAND" in text else NUMBER.sub(replace, text) for text in texts], is_isolated=False
             )
+    assert asker("DBSIZE") > 0
+
+
+def test_blocking_pop_survives_extreme_timeouts(node):
     waiting = [node.client() for _ in EXTREMES]
     for client, timeout in zip(waiting, EXTREMES, strict=True):
         client.send([["BLPOP", "queue", timeout]])
-    asker("RPUSH", "queue", *EXTREMES)
+    assert node.client()("RPUSH", "queue", *EXTREMES) == len(EXTREMES)
     for client in waiting:
-        client.reply()
-    return sweep.count
+        reply = client.reply()
+        assert reply is None or isinstance(reply, Error) or reply[0] == "queue"
 
 
-def sweep_lua(node):
+def test_lua_functions_survive_extreme_numbers(node):
     client = node.client()
     listing = "local t = {} for name, value in pairs(_G[ARGV[1]]) do if type(value) == 'function' then t[#t + 1] = name end end return t"
-    count = 0
     for library in ("_G", "string", "table", "math", "bit", "cjson", "cmsgpack", "struct", "coroutine", "redis"):
         for name in client("EVAL", listing, 0, library):
             if f"{library}.{name}" not in LUA_LOOPS:
@@ -144,22 +167,11 @@ def sweep_lua(node):
                 except ConnectionError as error:
                     raise AssertionError(f"the node has ended in {library}.{name}") from error
                 assert reply is None or "too much memory" in reply, reply
-                count += 1
-    return count
 
 
-def main():
-    with tempfile.TemporaryDirectory() as home, cluster(sys.argv[1], home, 1, "--replicas=1", "--durability=none") as (node,):
-        client = node.client()
-        assert client.pipeline([["ZADD", "z", -(2**63), "m"], ["ZSCORE", "z", "m"]]) == [1, "-9.223372036854776e+18"]
-        assert client.pipeline([["SET", "k", 1], ["PEXPIREAT", "k", -(2**63)], ["EXISTS", "k"]]) == ["OK", 1, 0]
-        assert isinstance(client("EVAL", "return unpack({1,2,3}, 0, 2147483647)", 0), Error)
-        assert client("EVAL", "return bit.tohex(255, -2147483648)", 0) == "000000FF"
-        functions = sweep_lua(node)
-        count = sweep_commands(node, int(sys.argv[2]) if len(sys.argv) > 2 else 1)
-        assert client("DBSIZE") > 0
-    print(f"the node lives after {count} conversations and {functions} functions of Lua")
-
-
-if __name__ == "__main__":
-    main()
+def test_extreme_numbers_give_the_right_results(node):
+    client = node.client()
+    assert client.pipeline([["ZADD", "z", -(2**63), "m"], ["ZSCORE", "z", "m"]]) == [1, "-9.223372036854776e+18"]
+    assert client.pipeline([["SET", "k", 1], ["PEXPIREAT", "k", -(2**63)], ["EXISTS", "k"]]) == ["OK", 1, 0]
+    assert isinstance(client("EVAL", "return unpack({1,2,3}, 0, 2147483647)", 0), Error)
+    assert client("EVAL", "return bit.tohex(255, -2147483648)", 0) == "000000FF"

@@ -1,16 +1,9 @@
-"""A crowd sends transactions of many times `--memory` at once: each is done whole or refused, and the nodes stay small and serve.
+"""Many clients send transactions that together are many times as large as `--memory`."""
 
-usage: large_transactions.py GYRE
-"""
-
-import re
-import sys
-import tempfile
 from functools import partial
-from pathlib import Path
 
-from nodes import cluster, served, together
-from transactions import metric, tally
+from concurrent_clients import tally
+from harness import served, together
 
 MEMORY = 64 << 20
 CLIENTS, KEYS, VALUE = 150, 40, b"x" * 100_000
@@ -35,10 +28,11 @@ def transact(client, number):
 
 
 def peak(node):
-    return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())[1]) << 10
+    return node.memory_bytes("VmHWM")
 
 
-with tempfile.TemporaryDirectory() as home, cluster(sys.argv[1], home, 3, f"--memory={MEMORY}") as nodes:
+def test_large_transactions_are_atomic_or_refused_in_bounded_memory(cluster):
+    nodes = cluster(3, memory=MEMORY)
     assert served(partial(nodes[0].client(), "MSET", "a", 1, "b", 1)) == "OK"
     idle = max(map(peak, nodes))
     # The third node only keeps replicas.
@@ -54,4 +48,4 @@ with tempfile.TemporaryDirectory() as home, cluster(sys.argv[1], home, 3, f"--me
     assert grown < 3 * MEMORY + (128 << 20), "the memory is not bounded"
     for number, node in enumerate(nodes):
         assert (reply := transact(node.client(), number)) == "OK", f"after the crowd: {reply}"
-        assert metric(node, "gyre_transactions_not_atomic_total") == 0
+        assert node.metric("gyre_transactions_not_atomic_total") == 0
