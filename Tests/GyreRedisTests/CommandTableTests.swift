@@ -4,7 +4,7 @@ import GyreSimulator
 import NIOCore
 import Testing
 
-/// `Tests/redis/same.py` compares arities, flags and keys with those of a real Redis.
+/// `Tests/integration/redis/test_same_replies.py` compares arities, flags and keys with those of a real Redis.
 @Suite("The command table")
 struct CommandTableTests {
     private static func needs(_ text: String) throws -> [AccessNeed] {

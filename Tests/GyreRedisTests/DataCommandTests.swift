@@ -1,7 +1,7 @@
 import GyreSimulator
 import Testing
 
-/// What `Tests/redis/same.py` cannot compare with Redis 7.0.
+/// What `Tests/integration/redis/test_same_replies.py` cannot compare with Redis 7.0.
 @Suite("Fields with TTLs, bit fields, HyperLogLogs and SORT")
 struct DataCommandTests {
     @Test func fieldsAreReadAndWrittenWithTheirTTLs() throws {

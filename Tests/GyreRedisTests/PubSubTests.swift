@@ -98,7 +98,7 @@ struct PubSubTests {
     }
 }
 
-/// `Tests/redis/same.py` compares the events of every command with those of a real Redis.
+/// `Tests/integration/redis/test_same_replies.py` compares the events of every command with those of a real Redis.
 @Suite("Keyspace notifications")
 struct NotificationTests {
     /// The channels and messages that a subscriber of another node gets; sorted, since simulated links keep no order.

@@ -6,7 +6,7 @@ import GyreSimulator
 import NIOCore
 import Testing
 
-/// `Tests/redis/same.py` compares many more replies with those of a real Redis.
+/// `Tests/integration/redis/test_same_replies.py` compares many more replies with those of a real Redis.
 @Suite("Strings and counters")
 struct StringTests {
     @Test func areSetAndRead() throws {

@@ -4,7 +4,7 @@ import GyreServer
 import NIOCore
 import Testing
 
-/// What stands between `MULTI` and `EXEC`; `Tests/redis/same.py` compares the answers with those of redis-server.
+/// What stands between `MULTI` and `EXEC`; `Tests/integration/redis/test_same_replies.py` compares the answers with those of redis-server.
 @Suite("A Redis transaction", .serialized, .timeLimit(.minutes(2)))
 struct RedisTransactionTests {
     private static let ok = Reply.simple("OK")
