@@ -165,6 +165,25 @@ use_python() {
     export PATH=$place/bin:$PATH
 }
 
+# Runs the integration tests that the arguments choose. Tests marked `long` are left out, unless the arguments have their own `-m`.
+run_pytest() {
+    use_python
+    pytest --config-file Tests/pytest.ini --quiet --durations=10 -m 'not long' "$@"
+}
+
+# Runs each of the given files in a pytest process of its own, all at the same time. This is for tests that mostly wait.
+run_pytest_concurrently() {
+    local file pids=() pid code=0
+    use_python
+    for file; do
+        run_pytest "$file" >"$home/${file##*/}.txt" 2>&1 &
+        pids+=($!)
+    done
+    for pid in "${pids[@]}"; do wait "$pid" || code=$?; done
+    for file; do say "$file" && cat "$home/${file##*/}.txt"; done
+    return "$code"
+}
+
 # `swift build` through Tests/Tools/compilers, which take from the release build what need not be compiled again.
 debug_build() {
     local place=$project_root/.build/toolchain resources library

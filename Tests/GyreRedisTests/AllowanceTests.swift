@@ -4,7 +4,7 @@ import GyreRedis
 import NIOCore
 import Testing
 
-/// `Tests/redis/access.py` tries lines of rules on a real node.
+/// `Tests/integration/cluster/test_access.py` tries lines of rules on a real node.
 @Suite("What rules leave to a user")
 struct AllowanceTests {
     private static func words(_ text: String) -> [ByteBuffer] {

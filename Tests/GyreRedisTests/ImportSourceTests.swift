@@ -2,7 +2,7 @@ import GyreRedis
 import NIOCore
 import Testing
 
-/// The same rules meet real servers in `Tests/redis/import_sources.py` and `import_files.py`.
+/// The same rules meet real servers in `Tests/integration/transfer`.
 @Suite("Whether the source of an import is complete and current")
 struct ImportSourceTests {
     private static let primary = "run_id:r master_replid:a master_replid2:000 master_repl_offset:10"

@@ -3,7 +3,7 @@ import GyreData
 import NIOCore
 import Testing
 
-/// `Tests/redis/activity.py` tries every way to a key on real nodes.
+/// `Tests/integration/cluster/test_activity.py` tries every way to a key on real nodes.
 @Suite("The sample of the keys that clients ask for")
 struct KeyTrafficTests {
     private static func name(_ key: String) throws -> ObjectName {

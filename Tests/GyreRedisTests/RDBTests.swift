@@ -5,7 +5,7 @@ import GyreRedis
 import NIOCore
 import Testing
 
-/// What real servers write and load is tested against them, in `Tests/redis/transfer.py`.
+/// What real servers write and load is tested against them, in `Tests/integration/transfer`.
 @Suite("RDB and imports")
 struct RDBTests {
     private static func values() -> [RedisValue] {

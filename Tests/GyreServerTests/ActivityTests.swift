@@ -8,7 +8,7 @@ import GyreReports
 import GyreServer
 import Testing
 
-/// `Tests/redis/activity.py` tries the commands on three nodes.
+/// `Tests/integration/cluster/test_activity.py` tries the commands on three nodes.
 @Suite("Hot keys, clients and jobs", .timeLimit(.minutes(2)))
 struct ActivityTests {
     private static func cluster<Answer>(_ results: Result<Answer, GyreError>...) throws -> ClusterAnswers<Answer> {

@@ -1,24 +1,18 @@
-"""A running job queue moves from a real server to three nodes by the steps of docs/from-redis.md, and no source loses keys unnoticed.
-
-usage: migration.py GYRE REDIS_SERVER [TEST …]
-"""
+"""A running job queue moves from a real Redis to three nodes by the steps of docs/from-redis.md."""
 
 import contextlib
 import itertools
 import re
 import signal
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-import import_files
-import import_sources
-from nodes import run_tests, until
-from servers import BinaryClient, redis_server
-from transfer import GYRE, SERVER, emptied, gyre, running, says
+from commands import wait_for_output
+from harness import until
+from harness.cli import ROOT
+from keyspace import KeyspaceClient
 
-MANUAL = Path(__file__).parents[2] / "docs/from-redis.md"
+MANUAL = ROOT / "docs/from-redis.md"
 
 
 class JobQueue:
@@ -48,7 +42,7 @@ class JobQueue:
     def running(self, ports, pause):
         """Runs the programs, and stops them gracefully. Workers wait `pause` seconds between jobs. Yields what stops the producer."""
         stop_producer, stop_workers = threading.Event(), threading.Event()
-        clients = map(BinaryClient, itertools.cycle(ports))
+        clients = map(KeyspaceClient, itertools.cycle(ports))
         with ThreadPoolExecutor(4) as pool:
             producer = pool.submit(self.produce, next(clients), stop_producer)
             workers = [pool.submit(self.work, next(clients), stop_workers, f"working:{n}", pause) for n in range(3)]
@@ -72,33 +66,30 @@ def commands_of_the_manual(url):
     return [command.replace("redis://old-host", url).split() for command in re.findall(r"`gyre ([^`]+)`", steps)]
 
 
-def a_running_job_queue_moves_by_the_manual(nodes):
-    ours, queue = emptied(nodes), JobQueue()
-    with redis_server(SERVER) as theirs, contextlib.ExitStack() as old_programs:
+def test_a_running_job_queue_moves_by_the_manual(nodes, gyre, ours, redis_server):
+    queue = JobQueue()
+    theirs = redis_server()
+    with contextlib.ExitStack() as old_programs:
         # The workers are slower than the producer, so jobs are waiting at the switch-over.
         old_programs.enter_context(queue.running([theirs.port], pause=0.03))
         queue.makes_progress()
         dry_run, follow, status = commands_of_the_manual(theirs.url)
-        gyre(nodes, *dry_run)
+        gyre(*dry_run)
         with contextlib.ExitStack() as new_programs:
-            with running(nodes, *follow) as process:
-                says(process, "following: lag")
+            with gyre.running(*follow) as process:
+                wait_for_output(process, "following: lag")
                 queue.makes_progress()
-                gyre(nodes, *status)
+                gyre(*status)
                 old_programs.close()
-                says(process, "following: in sync")
+                wait_for_output(process, "following: in sync")
                 waiting = theirs("LRANGE", "queue", 0, -1)
                 assert waiting and ours("LRANGE", "queue", 0, -1) == waiting
                 stop_producer = new_programs.enter_context(queue.running([node.ports["resp"] for node in nodes], pause=0))
                 queue.makes_progress()
                 process.send_signal(signal.SIGINT)
-            theirs.process.kill()
+            theirs.server.kill()
             queue.makes_progress()
             stop_producer()
             until(lambda: ours("LLEN", "queue") == 0, "the queue is empty", 120)
     assert sorted(queue.done) == queue.submitted
     assert ours.do("GET count", "SCARD finished", "DBSIZE") == [b"%d" % len(queue.done), len(queue.done), 2]
-
-
-if __name__ == "__main__":
-    sys.exit(run_tests(GYRE, 3, [a_running_job_queue_moves_by_the_manual, *import_files.TESTS, *import_sources.TESTS], sys.argv[3:]))

@@ -1,6 +1,6 @@
 """What idle connections to a node's Redis listener cost.
 
-    python3 Tests/redis/connections.py PORT PID [IDLE=9990]
+    python3 Benchmarks/connections.py PORT PID [IDLE=9990]
 
 Opens IDLE connections that each asked one PING and then say nothing, and prints the growth of the process's resident set over them.
 Loopback only. What many new connections do to the others is measured by `Benchmarks/listeners`.
@@ -17,16 +17,16 @@ hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
 resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, idle_count + 4_096), hard))
 
 
-def resident_kib():
+def resident_kib() -> int:
     with open(f"/proc/{pid}/status") as lines:
         return next(int(line.split()[1]) for line in lines if line.startswith("VmRSS:"))
 
 
-def connect():
+def connect() -> socket.socket:
     return socket.create_connection(("127.0.0.1", port), timeout=10)
 
 
-def ping(connection):
+def ping(connection: socket.socket) -> None:
     connection.sendall(b"PING\r\n")
     assert connection.recv(64) == b"+PONG\r\n"
 
