@@ -1,0 +1,54 @@
+"""Records backups of an earlier version, for the tests in integration/backup.
+
+usage, in Tests: python3 -m upgrade.record_backups NAME OLD_BINARY
+
+This replaces NAME.tar.xz. The function of the same name says which version made the present recording.
+"""
+
+import subprocess
+import sys
+import time
+
+from harness import Launcher
+from integration.backup.backups import RECORDINGS, copy_of, fill_sample, flip_bit, named, single
+
+
+def backup1(site, home):
+    """fe27888: a node and two backup directories. In `copied`, a damaged record went into a new file that has the right checksum."""
+    keys = named("key", 80)
+    site.fill(keys)
+    site.run("bucket", "set", "carts", "ttl=1h")
+    site.report("backup", home / "whole")
+    for file in copy_of(home / "whole", "copied").glob("files/*.records"):
+        if (offset := file.read_bytes().find(b"value of key:0.")) >= 0:
+            flip_bit(file, offset)
+    # Backups are named after the second in which they began.
+    time.sleep(1)
+    site.fill(keys[1:], ", changed")
+    for store in ("whole", "copied"):
+        site.report("backup", home / store)
+    site.nodes.stop()
+    return ["former1", "whole", "copied"]
+
+
+def backup2(site, home):
+    """0.6.0: a backup from before users were included."""
+    fill_sample(site)
+    site.report("backup", home / "format2")
+    return ["format2"]
+
+
+def main():
+    recordings = {"backup1": backup1, "backup2": backup2}
+    if len(sys.argv) != 3 or sys.argv[1] not in recordings:
+        sys.exit(__doc__)
+    name, binary = sys.argv[1:]
+    with Launcher(binary) as cluster:
+        home = cluster.directory
+        paths = recordings[name](single(cluster, "former", data=home / "former1"), home)
+        options = ["--create", "--xz", "--owner=0", "--group=0", "--exclude=spare", "--exclude=LOG*"]
+        subprocess.run(["tar", *options, "--file", RECORDINGS / f"{name}.tar.xz", *paths], check=True, cwd=home)
+
+
+if __name__ == "__main__":
+    main()
