@@ -1,25 +1,24 @@
 """Records what the program of 8569ea5 says and hears, as Tests/upgrade/frames.txt holds it.
 
-record_frames.py OLD NEW >frames.txt: the two programs. Each node is reached through a relay that keeps a few frames of each kind of
+usage, in Tests: python3 -m upgrade.record_frames OLD_BINARY NEW_BINARY >upgrade/frames.txt
+
+Each node is reached through a relay that keeps a few frames of each kind of
 message; the examples that 8569ea5 tested itself with add what does not happen in a short run. A line is the versions of the one
 who speaks and of the one who listens, then the frame in hexadecimal. No node may have met a frame that it could not read.
 """
 
 import collections
-import http.client
 import json
 import os
-import shutil
-import signal
 import socket
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 
+from harness import Launcher, gyre, until
+
 OLD, NEW = (os.path.abspath(path) for path in sys.argv[1:3])
-HOME = tempfile.mkdtemp(prefix="gyre-frames-")
 VERSIONS = {OLD: 2, NEW: 3}
 HEADER_BYTES = 16
 FRAME_BYTES_MAX = 1_500
@@ -55,63 +54,30 @@ def keep(speaker, listener, frame):
             frames.setdefault(len(frame), frame)
 
 
-class Node:
-    """A node behind a relay, whose address it tells the others."""
+class Relay:
+    """Forwards connections to a node, which advertises the relay's address."""
 
-    def __init__(self, name):
-        self.name = name
-        self.relay = socket.create_server(("127.0.0.1", 0))
-        self.address = f"127.0.0.1:{self.relay.getsockname()[1]}"
-        self.process = None
-        self.listen = self.http = None
+    def __init__(self, node):
+        self.node = node
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
         threading.Thread(target=self.accept, daemon=True).start()
-
-    def start(self, program):
-        self.program = program
-        seeds = [f"--seed={node.address}" for node in nodes]
-        with open(f"{HOME}/{self.name}.log", "ab") as log:
-            self.process = subprocess.Popen(
-                ["setpriv", "--pdeathsig=KILL", program, "serve", "--name", self.name, "--data", f"{HOME}/{self.name}", "--listen=127.0.0.1:0"]
-                + ["--http=127.0.0.1:0", "--partitions=8", "--anti-entropy=1s", f"--advertise={self.address}", *seeds],
-                stdout=subprocess.PIPE, stderr=log, text=True,
-            )  # fmt: skip
-        threading.Thread(target=self.watch, args=(self.process,), daemon=True).start()
-
-    def watch(self, process):
-        for line in process.stdout:
-            words = dict(word.split("=", 1) for word in line.split() if "=" in word)
-            self.listen, self.http = words["listen"], words["http"]
-
-    def end(self, number):
-        self.listen = None
-        self.process.send_signal(number)
-        self.process.wait(60)
 
     def accept(self):
         while True:
-            dialler, _ = self.relay.accept()
-            if not self.listen:
-                # Nobody is ready yet; those who dial try again, as with a closed port.
-                threading.Thread(target=self.wait, args=(dialler,), daemon=True).start()
-                continue
-            self.join(dialler)
+            threading.Thread(target=self.connect, args=(self.listener.accept()[0],), daemon=True).start()
 
-    def wait(self, dialler):
-        deadline = time.monotonic() + 1
-        while not self.listen and time.monotonic() < deadline:
-            time.sleep(0.01)
-        if self.listen:
-            self.join(dialler)
+    def connect(self, dialler):
+        # A node that is starting gets a second. After that the connection is closed, and the peer tries again.
+        for _ in range(100):
+            try:
+                node = socket.create_connection((self.node.host, self.node.ports["listen"]))
+                break
+            except OSError:
+                time.sleep(0.01)
         else:
-            dialler.close()
-
-    def join(self, dialler):
-        host, port = self.listen.split(":")
-        try:
-            node = socket.create_connection((host, int(port)))
-        except OSError:
             return dialler.close()
-        versions = {"dialler": None, "node": VERSIONS[self.program]}
+        versions = {"dialler": None, "node": VERSIONS[self.node.binary]}
         for source, target, speaker, listener in ((dialler, node, "dialler", "node"), (node, dialler, "node", "dialler")):
             threading.Thread(target=relay, args=(source, target, versions, speaker, listener), daemon=True).start()
 
@@ -139,50 +105,39 @@ def relay(source, target, versions, speaker, listener):
             pass
 
 
-def gyre(program, *words, codes=(0,)):
-    environment = os.environ | {"GYRE_NODES": ",".join(node.address for node in nodes)}
-    said = subprocess.run([program, *words], env=environment, check=False, capture_output=True, text=True, timeout=60)
-    assert said.returncode in codes, f"{words}: {said.returncode} {said.stdout}{said.stderr}"
-    return said.stdout
+def run(program, *words, codes=(0,)):
+    result = gyre(*words, binary=program, code=None, env={"GYRE_NODES": ",".join(addresses)})
+    assert result.code in codes, f"{words}: {result}"
+    return result.stdout
 
 
 def wait_until_healthy():
-    deadline = time.monotonic() + 60
-    while True:
-        said = gyre(OLD, "status", "--json", codes=(0, 2, 69))
-        if said and json.loads(said).get("healthy"):
-            return
-        assert time.monotonic() < deadline, said
-        time.sleep(0.2)
+    until(lambda: json.loads(run(OLD, "status", "--json", codes=(0, 2, 69)) or "{}").get("healthy"), "the cluster is healthy")
 
 
 def use(program):
     """Everything that clients and operators ask."""
     for number in range(20):
-        gyre(program, "put", f"k{number}", "value", "--ttl", "1h", "--content-type", "text/plain")
-    gyre(program, "put", "k1", "sibling", "--blind")
-    gyre(program, "put", "new", "value", "--if-absent", codes=(0, 1))
-    gyre(program, "get", "k1")
-    gyre(program, "get", "k2", "--r", "all", "--head")
-    gyre(program, "get", "missing", codes=(1,))
-    gyre(program, "delete", "k3")
-    gyre(program, "keys", "--prefix", "k")
-    gyre(program, "bucket", "set", "b", "r=1", "w=all", "ttl=7d", "conflicts=lww")
-    gyre(program, "bucket", "show", "b")
-    gyre(program, "bucket", "list")
-    gyre(program, "put", "--bucket", "b", "key", "value")
-    gyre(program, "ring", "k1")
-    gyre(program, "explain", "k1")
-    gyre(program, "plan")
-    gyre(program, "repair", "--wait")
+        run(program, "put", f"k{number}", "value", "--ttl", "1h", "--content-type", "text/plain")
+    run(program, "put", "k1", "sibling", "--blind")
+    run(program, "put", "new", "value", "--if-absent", codes=(0, 1))
+    run(program, "get", "k1")
+    run(program, "get", "k2", "--r", "all", "--head")
+    run(program, "get", "missing", codes=(1,))
+    run(program, "delete", "k3")
+    run(program, "keys", "--prefix", "k")
+    run(program, "bucket", "set", "b", "r=1", "w=all", "ttl=7d", "conflicts=lww")
+    run(program, "bucket", "show", "b")
+    run(program, "bucket", "list")
+    run(program, "put", "--bucket", "b", "key", "value")
+    run(program, "ring", "k1")
+    run(program, "explain", "k1")
+    run(program, "plan")
+    run(program, "repair", "--wait")
     for node in nodes:
-        host, port = node.http.split(":")
-        connection = http.client.HTTPConnection(host, int(port), timeout=10)
         trace = {"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}
-        connection.request("PUT", f"/buckets/b/keys/{node.name}", "value", trace)
-        connection.getresponse().read()
-        connection.request("GET", f"/buckets/b/keys/{node.name}", headers=trace)
-        connection.getresponse().read()
+        node.http("PUT", f"/buckets/b/keys/{node.name}", "value", trace)
+        node.http("GET", f"/buckets/b/keys/{node.name}", headers=trace)
 
 
 def examples():
@@ -196,30 +151,31 @@ def examples():
             yield bytes.fromhex("".join(words))
 
 
-nodes = [Node(f"n{number}") for number in range(1, 5)]
-try:
-    for node in nodes:
-        node.start(OLD)
+with Launcher(OLD) as cluster:
+    nodes = cluster(4, start=False, partitions=8, anti_entropy="1s", resp=None)
+    addresses = [Relay(node).address for node in nodes]
+    for node, address in zip(nodes, addresses, strict=True):
+        node.start(advertise=address, seed=addresses)
     wait_until_healthy()
     use(OLD)
-    nodes[1].end(signal.SIGKILL)
+    nodes[1].kill()
     for number in range(20):
-        gyre(OLD, "put", "--timeout=10s", f"hinted{number}", "value")
-        gyre(OLD, "get", "--timeout=10s", f"hinted{number}")
-    nodes[1].start(OLD)
+        run(OLD, "put", "--timeout=10s", f"hinted{number}", "value")
+        run(OLD, "get", "--timeout=10s", f"hinted{number}")
+    nodes[1].start(binary=OLD)
     wait_until_healthy()
     for node in nodes[2:]:
-        node.end(signal.SIGTERM)
-        node.start(NEW)
+        node.stop()
+        node.start(binary=NEW)
         wait_until_healthy()
     use(OLD)
     use(NEW)
-    nodes[3].end(signal.SIGTERM)
+    nodes[3].stop()
     for number in range(20):
-        gyre(NEW, "put", "--timeout=10s", f"again{number}", "value")
-    nodes[3].start(NEW)
+        run(NEW, "put", "--timeout=10s", f"again{number}", "value")
+    nodes[3].start(binary=NEW)
     wait_until_healthy()
-    status = json.loads(gyre(OLD, "status", "--json"))
+    status = json.loads(run(OLD, "status", "--json"))
     for node in status["nodes"]:
         assert node["counters"]["frames_rejected"] == 0, f"{node['name']} could not read a frame"
     for (speaker, listener, _, _), frames in sorted(kept.items(), key=str):
@@ -228,8 +184,3 @@ try:
                 print(speaker, listener, frame.hex())
     for frame in examples():
         print(2, 2, frame.hex())
-finally:
-    for node in nodes:
-        if node.process:
-            node.process.kill()
-    shutil.rmtree(HOME, ignore_errors=True)

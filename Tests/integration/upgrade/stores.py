@@ -1,0 +1,79 @@
+"""Helpers for the tests of old data directories and for Tests/upgrade/record_stores.py."""
+
+import hashlib
+import json
+import subprocess
+
+from harness.cli import ROOT
+
+RECORDINGS = ROOT / "Tests/upgrade"
+# The newest format that a data directory takes automatically. Later formats change nothing on disk.
+DISK_FORMAT = 16
+
+# The values that the recordings hold.
+TEXT = "0123456789" * 10
+YEAR_2100 = 4_102_444_800
+
+
+def extract(recording, directory):
+    """Unpacks a recorded data directory and returns its path."""
+    subprocess.run(["tar", "--extract", "--file", RECORDINGS / f"{recording}.tar.xz", "--directory", directory], check=True)
+    return directory / "n1"
+
+
+def serve(cluster, data, **options):
+    """Starts the node n1 on a data directory. Requests are sent as soon as it listens."""
+    return cluster(1, data=data, partitions=8, wait=False, **options)[0]
+
+
+def disk_format(data):
+    """The format that a program must support to open the directory."""
+    return json.loads((data / "identity.json").read_text())["format_version"]
+
+
+def job(number):
+    """An element of the long lists."""
+    return "x" * 4000 + str(number)
+
+
+def push_jobs(client, first, last):
+    """Appends `job(first)` to `job(last)` to the list `long`, and returns its length."""
+    script = "for n = ARGV[1], ARGV[2] do redis.call('RPUSH', KEYS[1], string.rep('x', 4000) .. n) end return redis.call('LLEN', KEYS[1])"
+    return client("EVAL", script, 1, "long", first, last)
+
+
+def grow_values(client, numbers):
+    """Changes a value of each type once for each number."""
+    for name in (1000 + number for number in numbers):
+        changes = f"APPEND text {TEXT}|INCR count|RPUSH list {name}|SADD set {name}|ZADD sorted -{name} {name}|HINCRBY hash {name} {name}"
+        for change in changes.split("|"):
+            reply = client(*change.split())
+            assert isinstance(reply, int), f"{change}: {reply}"
+
+
+def serve_without_peers(cluster, data):
+    """Starts the one recorded member of a cluster of three."""
+    return serve(cluster, data, replicas=None, reads=1, writes=1)
+
+
+def describe(node, names):
+    """What the command line reports about these (bucket, key) pairs, their buckets and the hints."""
+
+    def report(*words, **options):
+        return node.json(*words, "--timeout=10s", **options)
+
+    found = {}
+    for bucket, key in names:
+        result = node.gyre("get", "--json", "--bucket", bucket, key, "--timeout=10s", code=None)
+        assert result.code in (0, 1), result
+        found[f"{bucket}/{key}"] = document = result.json()
+        for sibling in document.get("siblings", []):
+            # The remaining time changes, so only its presence is compared.
+            sibling["ttl_s"] = sibling["ttl_s"] is not None
+            if len(sibling["value_base64"]) > 1_000:
+                sibling["value_base64"] = hashlib.sha256(sibling["value_base64"].encode()).hexdigest()
+    found["hints"] = {member["name"]: [member["hints_pending"], member["hint_bytes"]] for member in report("status")["nodes"]}
+    found["buckets"] = report("bucket", "list")
+    for bucket in sorted({bucket for bucket, _ in names}):
+        found[f"keys of {bucket}"] = sorted(key["key"] for key in report("keys", "--bucket", bucket)["keys"])
+    return found

@@ -1,0 +1,148 @@
+"""Serves data directories that earlier versions wrote before they were killed. Tests/upgrade/record_stores.py made the recordings."""
+
+import json
+import signal
+
+from harness import is_error, until
+from stores import (
+    DISK_FORMAT,
+    RECORDINGS,
+    TEXT,
+    YEAR_2100,
+    describe,
+    disk_format,
+    extract,
+    grow_values,
+    job,
+    push_jobs,
+    serve,
+    serve_without_peers,
+)
+
+
+def differences(old, new):
+    """What the old document has and the new one does not. The new one may have more fields."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        return [f"{name}: {difference}" for name in old for difference in differences(old[name], new.get(name))]
+    if isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
+        return [difference for pair in zip(old, new, strict=True) for difference in differences(*pair)]
+    return [] if old == new else [f"{new!r} instead of {old!r}"]
+
+
+def crash_and_restart(node):
+    node.kill()
+    assert disk_format(node.data) == DISK_FORMAT
+    node.start()
+    return node.client()
+
+
+def test_first_version_store_has_every_value_sibling_tombstone_and_hint(cluster):
+    recorded = json.loads((RECORDINGS / "store.json").read_text())
+    data = extract("store", cluster.directory)
+    recorded_format = disk_format(data)
+    node = serve_without_peers(cluster, data)
+    assert differences(recorded, describe(node, [tuple(name.split("/", 1)) for name in recorded if "/" in name])) == []
+    node.gyre("put", "--blind", "new", "value", "--timeout=10s")
+    assert node.gyre("get", "--raw", "new", "--timeout=10s").stdout == "value"
+    node.kill()
+    assert disk_format(data) == recorded_format, "a rollback must stay possible while the other members run the old version"
+
+
+def test_format_6_large_values_and_collections_are_read_and_changed(cluster):
+    script = (
+        "return cjson.encode({redis.call('GET','text'), redis.call('GET','count'), redis.call('LRANGE','list',0,-1),"
+        " redis.call('SMEMBERS','set'), redis.call('ZRANGE','sorted',0,-1), redis.call('HVALS','hash')})"
+    )
+    node = serve(cluster, extract("format6", cluster.directory))
+    client = node.client()
+    for count, end in (200, 200), (200, 300), (300, 301), (301, 301):
+        names = [str(1000 + number) for number in range(count)]
+        values = json.loads(client("EVAL", script, 6, "text", "count", "list", "set", "sorted", "hash"))
+        assert values == [TEXT * count, str(count), names, names, names[::-1], names]
+        grow_values(client, range(count, end))
+        # The first round has no writes.
+        until(lambda: disk_format(node.data) == DISK_FORMAT, "the only member has raised its format")
+        client = crash_and_restart(node)
+
+
+def test_format_11_users_keep_their_passwords_and_accept_rules(cluster):
+    node = serve(cluster, extract("format11", cluster.directory))
+    assert is_error(node.client()("PING"), "NOAUTH")
+    shop = node.client("shop", "second")
+    assert shop("EXISTS", "a", "b") == 2
+    assert is_error(shop("DEL", "a"), "NOPERM")
+    assert shop("PUBLISH", "news", "x") == 0
+    node.restart(signal.SIGKILL)
+    ops = node.client("ops", "first")
+    assert ops("ACL", "SETUSER", "new", "reset", "on", "~*", "&*", "+@read", "+@write") == "OK"
+    assert ops("ACL", "SETUSER", "shop", "+@write") == "OK"
+    node.restart(signal.SIGKILL)
+    assert node.client("ops", "first")("ACL", "SETUSER", "shop", "~a") == "OK"
+    node.restart(signal.SIGKILL)
+    shop = node.client("shop", "second")
+    assert shop("DEL", "a") == 1
+    assert is_error(shop("DEL", "b"), "NOPERM")
+    assert disk_format(node.data) == DISK_FORMAT
+
+
+def test_format_13_streams_without_a_header_are_read_by_groups(cluster):
+    def read_group():
+        return client("XREADGROUP", "GROUP", "g", "c", "COUNT", 200, "STREAMS", "long", ">")[0][1]
+
+    node = serve(cluster, extract("format13", cluster.directory))
+    client = node.client()
+    assert client("XLEN", "long") == 300
+    assert client("XDEL", "short", 5) == 1
+    assert client("XGROUP", "CREATE", "long", "g", 0) == "OK"
+    assert read_group()[199] == ["200-0", ["f", "v200"]]
+    client = crash_and_restart(node)
+    assert client("XLEN", "long") == 300
+    assert is_error(client("XADD", "short", 5, "f", "v"), "ERR The ID")
+    assert client("XACK", "long", "g", 200, 201) == 1
+    assert len(read_group()) == 100
+    assert disk_format(node.data) == DISK_FORMAT
+
+
+def test_format_14_full_list_grows_into_segments(cluster):
+    node = serve(cluster, extract("format14", cluster.directory))
+    client = node.client()
+    assert client("LINDEX", "long", 8313) == job(8314)
+    assert push_jobs(client, 8315, 9000) == 9000
+    assert client("LTRIM", "long", 1, -1) == "OK"
+    client = crash_and_restart(node)
+    assert client("LLEN", "long") == 8999
+    assert client("LINDEX", "long", 0) == job(2)
+    assert client("LINDEX", "long", -1) == job(9000)
+    assert disk_format(node.data) == DISK_FORMAT
+
+
+def test_format_15_store_is_copied_to_a_new_region(cluster):
+    eu = serve(cluster, extract("format15", cluster.directory), region="eu")
+    us = serve(cluster, cluster.directory / "us", region="us")
+    eu.gyre("region", "add", "us", us.address, "--timeout=10s")
+    eu.gyre("region", "wait", "--for=120s", "--timeout=10s")
+    assert us.json("bucket", "show", "carts", "--timeout=10s")["ttl_s"] == 604800
+    eu.kill()
+    us.kill()
+    # Each node runs alone, so that it answers from its own disk.
+    for node in eu, us:
+        node.start(region=None)
+        client = node.client()
+        assert client("LLEN", "long") == 9000
+        assert client("INCR", "short") == 8
+        for number in 1, 4501, 9000:
+            assert client("LINDEX", "long", number - 1) == job(number)
+        node.kill()
+        assert disk_format(node.data) == DISK_FORMAT
+
+
+def test_format_16_counters_sets_and_expiry_times_are_kept(cluster):
+    node = serve(cluster, extract("format16", cluster.directory))
+    client = node.client()
+    for count in 8, 9:
+        assert client("SCARD", "set") == 2
+        assert client("EXPIRETIME", "lasting") == YEAR_2100
+        assert client("EXISTS", "brief") == 0
+        assert client("HEXPIRETIME", "short", "FIELDS", 1, "a") == [YEAR_2100]
+        assert client("INCR", "count") == count
+        client = crash_and_restart(node)

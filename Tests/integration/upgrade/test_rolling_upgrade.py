@@ -1,0 +1,161 @@
+"""Upgrades a cluster under load and rolls it back, as docs/upgrade.md describes. GYRE_OLD_BINARY is the earlier version."""
+
+import os
+import signal
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from harness import StartupError, gyre, is_error, until
+from stores import DISK_FORMAT, disk_format
+from upgrade_clients import HTTP, Bank, Counter, Heritage, Members, Pairs, Redis, Shell, Wrong
+
+TRANSACTIONS_FORMAT = 10
+# How long the clients work with each combination of versions.
+LOAD_SECONDS = 3
+
+
+class Upgrade:
+    """A cluster of three nodes, each of which runs the old or the new program."""
+
+    def __init__(self, cluster, old):
+        self.old = old
+        self.new = cluster.binary
+        self.nodes = cluster(3, binary=old, wait=False)
+        self.nodes[0].configure(seed=[node.address for node in self.nodes[1:]])
+        self.wait_until_healthy(old)
+        # Nodes of 8569ea5 have neither scripts nor MULTI.
+        self.old_has_scripts = not is_error(self.nodes[0].client()("EVAL", "return 1", 0))
+        old_format = self.formats()["read_by_all"]
+        self.old_is_atomic = old_format >= TRANSACTIONS_FORMAT
+        # Whether the old program can still open the data directories after the last node was upgraded.
+        self.is_reversible = old_format >= DISK_FORMAT
+        self.completed = threading.Event()
+        self.stopping = threading.Event()
+
+    @property
+    def old_nodes(self):
+        return [node.name for node in self.nodes if node.binary == self.old]
+
+    def gyre(self, binary, *words):
+        return gyre(*words, binary=binary, code=None, env={"GYRE_NODES": ",".join(node.address for node in self.nodes)})
+
+    def status(self, *flags, binary=None):
+        return self.gyre(binary or self.new, "status", "--timeout=10s", *flags)
+
+    def formats(self):
+        return self.status("--json").json()["format"]
+
+    def wait_until_healthy(self, binary=None):
+        def is_healthy():
+            status = self.status("--json", binary=binary)
+            if status.code != 0:
+                return False
+            members = status.json()["nodes"]
+            return status.json()["healthy"] and len(members) == len(self.nodes) and not any(member["hints_pending"] for member in members)
+
+        until(is_healthy, "the cluster is healthy and has no hints", interval=0.2)
+
+    def move(self, name, binary, how=signal.SIGTERM):
+        """Restarts a node with this program, and checks what the status and the disks say afterwards."""
+        (node,) = (node for node in self.nodes if node.name == name)
+        print(f"{time.strftime('%H:%M:%S')} restarting {name} with {binary} after {how.name}")
+        node.restart(how, binary=binary)
+        self.wait_until_healthy()
+        old_nodes = self.old_nodes
+        is_mixed = 0 < len(old_nodes) < len(self.nodes)
+        status = self.status().stdout
+        assert ("go back" in status) == is_mixed, status
+        assert ("no way back" in status) == (is_mixed and not self.is_reversible), status
+        assert self.formats()["waits_for"] == (old_nodes if is_mixed else [])
+        if len(old_nodes) < len(self.nodes):
+            warns = is_mixed and not self.old_is_atomic
+            until(lambda: (text := self.status().stdout) and ("not atomic" in text) == warns, f"the warning about transactions is {warns}")
+        if not old_nodes:
+            self.completed.set()
+        time.sleep(LOAD_SECONDS)
+        if old_nodes and not self.is_reversible:
+            assert max(self.disk_formats()) < DISK_FORMAT
+        else:
+            until(lambda: self.disk_formats() == {DISK_FORMAT}, f"all data directories have format {DISK_FORMAT}")
+
+    def disk_formats(self):
+        return {disk_format(node.data) for node in self.nodes}
+
+
+def upgrade_with_rollbacks(upgrade, heritage):
+    old, new = upgrade.old, upgrade.new
+    time.sleep(LOAD_SECONDS)
+    # Every version can be rolled back while one member still runs it.
+    upgrade.move("n1", new)
+    upgrade.move("n2", new)
+    heritage.expect_same()
+    upgrade.move("n1", old, signal.SIGKILL)
+    upgrade.move("n3", new)
+    upgrade.move("n2", old)
+    upgrade.move("n3", old)
+    upgrade.move("n2", new, signal.SIGKILL)
+    upgrade.move("n3", new)
+    upgrade.move("n1", new)
+    upgrade.move("n1", new, signal.SIGKILL)
+    upgrade.move("n2", new, signal.SIGKILL)
+    if upgrade.is_reversible:
+        assert upgrade.formats()["can_go_back_to_format"] == DISK_FORMAT
+        for binary in old, new:
+            upgrade.move("n3", binary, signal.SIGKILL)
+            upgrade.move("n1", binary)
+            upgrade.move("n2", binary)
+
+
+def check_rollback_is_refused(upgrade):
+    node = upgrade.nodes[2]
+    with pytest.raises(StartupError) as refusal:
+        node.restart(binary=upgrade.old)
+    assert refusal.value.code > 0 and f"format {DISK_FORMAT}" in refusal.value.output
+    node.start(binary=upgrade.new)
+    upgrade.wait_until_healthy()
+    # The status may offer a later version that has the same format on disk.
+    assert upgrade.formats()["can_go_back_to_format"] in (None, DISK_FORMAT)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1200)
+@pytest.mark.skipif(not os.environ.get("GYRE_OLD_BINARY"), reason="needs GYRE_OLD_BINARY; run by Tests/long/50-rolling-upgrade")
+def test_rolling_upgrade_and_rollback_lose_no_write(cluster):
+    upgrade = Upgrade(cluster, os.path.abspath(os.environ["GYRE_OLD_BINARY"]))
+    # There are so many banks that a kill interrupts some of them in the middle of a transfer.
+    counts = {Redis: 2, HTTP: 2, Shell: 1, Pairs: 2, Bank: 12}
+    if upgrade.is_reversible:
+        # The earliest versions lack these interfaces.
+        counts |= {Counter: 1, Members: 1}
+    clients = [kind(upgrade, f"{kind.__name__.lower()}{number}") for kind, count in counts.items() for number in range(count)]
+    heritage = Heritage(upgrade, "heritage")
+    heritage.leave()
+    with ThreadPoolExecutor(len(clients)) as pool:
+        futures = [pool.submit(client.run) for client in clients]
+        try:
+            upgrade_with_rollbacks(upgrade, heritage)
+        finally:
+            upgrade.stopping.set()
+        for future in futures:
+            future.result()
+    if not upgrade.is_reversible:
+        check_rollback_is_refused(upgrade)
+    heritage.expect_same()
+    heritage.change()
+    heritage.reset_unseen()
+
+    for client in clients:
+        assert client.kept, f"{client.name} has written nothing"
+        for key in client.kept:
+            # Each check asks the next node.
+            for _ in upgrade.nodes:
+                try:
+                    client.check(key)
+                    client.figures["values read at the end"] += 1
+                except Wrong as error:
+                    client.problems.append(f"at the end: {error}")
+        print(f"{client.name}: {', '.join(f'{count} {what}' for what, count in sorted(client.figures.items()))}")
+    problems = [problem for client in clients for problem in client.problems]
+    assert not problems, "\n".join(problems[:40])

@@ -1,0 +1,171 @@
+"""Records the data directory of a killed node of an earlier version, for integration/upgrade/test_old_data_directories.py.
+
+usage, in Tests: python3 -m upgrade.record_stores NAME OLD_BINARY
+
+This replaces NAME.tar.xz. The function of the same name says which version made the present recording.
+"""
+
+import base64
+import contextlib
+import json
+import subprocess
+import sys
+import time
+
+from harness import Launcher, is_error, until
+from integration.upgrade.stores import RECORDINGS, YEAR_2100, describe, extract, grow_values, job, push_jobs, serve, serve_without_peers
+
+
+def format6(node):
+    """0135c06: large values and collections."""
+    grow_values(node.client(), range(200))
+
+
+def format11(node):
+    """0.5.0: users with passwords, and authentication on."""
+    client = node.client()
+    assert client("ACL", "SETUSER", "ops", "on", ">first", "~*", "+@all") == "OK"
+    assert client("ACL", "SETUSER", "shop", "on", ">second", "~*", "+@read") == "OK"
+    assert client("MSET", "a", 1, "b", 2) == "OK"
+    node.kill()
+    node.start()
+    node.gyre("user", "grant", "ops", "admin:*", "--timeout=10s", admin=True)
+    node.gyre("auth", "on", "--timeout=10s", admin=True)
+    assert is_error(node.client()("PING"), "NOAUTH")
+
+
+def format13(node):
+    """0.7.0: streams without a header. One is short, and one is long enough to have a journal."""
+    client = node.client()
+    for key, number in [("short", 5)] + [("long", number) for number in range(1, 301)]:
+        assert client("XADD", key, number, "f", f"v{number}") == f"{number}-0"
+
+
+def format14(node):
+    """0.8.0: a list that is full."""
+    client = node.client()
+    assert push_jobs(client, 1, 8000) == 8000
+    assert push_jobs(client, 8001, 8314) == 8314
+    assert is_error(client("RPUSH", "long", job(8315)), "TOOLARGE")
+
+
+def format15(node):
+    """0.9.0: a long list, a counter, and a bucket with properties."""
+    node.gyre("bucket", "set", "carts", "ttl=7d", "--timeout=10s")
+    client = node.client()
+    assert push_jobs(client, 1, 4500) == 4500
+    assert push_jobs(client, 4501, 9000) == 9000
+    assert client("INCRBY", "short", 7) == 7
+
+
+def format16(node):
+    """0.10.0: a counter, a set, and values and fields that expire."""
+    client = node.client()
+    assert client("INCRBY", "count", 7) == 7
+    assert client("SADD", "set", "a", "b") == 2
+    assert client("SET", "lasting", "v", "EXAT", YEAR_2100) == "OK"
+    assert client("SET", "brief", "v", "PX", 1) == "OK"
+    assert client("HSET", "short", "a", 1, "b", 2) == 2
+    assert client("HEXPIREAT", "short", YEAR_2100, "FIELDS", 1, "a") == [1]
+
+
+def store(cluster):
+    """8569ea5: one of three nodes, killed in the middle of a write. Also replaces store.json, which has that version's answers.
+
+    This needs root. The nodes listen on port 9, so that nothing answers when the recorded node later looks for its peers.
+    """
+    hosts = ["127.0.0.11", "127.0.0.12", "127.0.0.13"]
+    nodes = cluster(0, partitions=8, seed=[f"{host}:9" for host in hosts])
+    for host in hosts:
+        nodes.add(host=host, start=False).ports["listen"] = 9
+    nodes.start(wait=False)
+    until(lambda: nodes[0].json("status", "--timeout=10s")["healthy"], "the cluster is healthy")
+    names = write_sample(nodes)
+    acknowledged = kill_while_writing(nodes[0])
+    names += [("redis", f"busy{number}") for number in range(8)]
+    nodes.kill()
+    pack(nodes[0], "store")
+
+    found = describe(serve_without_peers(cluster, extract("store", cluster.directory)), names)
+    assert found["hints"]["n3"][0] > 0, f"no hints: {found['hints']}"
+    for number in range(acknowledged - 8, acknowledged):
+        (sibling,) = found[f"redis/busy{number % 8}"]["siblings"]
+        kept = int(base64.b64decode(sibling["value_base64"]))
+        assert kept >= number, f"busy{number % 8} has {kept}, but {number} was acknowledged"
+    (RECORDINGS / "store.json").write_text(json.dumps(found, indent=1, ensure_ascii=False, sort_keys=True) + "\n")
+
+
+def write_sample(nodes):
+    """Writes values, siblings, tombstones and hints, and returns the (bucket, key) pairs."""
+    names = []
+
+    def run(*words):
+        nodes[0].gyre(*words, "--timeout=10s")
+
+    def put(bucket, key, value, *flags):
+        run("put", "--bucket", bucket, *flags, key, value)
+        names.append((bucket, key))
+
+    put("default", "plain", "apples")
+    put("default", "clé ☃", "a key beyond ASCII")
+    put("default", "empty", "")
+    put("default", "long", "0123456789abcdef" * 8_000)
+    put("default", "for years", "value", "--ttl", "36500d", "--content-type", "text/plain")
+    put("default", "siblings", "first")
+    for value in ("second", "third"):
+        run("put", "siblings", value, "--blind")
+    for bucket in ("default", "carts"):
+        put(bucket, "deleted", "gone")
+        run("delete", "--bucket", bucket, "deleted")
+    run("bucket", "set", "latest", "conflicts=lww", "ttl=36500d", "r=1", "w=2")
+    put("latest", "key", "first")
+    run("put", "--bucket", "latest", "key", "second", "--blind")
+    put("default", "expired", "value", "--ttl", "1s")
+    headers = {"Content-Type": "application/json", "X-Riak-Meta-Shop": "north"}
+    assert nodes[0].http("PUT", "/buckets/carts/keys/fields", "{}", headers).status == 204
+    names.append(("carts", "fields"))
+
+    nodes[2].kill()
+    # Meanwhile the failure is detected, and the key `expired` expires.
+    time.sleep(3)
+    for number in range(5):
+        put("default", f"hinted{number}", "value")
+    run("delete", "hinted0")
+    return names
+
+
+def kill_while_writing(node):
+    """Returns the number of writes that were acknowledged."""
+    client = node.client()
+    client.send(("SET", f"busy{number % 8}", number) for number in range(4_000))
+    replies = [client.reply() for _ in range(500)]
+    node.kill()
+    with contextlib.suppress(ConnectionError):
+        while True:
+            replies.append(client.reply())
+    assert 500 <= replies.count("OK") < 4_000, f"{replies.count('OK')} writes were acknowledged"
+    return replies.count("OK")
+
+
+def pack(node, name):
+    options = ["--create", "--xz", "--owner=0", "--group=0", "--exclude=*.sock"]
+    subprocess.run(["tar", *options, "--file", RECORDINGS / f"{name}.tar.xz", "--directory", node.data.parent, "n1"], check=True)
+
+
+def main():
+    single_nodes = {write.__name__: write for write in (format6, format11, format13, format14, format15, format16)}
+    if len(sys.argv) != 3 or sys.argv[1] not in [*single_nodes, "store"]:
+        sys.exit(__doc__)
+    name, binary = sys.argv[1:]
+    with Launcher(binary) as cluster:
+        if name == "store":
+            store(cluster)
+        else:
+            node = serve(cluster, cluster.directory / "n1")
+            single_nodes[name](node)
+            node.kill()
+            pack(node, name)
+
+
+if __name__ == "__main__":
+    main()
