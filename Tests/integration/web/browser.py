@@ -1,17 +1,14 @@
 """Headless Chromium for the tests, over the DevTools protocol and with nothing but the standard library."""
 
 import base64
-import contextlib
 import json
 import os
-import signal
+import re
 import socket
 import struct
-import subprocess
-import tempfile
-import time
 import urllib.request
-from pathlib import Path
+
+from harness import until
 
 
 class DevTools:
@@ -20,7 +17,7 @@ class DevTools:
     def __init__(self, url):
         host, path = url[len("ws://") :].split("/", 1)
         name, port = host.split(":")
-        self.socket = socket.create_connection((name, int(port)), timeout=20)
+        self.socket = socket.create_connection((name, int(port)), timeout=120)
         key = base64.b64encode(os.urandom(16)).decode()
         self.socket.sendall(
             (
@@ -32,7 +29,8 @@ class DevTools:
         while not head.endswith(b"\r\n\r\n"):
             head += self.socket.recv(1)
         assert b" 101 " in head.split(b"\r\n")[0], head
-        self.number, self.events = 0, []
+        self.number = 0
+        self.events = []
 
     def exactly(self, count):
         data = b""
@@ -80,48 +78,33 @@ class DevTools:
         return result["result"].get("value")
 
 
-def wait_for(page, script, seconds):
-    """The seconds until the script is true; None when it never is."""
-    began = time.monotonic()
-    while time.monotonic() - began < seconds:
-        if page.value(script):
-            return time.monotonic() - began
-        time.sleep(0.1)
-    return None
+def open_browser(cluster, *flags):
+    """Starts Chromium, which ends with the launcher `cluster`, and returns its only page."""
+    directory = cluster.directory / "chromium"
+    directory.mkdir()
+    ready = r"DevTools listening on ws://(127\.0\.0\.1:\d+)/"
+    chromium = cluster.spawn(
+        "chromium",
+        "--headless=new",
+        "--no-sandbox",
+        "--disable-gpu",
+        "--disable-dev-shm-usage",
+        "--disable-background-networking",
+        "--hide-scrollbars",
+        "--no-first-run",
+        "--remote-debugging-port=0",
+        f"--user-data-dir={directory}/profile",
+        *flags,
+        "about:blank",
+        ready=ready,
+        env={"TMPDIR": directory},
+    )
+    address = re.search(ready, chromium.log())[1]
 
+    def pages():
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{address}/json/list") as response:
+            return [target for target in json.load(response) if target["type"] == "page"]
 
-@contextlib.contextmanager
-def browser(chromium, *flags):
-    """The one page of a new browser, which ends with the block."""
-    with tempfile.TemporaryDirectory() as profile:
-        process = subprocess.Popen(
-            [
-                chromium,
-                "--headless=new",
-                "--no-sandbox",
-                "--disable-gpu",
-                "--disable-dev-shm-usage",
-                "--hide-scrollbars",
-                "--no-first-run",
-                "--remote-debugging-port=0",
-                f"--user-data-dir={profile}",
-                *flags,
-                "about:blank",
-            ],
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-            start_new_session=True,
-        )
-        try:
-            file = Path(profile, "DevToolsActivePort")
-            for _ in range(300):
-                if file.exists() and file.stat().st_size > 0:
-                    break
-                time.sleep(0.1)
-            port = file.read_text().split()[0]
-            targets = json.load(urllib.request.urlopen(f"http://127.0.0.1:{port}/json/list"))
-            yield DevTools(next(t for t in targets if t["type"] == "page")["webSocketDebuggerUrl"])
-        finally:
-            os.killpg(process.pid, signal.SIGKILL)
-            process.wait()
-            time.sleep(0.3)
+    page = DevTools(until(pages, "Chromium has opened a page")[0]["webSocketDebuggerUrl"])
+    cluster.cleanup.callback(page.socket.close)
+    return page
