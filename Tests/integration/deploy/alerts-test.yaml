@@ -1,5 +1,5 @@
 # Unit tests for cluster/grafana/alerts.yaml:  promtool test rules alerts-test.yaml
-rule_files: [../../cluster/grafana/alerts.yaml]
+rule_files: [../../../cluster/grafana/alerts.yaml]
 evaluation_interval: 1m
 tests:
   - name: each alert fires when its fault lasts
