@@ -1,16 +1,8 @@
-"""Libraries that need streams, with a node in the place of Redis.
-
-usage: stream_users.py PORT [--list | NAME …]
-"""
+"""Libraries that need streams, with a node in the place of Redis."""
 
 import asyncio
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-import checks
-
-port = int(sys.argv[1])
-url = f"redis://127.0.0.1:{port}"
 JOBS = list(range(100))
 
 
@@ -21,7 +13,7 @@ async def all_once(done):
     assert sorted(done) == JOBS
 
 
-def faststream():
+def test_faststream(url):
     from faststream.redis import RedisBroker, StreamSub
 
     async def use():
@@ -41,7 +33,7 @@ def faststream():
     asyncio.run(use())
 
 
-def pydocket():
+def test_pydocket(url):
     from docket import Docket, Worker
 
     async def use():
@@ -60,7 +52,7 @@ def pydocket():
     asyncio.run(use())
 
 
-def litestar():
+def test_litestar(url):
     from litestar.channels import ChannelsPlugin
     from litestar.channels.backends.redis import RedisChannelsStreamBackend
     from redis.asyncio import Redis
@@ -81,7 +73,7 @@ def litestar():
     asyncio.run(use())
 
 
-def bullmq_events():
+def test_bullmq_events(url):
     from bullmq import Queue, QueueEvents, Worker
 
     async def use():
@@ -100,7 +92,7 @@ def bullmq_events():
     asyncio.run(use())
 
 
-def rq_results():
+def test_rq_results(url):
     from redis import Redis
     from rq import Queue
     from rq_worker import Worker
@@ -112,6 +104,3 @@ def rq_results():
         waited = pool.submit(job.latest_result, timeout=30)
         Worker([queue], connection=connection).work(burst=True)
         assert waited.result().return_value == 42
-
-
-checks.run([faststream, pydocket, litestar, bullmq_events, rq_results])

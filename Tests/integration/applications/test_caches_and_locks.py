@@ -1,19 +1,10 @@
-"""Uses applications and libraries as their own documentation shows it, with a node in the place of Redis.
-
-usage: applications.py PORT [--list | NAME …]
-"""
+"""Caches, sessions, rate limiters and locks, used as their documentation shows, with a node in the place of Redis."""
 
 import asyncio
-import sys
 import uuid
 
-import checks
 
-port = int(sys.argv[1])
-url = f"redis://127.0.0.1:{port}"
-
-
-def cachelib():
+def test_cachelib(port):
     from cachelib.redis import RedisCache
 
     cache = RedisCache(host="127.0.0.1", port=port, key_prefix="cachelib:")
@@ -24,7 +15,7 @@ def cachelib():
     assert cache.clear() and cache.get("c") is None
 
 
-def aiocache():
+def test_aiocache(port):
     from aiocache import Cache
     from aiocache.lock import RedLock
 
@@ -42,7 +33,7 @@ def aiocache():
     asyncio.run(use())
 
 
-def beaker():
+def test_beaker(url):
     from beaker.cache import CacheManager
     from beaker.util import parse_cache_config_options
 
@@ -57,7 +48,7 @@ def beaker():
     assert double(4) == 8 and double(4) == 8 and calls == [4]
 
 
-def dogpile():
+def test_dogpile(port):
     from dogpile.cache import make_region
 
     region = make_region().configure(
@@ -79,7 +70,7 @@ def dogpile():
     assert not region.get("x")
 
 
-def django():
+def test_django(url):
     import django as library
     from django.conf import settings
 
@@ -114,7 +105,7 @@ def django():
     assert SessionStore(session.session_key)["user"] == 42
 
 
-def django_ratelimit():
+def test_django_ratelimit(url):
     import django as library
     from django.conf import settings
 
@@ -132,7 +123,7 @@ def django_ratelimit():
     assert [page(RequestFactory().get("/")).status_code for _ in range(4)] == [200, 200, 429, 429]
 
 
-def flask_limiter():
+def test_flask_limiter(url):
     from flask import Flask
     from flask_limiter import Limiter
     from flask_limiter.util import get_remote_address
@@ -150,7 +141,7 @@ def flask_limiter():
         assert [client.get("/").status_code for _ in range(5)] == [200, 200, 200, 429, 429], strategy
 
 
-def celery_results():
+def test_celery_results(url):
     from celery import Celery
 
     app = Celery("tasks", broker="memory://", backend=url + "/3")
@@ -162,7 +153,7 @@ def celery_results():
     assert app.AsyncResult(name).state == "PENDING"
 
 
-def fastapi_cache():
+def test_fastapi_cache(port):
     from fastapi_cache.backends.redis import RedisBackend
     from redis.asyncio import Redis
 
@@ -175,7 +166,7 @@ def fastapi_cache():
     asyncio.run(use())
 
 
-def socketio():
+def test_socketio(url):
     import socketio as library
 
     async def use():
@@ -199,7 +190,7 @@ def socketio():
     asyncio.run(use())
 
 
-def redis_py_locks():
+def test_redis_py_locks(port):
     import redis
 
     client = redis.Redis(port=port)
@@ -209,7 +200,7 @@ def redis_py_locks():
     assert client.lock("lock", timeout=5).acquire(blocking=False) and client.delete("lock")
 
 
-def redlock():
+def test_redlock(port):
     from pottery import Redlock
     from redis import Redis
 
@@ -218,20 +209,3 @@ def redlock():
     assert lock.acquire(timeout=2) and lock.locked()
     assert not Redlock(key="printer", masters=masters, auto_release_time=5).acquire(blocking=False)
     lock.release()
-
-
-ALL = [
-    cachelib,
-    aiocache,
-    beaker,
-    dogpile,
-    django,
-    django_ratelimit,
-    flask_limiter,
-    celery_results,
-    fastapi_cache,
-    socketio,
-    redis_py_locks,
-    redlock,
-]
-checks.run(ALL)

@@ -1,26 +1,35 @@
-"""Applications at real sizes: a thousand jobs that are due at once, arguments of 100 KB, a worker at each node, and the calls that tidy up.
-
-usage: sizes.py PORT,PORT,… [--list | NAME …]
-"""
+"""Applications at real sizes: a thousand jobs that are due at once, arguments of 100 KB, a worker at each node, and the calls that tidy up."""
 
 import asyncio
 import multiprocessing
 import random
-import sys
 import time
 from datetime import UTC, datetime
 from uuid import uuid4
 
-import checks
+import pytest
+from harness import until
 from redis import Redis
 
-ports = [int(port) for port in sys.argv[1].split(",")]
-urls = [f"redis://127.0.0.1:{port}" for port in ports]
-# Beside other load a large addBulk may take longer than the five seconds after which BullMQ would send it again.
-patient = [{"connection": f"{url}?socket_timeout=120"} for url in urls]
 JOBS = 1000
 # Some libraries compress what they store.
 LARGE = random.Random(1).randbytes(50_000).hex()
+
+
+@pytest.fixture
+def ports(nodes):
+    return [node.ports["resp"] for node in nodes]
+
+
+@pytest.fixture
+def urls(ports):
+    return [f"redis://127.0.0.1:{port}" for port in ports]
+
+
+@pytest.fixture
+def connections(urls):
+    """BullMQ's options for each node. Under load, a large addBulk may take more than the five seconds after which BullMQ repeats it."""
+    return [{"connection": f"{url}?socket_timeout=120"} for url in urls]
 
 
 def argument(number):
@@ -31,7 +40,7 @@ def join(text, number):
     return text + str(number)
 
 
-def keys(pattern):
+def keys(ports, pattern):
     return sorted(Redis(port=ports[-1], decode_responses=True).keys(pattern))
 
 
@@ -39,7 +48,7 @@ def bullmq_jobs(count, options):
     return [{"name": "job", "data": {"number": number, "text": argument(number)}, "opts": dict(options)} for number in range(count)]
 
 
-def bullmq_due_together():
+def test_bullmq_due_together(ports, connections):
     from bullmq import Queue, Worker
 
     async def use():
@@ -48,10 +57,10 @@ def bullmq_due_together():
         async def work(job, _):
             done.append((job.data["number"], job.data["text"]))
 
-        queue = Queue("due", patient[0])
+        queue = Queue("due", connections[0])
         await queue.addBulk(bullmq_jobs(JOBS, {"delay": 1}))
         assert await queue.getDelayedCount() == JOBS
-        workers = [Worker("due", work, options | {"concurrency": 2}) for options in patient]
+        workers = [Worker("due", work, options | {"concurrency": 2}) for options in connections]
         while await queue.getCompletedCount() < JOBS:
             # The counts are not read as one step, so only a queue that stays empty has lost jobs.
             for _ in range(20):
@@ -64,13 +73,13 @@ def bullmq_due_together():
         for worker in workers:
             await worker.close()
         assert len(await queue.clean(0, JOBS, "completed")) == JOBS
-        assert keys("bull:due:[0-9]*") == []
+        assert keys(ports, "bull:due:[0-9]*") == []
         await queue.close()
 
     asyncio.run(use())
 
 
-def bullmq_flows():
+def test_bullmq_flows(ports, connections):
     """The last child to end finds its parent's set of children empty, under a key that its script does not name."""
     from bullmq import FlowProducer, Worker
 
@@ -89,12 +98,12 @@ def bullmq_flows():
         async def parent(job, _):
             ran.append((job.data["number"], list((await job.getChildrenValues()).values())))
 
-        producer = FlowProducer(patient[0]["connection"])
+        producer = FlowProducer(connections[0]["connection"])
         for number in range(count):
             children = [{"name": "child", "queueName": queue, "data": {"number": number}} for queue in queues]
             await producer.add({"name": "parent", "queueName": "parents", "data": {"number": number}, "children": children})
-        workers = [Worker(queue, child, dict(options)) for queue, options in zip(queues, patient, strict=True)]
-        workers += [Worker("parents", parent, dict(options)) for options in patient]
+        workers = [Worker(queue, child, dict(options)) for queue, options in zip(queues, connections, strict=True)]
+        workers += [Worker("parents", parent, dict(options)) for options in connections]
         progress, deadline = 0, time.monotonic() + 15
         while len(ran) < count and time.monotonic() < deadline:
             await asyncio.sleep(0.1)
@@ -109,17 +118,18 @@ def bullmq_flows():
     asyncio.run(use())
 
 
-def bullmq_drain_and_obliterate():
+@pytest.mark.long
+def test_bullmq_drain_and_obliterate(ports, connections):
     from bullmq import Queue
 
     async def use():
-        queue, other = Queue("upkeep", patient[0]), Queue("upkeep", patient[-1])
+        queue, other = Queue("upkeep", connections[0]), Queue("upkeep", connections[-1])
         await queue.addBulk(bullmq_jobs(JOBS // 2, {}) + bullmq_jobs(JOBS // 2, {"delay": 3_600_000}))
         await other.drain(delayed=True)
-        assert await queue.getJobCountByTypes("delayed", "waiting") == 0 and keys("bull:upkeep:[0-9]*") == []
+        assert await queue.getJobCountByTypes("delayed", "waiting") == 0 and keys(ports, "bull:upkeep:[0-9]*") == []
         await queue.addBulk(bullmq_jobs(JOBS, {}))
         await other.obliterate()
-        assert keys("bull:upkeep:*") == []
+        assert keys(ports, "bull:upkeep:*") == []
         for one in (queue, other):
             await one.close()
 
@@ -132,7 +142,8 @@ def rq_work(port):
     Worker(["due"], connection=Redis(port=port)).work(burst=True, logging_level="WARNING")
 
 
-def rq_due_together():
+@pytest.mark.long
+def test_rq_due_together(ports):
     from rq import Queue
     from rq.scheduler import RQScheduler
 
@@ -150,13 +161,13 @@ def rq_due_together():
     assert len(queue) == 0 and queue.finished_job_registry.count == JOBS
 
 
-def rq_empty():
+def test_rq_empty(ports):
     from rq import Queue
 
     queue = Queue("upkeep", connection=Redis(port=ports[0]))
     queue.enqueue_many([Queue.prepare_data("builtins.len", [argument(number)], job_id=f"upkeep{number}") for number in range(JOBS)])
     assert Queue("upkeep", connection=Redis(port=ports[-1])).empty() == JOBS
-    assert len(queue) == 0 and keys("rq:job:upkeep*") == []
+    assert len(queue) == 0 and keys(ports, "rq:job:upkeep*") == []
 
 
 def celery_task(url):
@@ -169,7 +180,8 @@ def celery_work(url):
     celery_task(url).app.worker_main(["--quiet", "worker", "--pool=solo", "--without-mingle", "--without-gossip", f"--hostname={uuid4()}"])
 
 
-def celery_workers_and_purge():
+@pytest.mark.long
+def test_celery_workers_and_purge(urls):
     task = celery_task(urls[0])
     for number in range(JOBS):
         task.apply_async((argument(number), number), ignore_result=True)
@@ -186,7 +198,8 @@ def celery_workers_and_purge():
             worker.kill()
 
 
-def huey_due_together():
+@pytest.mark.long
+def test_huey_due_together(ports):
     from huey import RedisHuey
 
     apps = [RedisHuey("due", port=port, results=False) for port in ports]
@@ -198,17 +211,16 @@ def huey_due_together():
     for consumer in consumers:
         consumer.start()
     try:
-        while len(done) < JOBS:
-            time.sleep(0.05)
+        until(lambda: len(done) >= JOBS, "all jobs have run", 300)
     finally:
         for consumer in consumers:
             consumer.stop()
     assert sorted(done) == [(number, argument(number)) for number in range(JOBS)]
     apps[-1].flush()
-    assert keys("huey.*due") == []
+    assert keys(ports, "huey.*due") == []
 
 
-def cacheops_invalidation():
+def test_cacheops_invalidation(ports, urls):
     import django
     from django.conf import settings
     from django.core.management import call_command
@@ -239,16 +251,3 @@ def cacheops_invalidation():
     assert names(100) == {"second"} and len(cache.keys("q:*")) == 100
     invalidate_model(Group)
     assert cache.keys("q:*") == []
-
-
-ALL = [
-    bullmq_due_together,
-    bullmq_flows,
-    bullmq_drain_and_obliterate,
-    rq_due_together,
-    rq_empty,
-    celery_workers_and_purge,
-    huey_due_together,
-    cacheops_invalidation,
-]
-checks.run(ALL)

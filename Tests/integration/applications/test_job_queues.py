@@ -1,19 +1,11 @@
-"""Hands work from one process or thread to another, as the documentation of each library shows it, with a node in the place of Redis.
-
-usage: queues.py PORT [--list | NAME …]
-"""
+"""Hands work from one process or thread to another, as the documentation of each library shows it, with a node in the place of Redis."""
 
 import asyncio
-import sys
-import time
 from datetime import UTC, datetime, timedelta
 from threading import Event
 from uuid import uuid4
 
-import checks
-
-port = int(sys.argv[1])
-url = f"redis://127.0.0.1:{port}"
+from harness import until
 
 
 def multiply(a, b):
@@ -21,14 +13,7 @@ def multiply(a, b):
     return a * b
 
 
-def until(condition, seconds=20):
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "it took too long"
-        time.sleep(0.02)
-
-
-def celery():
+def test_celery(url):
     from celery import Celery, chain, group
     from celery.contrib.testing.worker import start_worker
 
@@ -43,7 +28,7 @@ def celery():
         assert task.apply_async((2, 2), countdown=1).get(timeout=20) == 4
 
 
-def rq():
+def test_rq(port):
     from redis import Redis
     from rq import Queue, Retry
     from rq_worker import Worker
@@ -58,7 +43,7 @@ def rq():
     assert failing.get_status(refresh=True) == "failed" and failing.id in queue.failed_job_registry
 
 
-def huey():
+def test_huey(port):
     from huey import RedisHuey
 
     app = RedisHuey("huey", port=port)
@@ -73,7 +58,7 @@ def huey():
         consumer.stop(graceful=True)
 
 
-def dramatiq():
+def test_dramatiq(url):
     import dramatiq as library
     from dramatiq.brokers.redis import RedisBroker
 
@@ -98,7 +83,7 @@ def dramatiq():
         worker.stop()
 
 
-def arq():
+def test_arq(port):
     from arq import create_pool
     from arq.connections import RedisSettings
     from arq.worker import Worker, func
@@ -119,7 +104,7 @@ def arq():
     asyncio.run(use())
 
 
-def apscheduler():
+def test_apscheduler(port):
     from apscheduler.jobstores.redis import RedisJobStore
     from apscheduler.schedulers.background import BackgroundScheduler
 
@@ -130,13 +115,13 @@ def apscheduler():
         scheduler.add_job("operator:mul", "date", run_date=moment, args=(2, 3), id="once")
         scheduler.add_job("operator:mul", "interval", hours=1, args=(2, 3), id="often")
         assert {job.id for job in scheduler.get_jobs()} == {"once", "often"}
-        until(lambda: [job.id for job in scheduler.get_jobs()] == ["often"])
+        until(lambda: [job.id for job in scheduler.get_jobs()] == ["often"], "the job has run")
         scheduler.remove_job("often")
     finally:
         scheduler.shutdown()
 
 
-def pottery():
+def test_pottery_collections(port):
     from pottery import RedisDeque, RedisDict, RedisList, RedisSet
     from redis import Redis
 
@@ -157,7 +142,7 @@ def pottery():
     assert ends.pop() == "i" and ends.popleft() == "f"
 
 
-def bullmq():
+def test_bullmq(port):
     from bullmq import Queue, Worker
 
     async def use():
@@ -176,7 +161,3 @@ def bullmq():
             await one.close()
 
     asyncio.run(asyncio.wait_for(use(), 40))
-
-
-ALL = [celery, rq, huey, dramatiq, arq, apscheduler, pottery, bullmq]
-checks.run(ALL)

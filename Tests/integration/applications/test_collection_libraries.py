@@ -1,19 +1,11 @@
-"""Libraries that keep their things in collections, as the documentation of each shows it, with a node in the place of Redis.
-
-usage: structures.py PORT [--list | NAME …]
-"""
+"""Libraries that keep their data in collections, used as their documentation shows, with a node in the place of Redis."""
 
 import asyncio
-import sys
 
-import checks
 from redis import Redis
 
-port = int(sys.argv[1])
-url = f"redis://127.0.0.1:{port}"
 
-
-def channels():
+def test_channels(url):
     from channels_redis.core import RedisChannelLayer
 
     async def use():
@@ -27,7 +19,7 @@ def channels():
     asyncio.run(use())
 
 
-def cacheops():
+def test_cacheops(url):
     import django
     from django.conf import settings
     from django.core.management import call_command
@@ -51,7 +43,7 @@ def cacheops():
     assert Group.objects.get(pk=group.pk).name == "second"
 
 
-def flask_session_and_caching():
+def test_flask_session_and_caching(port, url):
     from flask import Flask, session
     from flask_caching import Cache
     from flask_session import Session
@@ -71,7 +63,7 @@ def flask_session_and_caching():
     assert [client.get("/").json for _ in range(3)] == [[1, 1], [2, 1], [3, 1]]
 
 
-def limits():
+def test_limits(url):
     from limits import parse, storage, strategies
 
     for kind in (strategies.MovingWindowRateLimiter, strategies.SlidingWindowCounterRateLimiter):
@@ -79,7 +71,7 @@ def limits():
         assert [limiter.hit(parse("3/day"), kind.__name__) for _ in range(4)] == [True, True, True, False]
 
 
-def redis_lock():
+def test_redis_lock(port):
     from redis_lock import Lock
 
     connection = Redis(port=port)
@@ -88,7 +80,7 @@ def redis_lock():
     assert Lock(connection, "door").acquire(blocking=False)
 
 
-def walrus():
+def test_walrus(port):
     from walrus import Database, IntegerField, Model, TextField
 
     class Person(Model):
@@ -101,7 +93,7 @@ def walrus():
     assert sorted(person.name for person in Person.query(Person.age > 30)) == ["ada", "eve"]
 
 
-def saq():
+def test_saq(url):
     from saq import Queue, Worker
 
     async def double(_, *, number):
@@ -117,7 +109,7 @@ def saq():
     asyncio.run(use())
 
 
-def taskiq():
+def test_taskiq(url):
     from taskiq.api import run_receiver_task
     from taskiq_redis import ListQueueBroker, RedisAsyncResultBackend
 
@@ -136,7 +128,7 @@ def taskiq():
     asyncio.run(use())
 
 
-def cashews():
+def test_cashews(url):
     from cashews import cache
 
     async def use():
@@ -149,7 +141,7 @@ def cashews():
     asyncio.run(use())
 
 
-def redbeat():
+def test_redbeat(url):
     from celery import Celery, schedules
     from redbeat import RedBeatScheduler, RedBeatSchedulerEntry
 
@@ -161,13 +153,9 @@ def redbeat():
     assert "sweep" not in scheduler.schedule
 
 
-def valkey():
+def test_valkey(port):
     from valkey import Valkey
 
     client = Valkey("127.0.0.1", port, protocol=3)
     with client.lock("valkey:lock", timeout=10):
         assert client.pipeline().hset("valkey", "a", 1).hgetall("valkey").execute() == [1, {b"a": b"1"}]
-
-
-ALL = [channels, cacheops, flask_session_and_caching, limits, redis_lock, walrus, saq, taskiq, cashews, redbeat, valkey]
-checks.run(ALL)
