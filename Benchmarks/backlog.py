@@ -1,16 +1,15 @@
 """Three nodes: pushes and pops of a short list and a long one in turn, and how long the rewrite of a large collection stops a node."""
 
 import argparse
-import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
 from statistics import median
 
-from rig import Node, Rig
+from rig import Node, Rig, resp_ports
 
 
 def rates(rig: Rig, nodes: list[Node], entries: int, size: int) -> None:
-    ports, value = [node.port for node in nodes], f"VALUE{size}"
+    ports, value = resp_ports(nodes), f"VALUE{size}"
 
     def fill(key: str, count: int) -> None:
         rig.load(ports, f"RPUSH {key}{f' {value}' * 100}|ECHO n:NEXT", 3600, count // 100, clients=6)
@@ -18,7 +17,7 @@ def rates(rig: Rig, nodes: list[Node], entries: int, size: int) -> None:
     fill("short", 1000)
     for part in 0.1, 0.9:
         fill("long", int(entries * part))
-        print(f"after {entries * part:.0f} more entries: {max(node.figure('status', 'VmRSS') for node in nodes) >> 10} MiB resident")
+        print(f"after {entries * part:.0f} more entries: {max(node.memory_bytes() for node in nodes) >> 20} MiB resident")
     # The short one stays below a quarter of what one record holds.
     burst = (8 << 20) // size
     rows = {"push": f"RPUSH LIST {value}", "pop": "LPOP LIST", "both": f"RPUSH LIST {value}|LPOP LIST"}
@@ -38,13 +37,13 @@ def pauses(rig: Rig, nodes: list[Node]) -> None:
         with ThreadPoolExecutor(1) as pool:
             # Twice, so that it is rewritten at its full size.
             line = f"{command} {command}{member * 200}"
-            writes = [pool.submit(rig.load, [nodes[0].port], line, 600, count, 1) for _ in range(2)]
-            clients, waits = [socket.create_connection(("127.0.0.1", node.port)) for node in nodes], []
+            writes = [pool.submit(rig.load, resp_ports(nodes[:1]), line, 600, count, 1) for _ in range(2)]
+            clients = [node.client() for node in nodes]
+            waits = []
             while not writes[1].done():
                 for client in clients:
                     began = time.monotonic()
-                    client.sendall(b"PING\r\n")
-                    client.recv(16)
+                    client("PING")
                     waits.append(time.monotonic() - began)
                 time.sleep(0.002)
             print(f"{command}: longest PINGs", *(f"{wait * 1000:.0f}" for wait in sorted(waits)[-5:]), "ms;", end=" ")
@@ -59,7 +58,7 @@ def main() -> None:
     parser.add_argument("--bytes", type=int, default=540)
     options = parser.parse_args()
     with Rig() as rig:
-        nodes = rig.cluster(options.gyre, "--cache=128MiB")
+        nodes = rig.cluster(options.gyre, cache="128MiB")
         if options.step == "rates":
             rates(rig, nodes, options.entries, options.bytes)
         else:

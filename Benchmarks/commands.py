@@ -7,13 +7,13 @@ usage: commands.py kinds GYRE [ROUNDS] [OTHER]   counters, scripts and collectio
 """
 
 import contextlib
-import re
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
+
+from rig import Client, Launcher
 
 ANY = "__rand_int__"
 VALUE = "x" * 100
@@ -42,13 +42,8 @@ SIZES = {
 
 @contextlib.contextmanager
 def node(gyre: str) -> Iterator[int]:
-    with tempfile.TemporaryDirectory() as home:
-        flags = ["--name=n1", "--replicas=1", f"--data={home}/n1", "--listen=127.0.0.1:0", "--http=127.0.0.1:0", "--resp=127.0.0.1:0"]
-        with subprocess.Popen([gyre, "serve", *flags], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:
-            try:
-                yield int(re.search(r"^ready .*resp=127.0.0.1:(\d+)", process.stdout.readline())[1])
-            finally:
-                process.terminate()
+    with Launcher(gyre) as cluster:
+        yield cluster(1)[0].ports["resp"]
 
 
 def rate(port: int, words: list[str], count: int = 60_000, keys: int = 100_000, clients: int = 64) -> float:
@@ -114,17 +109,18 @@ def queue(port: str, seconds: str = "60", pause: str = "0") -> None:
 
 
 def scripts(*ports: str) -> None:
-    def cli(port: int, *words: str) -> str:
-        return subprocess.run(["redis-cli", "-p", str(port), *words], capture_output=True, text=True, check=True).stdout.strip()
+    def call(port: int, *words: str) -> str:
+        with Client(port) as client:
+            return str(client(*words))
 
     numbers = [int(port) for port in ports]
     long = "".join(f"local function f{n}(a, b) {'if a > b then a = a .. b end ' * 8}return a end\n" for n in range(150)) + "return 1"
-    hashes = {cli(port, "SCRIPT", "LOAD", long) for port in numbers}
+    hashes = {call(port, "SCRIPT", "LOAD", long) for port in numbers}
     for port in numbers:
-        cli(port, "DEL", "similar", "random")
+        call(port, "DEL", "similar", "random")
         fill(port, " ".join(KINDS["SET"]), 100_000)
         fill(port, f"RPUSH similar {'x' * 101}{ANY}{'y' * 400}", 15_000)
-        cli(port, "EVAL", "for i=1,15000 do redis.call('RPUSH', 'random', redis.sha1hex(i):rep(13)) end", "0")
+        call(port, "EVAL", "for i=1,15000 do redis.call('RPUSH', 'random', redis.sha1hex(i):rep(13)) end", "0")
     read = "return #redis.call('LRANGE', KEYS[1], 0, -1)"
     for name, words, count, clients in [
         ("GET and SET, 64 clients", KINDS["script"], 10_000, 64),

@@ -8,13 +8,13 @@ to nowhere for seven seconds at a time. Every node has clients for each command.
 
 import collections
 import itertools
-import os
 import socket
 import subprocess
 import sys
-import tempfile
 import threading
 import time
+
+from rig import Cluster, Launcher, Node, is_error
 
 COMMANDS = ["SET K v", "GET K", "INCR K", "LPUSH K v", "DEL K", "SET shared v", "INCR counter"]
 CLIENTS = 4
@@ -47,38 +47,38 @@ def lay_out(left: list[int], right: list[int]) -> None:
         ip(f"rule add pref 100 from {address(one)} to {address(other)} lookup {SINK}")
 
 
-def serve(gyre: str, node: int, home: str) -> "subprocess.Popen[bytes]":
-    flags = f"--name n{node} --listen {address(node)}:7400 --resp {address(node)}:7402 --seed {address(1)}:7400 --seed {address(2)}:7400"
-    command = [gyre, "serve", "--data", f"{home}/n{node}", *flags.split()]
-    return subprocess.Popen(command, user=40000 + node, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+def serve(cluster: Launcher, numbers: list[int]) -> Cluster:
+    nodes = cluster(0)
+    cluster.directory.chmod(0o755)
+    nodes.directory.chmod(0o777)
+    for number in numbers:
+        nodes.add(f"n{number}", host=address(number), wrapper=["setpriv", f"--reuid={40000 + number}"], http=None, wait=False)
+    nodes.wait_until_healthy()
+    return nodes
 
 
-def client(node: int, name: str, command: str, stop: threading.Event, waits: list[tuple[float, int, str]]) -> None:
-    with socket.create_connection((address(node), 7402), timeout=15) as connection, connection.makefile("rb") as answers:
+def client(node: Node, name: str, command: str, stop: threading.Event, waits: list[tuple[float, str, str]]) -> None:
+    with node.client(timeout=15) as connection:
         for number in itertools.count():
             if stop.wait(0.02 if "K" in command else 0.001):
                 return
             began = time.monotonic()
-            connection.sendall(command.replace("K", f"{name}:{number}").encode() + b"\r\n")
-            answer = answers.readline().decode()
-            waits.append((time.monotonic() - began, node, answer.split()[0] if answer[0] == "-" else "done"))
+            reply = connection(*command.replace("K", f"{name}:{number}").split())
+            waits.append((time.monotonic() - began, node.name, f"-{reply.split()[0]}" if is_error(reply) else "done"))
 
 
 def main() -> None:
     gyre, sides, cuts = (sys.argv[1:] + ["1|2,3", "5"][len(sys.argv) - 2 :])[:3]
     left, right = ([int(node) for node in side.split(",")] for side in sides.split("|"))
     lay_out(left, right)
-    waits: dict[str, list[tuple[float, int, str]]] = {command: [] for command in COMMANDS}
+    waits: dict[str, list[tuple[float, str, str]]] = {command: [] for command in COMMANDS}
     stop = threading.Event()
-    clients = [
-        threading.Thread(target=client, args=(node, f"k{number}", command, stop, waits[command]))
-        for number, (node, command, _) in enumerate(itertools.product(left + right, COMMANDS, range(CLIENTS)))
-    ]
-    with tempfile.TemporaryDirectory() as home:
-        os.chmod(home, 0o777)
-        nodes = [serve(gyre, node, home) for node in left + right]
+    with Launcher(gyre) as cluster:
+        clients = [
+            threading.Thread(target=client, args=(node, f"k{number}", command, stop, waits[command]))
+            for number, (node, command, _) in enumerate(itertools.product(serve(cluster, left + right), COMMANDS, range(CLIENTS)))
+        ]
         try:
-            time.sleep(6)
             for thread in clients:
                 thread.start()
             time.sleep(2)
@@ -92,13 +92,10 @@ def main() -> None:
                 thread.join()
         finally:
             stop.set()
-            for node in nodes:
-                node.kill()
-                node.wait()
     for command, some in waits.items():
         longest, node, answer = max(some)
-        late = dict(collections.Counter(f"n{node} {answer}" for wait, node, answer in some if wait > 2))
-        print(f"{command}: longest {longest:.2f} s (n{node}, {answer}); of {len(some)} later than 2 s: {late or 'none'}")
+        late = dict(collections.Counter(f"{node} {answer}" for wait, node, answer in some if wait > 2))
+        print(f"{command}: longest {longest:.2f} s ({node}, {answer}); of {len(some)} later than 2 s: {late or 'none'}")
 
 
 if __name__ == "__main__":

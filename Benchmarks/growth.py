@@ -10,15 +10,26 @@ from collections.abc import Iterator
 from pathlib import Path
 from statistics import median
 
-from rig import Node, Result, Rig, until
+from rig import Cluster, Node, Result, Rig, resp_ports
 
-FLAGS = "--replicas=1 --memory=1GiB"
+# In seconds, for one job on a large store.
+TIMEOUT = 3600
+
+
+def serve(rig: Rig, gyre: str, data: Path) -> Cluster:
+    nodes = rig.cluster(gyre, 0, replicas=1, memory="1GiB")
+    nodes.add(data.name, data=data)
+    return nodes
+
+
+def bytes_written(node: Node) -> int:
+    return int(Path(f"/proc/{node.pid}/io").read_text().split("wchar:")[1].split()[0])
 
 
 def settle(node: Node) -> None:
     """Waits until tables are merged."""
     written = -1
-    while written < (written := node.figure("io", "wchar")) - 100_000:
+    while written < (written := bytes_written(node)) - 100_000:
         time.sleep(1)
 
 
@@ -31,27 +42,27 @@ def timed(what: str, keys: int) -> Iterator[None]:
 
 
 def load(rig: Rig, gyre: str, data: Path, keys: int) -> None:
-    node = rig.node(gyre, data, FLAGS)
-    rate, _, longest = rig.load([node.port], "|".join(["SET k:NEXT VALUE1000"] * 8), 7200, keys)
-    factor = node.figure("io", "wchar") / keys / 1000
+    (node,) = serve(rig, gyre, data)
+    rate, _, longest = rig.load(resp_ports([node]), "|".join(["SET k:NEXT VALUE1000"] * 8), 7200, keys)
+    factor = bytes_written(node) / keys / 1000
     print(f"{keys} keys, loading: {8 * rate:.0f}/s, longest wait {longest:.0f} ms, {factor:.0f} bytes written for one", flush=True)
     node.stop()
 
 
 def read(rig: Rig, gyre: str, stores: dict[int, Path]) -> None:
-    nodes = {keys: rig.node(gyre, data, FLAGS) for keys, data in stores.items()}
+    nodes = {keys: serve(rig, gyre, data)[0] for keys, data in stores.items()}
     for node in nodes.values():
         settle(node)
 
     def run(keys: int) -> Result:
         # Some hosts take back pages that nobody has read for a while.
         subprocess.check_call(["cat", *stores[keys].glob("store/*.ldb")], stdout=subprocess.DEVNULL)
-        return rig.load([nodes[keys].port], "GET k:KEY", 1.5, keys)
+        return rig.load(resp_ports([nodes[keys]]), "GET k:KEY", 1.5, keys)
 
     runs = [list(map(run, nodes)) for _ in range(6)]
     for (keys, node), own in zip(nodes.items(), zip(*runs[1:], strict=True), strict=True):
         rate, p99 = median(one.rate for one in own), median(one.p99 for one in own)
-        print(f"{keys} keys, GET: {rate:.0f}/s, p99 {p99:.1f} ms, {node.figure('status', 'VmHWM') >> 10} MiB resident", flush=True)
+        print(f"{keys} keys, GET: {rate:.0f}/s, p99 {p99:.1f} ms, {node.memory_bytes('VmHWM') >> 20} MiB resident", flush=True)
         node.stop()
 
 
@@ -59,44 +70,41 @@ def slow(rig: Rig, gyre: str, data: Path, keys: int) -> None:
     for table in data.glob("store/*.ldb"):
         with table.open() as file:
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-    node = rig.node(rig.slow + gyre, data, FLAGS)
-    rig.load([node.port], "GET k:KEY", 3, keys)
+    (node,) = serve(rig, rig.slow + gyre, data)
+    rig.load(resp_ports([node]), "GET k:KEY", 3, keys)
     for command in "GET k:KEY", "SET k:KEY VALUE1000":
-        runs = [[rig.load([node.port], command, 1, keys, clients).rate for clients in (1, 64)] for _ in range(3)]
+        runs = [[rig.load(resp_ports([node]), command, 1, keys, clients).rate for clients in (1, 64)] for _ in range(3)]
         one, many = map(median, zip(*runs, strict=True))
         print(f"{keys} keys, slow disk, {command[:3]}: one client {one:.0f}/s, 64 {many:.0f}/s, {many / one:.1f} x", flush=True)
     node.stop()
 
 
 def jobs(rig: Rig, gyre: str, store: Path, keys: int) -> None:
-    home = rig.home / str(keys)
+    home = rig.directory / str(keys)
     # Tables never change, so the copy shares them.
     data = shutil.copytree(
         store, home / store.name, copy_function=lambda old, new: (os.link if old.endswith(".ldb") else shutil.copy)(old, new)
     )
     with timed("start", keys):
-        first = rig.node(gyre, data, FLAGS)
-        until(lambda: first.is_healthy(1))
+        nodes = serve(rig, gyre, data)
+    first = nodes[0]
     with timed("backup", keys):
-        first.gyre("backup", home / "backup")
+        first.gyre("backup", home / "backup", timeout=TIMEOUT)
     shutil.rmtree(home / "backup")
     with timed("a second node joins", keys):
-        second = rig.node(gyre, home / "second", f"{FLAGS} --seed={first.address}")
-        until(lambda: first.is_healthy(2) and second.is_healthy(2), 3600)
+        second = nodes.add("second", data=home / "second", wait=False)
+        nodes.wait_until_healthy(TIMEOUT)
     with timed("N goes to 2", keys):
-        first.gyre("replicas", 2, "--yes", "--wait")
-        until(lambda: first.is_healthy(2) and second.is_healthy(2), 3600)
+        first.gyre("replicas", 2, "--yes", "--wait", timeout=TIMEOUT)
+        nodes.wait_until_healthy(TIMEOUT)
     with timed("repair", keys):
-        first.gyre("repair", "--wait")
-    first.process.kill()
-    first.process.wait()
+        first.gyre("repair", "--wait", timeout=TIMEOUT)
+    first.kill()
     with timed("start after kill -9, and repair", keys):
-        first = rig.node(gyre, data, f"--memory=1GiB --seed={second.address}")
-        until(lambda: first.is_healthy(2), 3600)
-        first.gyre("repair", "--wait")
-    for node in first, second:
-        node.process.kill()
-        node.process.wait()
+        first.start(replicas=None, seed=second.address)
+        nodes.wait_until_healthy(TIMEOUT)
+        first.gyre("repair", "--wait", timeout=TIMEOUT)
+    nodes.kill()
     shutil.rmtree(home)
 
 

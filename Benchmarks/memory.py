@@ -8,21 +8,19 @@ usage: memory.py GYRE [PATTERN_OF_CROWDS] [FLAG_OF_SERVE …]
 import re
 import resource
 import socket
-import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Iterable
-from pathlib import Path
 from typing import NamedTuple
+
+from rig import Launcher, Node, encoded, flag_options
 
 SECONDS = 6
 MOST_MIB = 1_536
 
 
 def command(*words: object) -> bytes:
-    parts = [word if isinstance(word, bytes) else str(word).encode() for word in words]
-    return b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%b\r\n" % (len(part), part) for part in parts)
+    return encoded(words)
 
 
 class Crowd(NamedTuple):
@@ -68,8 +66,8 @@ def crowds() -> dict[str, Crowd]:
     }
 
 
-def mebibytes(process: int, name: str) -> int:
-    return int(re.search(name + r":\s*(\d+)", Path(f"/proc/{process}/status").read_text()).group(1)) // 1_024
+def peak_mebibytes(node: Node) -> int:
+    return node.memory_bytes("VmHWM") >> 20
 
 
 def send_on(client: socket.socket, rest: memoryview) -> memoryview:
@@ -82,21 +80,21 @@ def send_on(client: socket.socket, rest: memoryview) -> memoryview:
         return rest[:0]
 
 
-def press(process: int, ports: dict[str, int], crowd: Crowd) -> tuple[int, list[bytes], float]:
+def press(node: Node, crowd: Crowd) -> tuple[int, list[object], float]:
     """The peak in MiB, what the other client was answered, and its longest wait."""
-    with socket.create_connection(("127.0.0.1", ports["resp"]), timeout=30) as other, other.makefile("rb") as lines:
+    with node.client(timeout=30) as other:
 
-        def ask(request: bytes) -> bytes:
-            other.sendall(request)
-            return lines.readline()
+        def ask(request: bytes) -> object:
+            other.socket.sendall(request)
+            return other.reply()
 
         for request in crowd.before:
             ask(request)
-        rests = {socket.create_connection(("127.0.0.1", ports[crowd.listener])): memoryview(crowd.says) for _ in range(crowd.clients)}
+        rests = {socket.create_connection(("127.0.0.1", node.ports[crowd.listener])): memoryview(crowd.says) for _ in range(crowd.clients)}
         for client in rests:
             client.setblocking(False)
         answers, longest, end = [], 0.0, time.monotonic() + SECONDS
-        while time.monotonic() < end and mebibytes(process, "VmHWM") <= 2 * MOST_MIB:
+        while time.monotonic() < end and peak_mebibytes(node) <= 2 * MOST_MIB:
             rests = {client: send_on(client, rest) for client, rest in rests.items()}
             if crowd.meanwhile:
                 ask(crowd.meanwhile)
@@ -106,7 +104,7 @@ def press(process: int, ports: dict[str, int], crowd: Crowd) -> tuple[int, list[
             time.sleep(0.005)
         for client in rests:
             client.close()
-        return mebibytes(process, "VmHWM"), answers, longest
+        return peak_mebibytes(node), answers, longest
 
 
 def main() -> None:
@@ -116,19 +114,12 @@ def main() -> None:
     for name, crowd in crowds().items():
         if not re.search(pattern, name):
             continue
-        with tempfile.TemporaryDirectory() as home:
-            places = [word for listener in ("--listen", "--resp", "--http") for word in (listener, "127.0.0.1:0")]
-            serve = [gyre, "serve", "--name", "n1", "--replicas", "1", "--data", home + "/data", "--memory", "512MiB", *places, *flags]
-            node = subprocess.Popen(serve, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
-            try:
-                ports = {listener: int(port) for listener, port in re.findall(r"(\w+)=\S*:(\d+)", node.stdout.readline())}
-                peak, answers, longest = press(node.pid, ports, crowd)
-            finally:
-                node.kill()
-                node.wait()
-        refused = len(answers) - answers.count(b"+OK\r\n")
+        with Launcher(gyre) as cluster:
+            (node,) = cluster(1, **{"memory": "512MiB"} | flag_options(flags))
+            peak, answers, longest = press(node, crowd)
+        refused = len(answers) - answers.count("OK")
         print(f"{name:<24} {peak:>5} MiB; short SETs: {refused} of {len(answers)} refused, longest {longest:.2f} s", flush=True)
-        failed |= peak > MOST_MIB or b"" in answers
+        failed |= peak > MOST_MIB
     sys.exit(failed)
 
 

@@ -11,6 +11,8 @@ import socket
 import sys
 import time
 
+from rig import encoded
+
 BATCH = 64
 VALUE = b"v" * 100
 
@@ -49,8 +51,7 @@ class Connection:
 
 
 def command(number: int) -> bytes:
-    key = b"key%d" % number
-    return b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n" % (len(key), key, len(VALUE), VALUE)
+    return encoded(["SET", f"key{number}", VALUE])
 
 
 def share(refusals: list[tuple[float, int]], part: float) -> float:

@@ -10,24 +10,22 @@ import sys
 import threading
 import time
 
+from rig import encoded
+
 PAIRS = 1_000
 ROUNDS = 15
-
-
-def command(*words: bytes) -> bytes:
-    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
 
 
 def pairs(key: str) -> bytes:
     """SET and GET of each key in turn; `key` may hold the number of the pair."""
     names = [key.format(number).encode() for number in range(PAIRS)]
-    return b"".join(command(b"SET", name, b"v") + command(b"GET", name) for name in names)
+    return b"".join(encoded([b"SET", name, b"v"]) + encoded([b"GET", name]) for name in names)
 
 
 WORKLOADS = {
     "pairs on 1,000 keys": pairs("k{}"),
     "pairs on one key": pairs("k"),
-    "2,000 SETs": b"".join(command(b"SET", b"s%d" % number, b"v") for number in range(2 * PAIRS)),
+    "2,000 SETs": b"".join(encoded([b"SET", b"s%d" % number, b"v"]) for number in range(2 * PAIRS)),
 }
 
 

@@ -1,16 +1,18 @@
-"""Nodes on loopback and the load of load.c, for the benchmarks beside it."""
+"""What the benchmarks share: Tests/harness, which starts their nodes, and the load generator in load.c."""
 
-import contextlib
 import re
 import shlex
 import subprocess
-import tempfile
-import time
-from collections.abc import Callable
+import sys
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-HERE = Path(__file__).parent
+HERE = Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / "Tests"))
+
+from harness import Client, Cluster, Launcher, Node, encoded, is_error, until
+
+__all__ = ["HERE", "Client", "Cluster", "Launcher", "Node", "Result", "Rig", "encoded", "flag_options", "is_error", "resp_ports", "until"]
 
 
 class Result(NamedTuple):
@@ -19,69 +21,42 @@ class Result(NamedTuple):
     longest: float
 
 
-class Node(NamedTuple):
-    process: subprocess.Popen[str]
-    program: str
-    address: str
-    port: int
-
-    def gyre(self, *words: object) -> str:
-        return subprocess.check_output([self.program, *map(str, words), f"--node={self.address}"], text=True, stderr=subprocess.DEVNULL)
-
-    def is_healthy(self, count: int) -> bool:
-        try:
-            return self.gyre("status", "--check").startswith(f"healthy: {count} node")
-        except subprocess.CalledProcessError:
-            return False
-
-    def figure(self, file: str, name: str) -> int:
-        """One of those in /proc."""
-        return int(Path(f"/proc/{self.process.pid}/{file}").read_text().split(f"{name}:")[1].split()[0])
-
-    def stop(self) -> None:
-        self.process.terminate()
-        self.process.wait()
+def resp_ports(nodes: list[Node]) -> list[int]:
+    return [node.ports["resp"] for node in nodes]
 
 
-def until(condition: Callable[[], object], seconds: float = 60) -> None:
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "waited in vain"
-        time.sleep(0.2)
+def flag_options(words: list[str]) -> dict[str, Any]:
+    """Turns flags of `gyre serve` into options of the harness. `--io-threads 1` and `--io-threads=1` both set `io_threads`."""
+    options: dict[str, list[str]] = {}
+    values = None
+    for word in words:
+        if flag := re.fullmatch(r"--([\w-]+)(?:=(.*))?", word):
+            values = options.setdefault(flag[1].replace("-", "_"), [])
+            values += [] if flag[2] is None else [flag[2]]
+        elif values is None:
+            raise SystemExit(f"expected a flag of gyre serve, but found {word!r}")
+        else:
+            values.append(word)
+    return {name: values or True for name, values in options.items()}
 
 
-class Rig(contextlib.ExitStack):
-    """A folder and the processes in it, which go when it is left."""
+class Rig(Launcher):
+    """A launcher that also has the load generator, and a library that makes disks slow."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.home = Path(self.enter_context(tempfile.TemporaryDirectory()))
-        subprocess.check_call(["gcc", "-O2", HERE / "load.c", "-o", self.home / "load"])
-        subprocess.check_call(["gcc", "-O2", "-shared", "-fPIC", HERE / "slow.c", "-o", self.home / "slow.so"])
-        self.slow = f"env LD_PRELOAD={self.home}/slow.so "
+        subprocess.check_call(["gcc", "-O2", HERE / "load.c", "-o", self.directory / "load"])
+        subprocess.check_call(["gcc", "-O2", "-shared", "-fPIC", HERE / "slow.c", "-o", self.directory / "slow.so"])
+        # A prefix for the command line of a server.
+        self.slow = f"env LD_PRELOAD={self.directory}/slow.so "
 
-    def start(self, line: str) -> subprocess.Popen[str]:
-        words = ["setpriv", "--pdeathsig=KILL", *shlex.split(line)]
-        process = self.enter_context(subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True))
-        self.callback(process.kill)
-        return process
-
-    def node(self, program: str, data: Path, flags: str = "") -> Node:
-        """`program` may begin with a command that runs it."""
-        process = self.start(f"{program} serve --name={data.name} --data={data} --listen=127.0.0.1:0 --resp=127.0.0.1:0 {flags}")
-        assert process.stdout
-        ports = dict(re.findall(r"(\w+)=127.0.0.1:(\d+)", process.stdout.readline()))
-        return Node(process, program.split()[-1], f"127.0.0.1:{ports['listen']}", int(ports["resp"]))
-
-    def cluster(self, program: str, flags: str = "") -> list[Node]:
-        home = Path(tempfile.mkdtemp(dir=self.home))
-        first = self.node(program, home / "n1", flags)
-        nodes = [first, *(self.node(program, home / name, f"{flags} --seed={first.address}") for name in ("n2", "n3"))]
-        until(lambda: all(node.is_healthy(3) for node in nodes))
-        return nodes
+    def cluster(self, program: str, count: int = 3, **options: Any) -> Cluster:
+        """Starts nodes without an HTTP interface. `program` may begin with a command that runs it."""
+        *wrapper, binary = shlex.split(program)
+        return self(count, binary=binary, wrapper=wrapper, http=None, **options)
 
     def load(self, ports: list[int], commands: str, seconds: float, keys: int = 100_000, clients: int = 64) -> Result:
-        words = [self.home / "load", ",".join(map(str, ports)), clients, seconds, keys, commands]
+        words = [self.directory / "load", ",".join(map(str, ports)), clients, seconds, keys, commands]
         *figures, errors = map(float, subprocess.check_output(list(map(str, words))).split())
         assert not errors, f"{errors:.0f} errors"
         return Result(*figures)

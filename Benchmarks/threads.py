@@ -7,13 +7,13 @@ usage: threads.py GYRE [ROUNDS=5] [FLAG_OF_SERVE …]
 
 import collections
 import contextlib
-import re
 import statistics
 import subprocess
 import sys
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
+
+from rig import Launcher, flag_options
 
 WORKLOADS = [("set", 1, 10_000), ("get", 1, 10_000), ("set", 16, 50_000), ("get", 16, 100_000)]
 TURNS = 10
@@ -35,17 +35,11 @@ def load(port: str, test: str, depth: int, count: int) -> None:
 
 @contextlib.contextmanager
 def serving(gyre: str, threads: int, flags: list[str]) -> Iterator[tuple[int, str]]:
-    with tempfile.TemporaryDirectory() as home:
-        places = ["--data", home + "/data", "--listen", "127.0.0.1:0", "--resp", "127.0.0.1:0"]
-        command = [gyre, "serve", "--name", "n1", "--replicas", "1", *places, "--io-threads", str(threads), *flags]
-        node = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
-        try:
-            port = re.search(r"resp=\S*:(\d+)", node.stdout.readline()).group(1)
-            load(port, "set", 1, 30_000)
-            yield node.pid, port
-        finally:
-            node.terminate()
-            node.wait()
+    with Launcher(gyre) as cluster:
+        (node,) = cluster(1, **{"http": None, "io_threads": threads} | flag_options(flags))
+        port = str(node.ports["resp"])
+        load(port, "set", 1, 30_000)
+        yield node.pid, port
 
 
 def measure(nodes: list[tuple[int, str]], results: dict) -> None:

@@ -4,14 +4,14 @@ import argparse
 import contextlib
 import random
 import re
-import socket
 import statistics
 import subprocess
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+
+from rig import Client, Launcher, resp_ports
 
 CLIENTS = 24
 KEYS = 10_000
@@ -23,25 +23,11 @@ SCRIPT = "for _, key in ipairs(KEYS) do redis.call('SET', key, ARGV[1]) end"
 @contextlib.contextmanager
 def cluster(gyre: str) -> Iterator[list[int]]:
     """The Redis ports of three healthy nodes that have all the keys."""
-    with tempfile.TemporaryDirectory() as home, contextlib.ExitStack() as stack:
-        nodes: list[dict[str, str]] = []
-        for name in ("n1", "n2", "n3"):
-            command = [gyre, "serve", f"--name={name}", f"--data={home}/{name}"]
-            command += [f"--{kind}=127.0.0.1:0" for kind in ("listen", "http", "resp")]
-            command += [f"--seed=127.0.0.1:{node['listen']}" for node in nodes]
-            process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True))
-            stack.callback(process.kill)
-            assert process.stdout
-            nodes.append(dict(re.findall(r"(\w+)=127.0.0.1:(\d+)", process.stdout.readline())))
-        deadline = time.monotonic() + 60
-        for node in nodes:
-            status = [gyre, "status", "--check", f"--node=127.0.0.1:{node['listen']}"]
-            while not subprocess.run(status, check=False, capture_output=True).stdout.startswith(b"healthy: 3"):
-                assert time.monotonic() < deadline, f"the nodes of {gyre} form no cluster"
-                time.sleep(0.1)
+    with Launcher(gyre) as launcher:
+        ports = resp_ports(launcher(3))
         lines = "".join(f"SET k{number:012} {VALUE}\r\n" for number in range(KEYS))
-        subprocess.run(["redis-cli", "-p", nodes[0]["resp"], "--pipe"], input=lines, text=True, stdout=subprocess.DEVNULL, check=True)
-        yield [int(node["resp"]) for node in nodes]
+        subprocess.run(["redis-cli", "-p", str(ports[0]), "--pipe"], input=lines, text=True, stdout=subprocess.DEVNULL, check=True)
+        yield ports
 
 
 def commands(words: list[str], ports: list[int], count: int) -> float:
@@ -53,29 +39,24 @@ def commands(words: list[str], ports: list[int], count: int) -> float:
 
 def deletes(ports: list[int], count: int) -> float:
     """Of keys that exist, 24 at a time on one connection."""
-    with socket.create_connection(("127.0.0.1", ports[0]), timeout=60) as link, link.makefile("rb") as replies:
-        for command, wanted in ((f"SET d{{}} {VALUE}\r\n", b"+OK\r\n"), ("DEL d{}\r\n", b":1\r\n")):
+    with Client(ports[0]) as client:
+        for name, arguments, expected in (("SET", [VALUE], "OK"), ("DEL", [], 1)):
             began = time.monotonic()
             for first in range(0, count, CLIENTS):
                 keys = range(first, min(count, first + CLIENTS))
-                link.sendall("".join(map(command.format, keys)).encode())
-                assert all(replies.readline() == wanted for _ in keys)
+                assert client.pipeline([[name, f"d{key}", *arguments] for key in keys]) == [expected] * len(keys)
     return count / (time.monotonic() - began)
 
 
 def execs(keys: int, nodes: int, ports: list[int], count: int) -> float:
     """Each sets two of so many keys, through so many nodes. redis-benchmark cannot send a transaction."""
-    wanted = [b"+OK\r\n", b"+QUEUED\r\n", b"+QUEUED\r\n", b"*2\r\n", b"+OK\r\n", b"+OK\r\n"]
     tickets = iter(range(count))
 
     def client(number: int) -> None:
-        with socket.create_connection(("127.0.0.1", ports[number % nodes]), timeout=60) as link, link.makefile("rb") as replies:
+        with Client(ports[number % nodes]) as connection:
             for _ in tickets:
-                sets = "".join(f"SET k{key:012} {VALUE}\r\n" for key in random.sample(range(keys), 2))
-                link.sendall(f"MULTI\r\n{sets}EXEC\r\n".encode())
-                for line in wanted:
-                    reply = replies.readline()
-                    assert reply == line, reply
+                reply = connection.multi(*(["SET", f"k{key:012}", VALUE] for key in random.sample(range(keys), 2)))
+                assert reply == ["OK", "OK"], reply
 
     began = time.monotonic()
     with ThreadPoolExecutor(CLIENTS) as pool:

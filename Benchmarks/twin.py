@@ -1,11 +1,10 @@
 """Three nodes beside three Valkey servers that make the same promise: two disks have a write before its client goes on."""
 
 import argparse
-import socket
-import subprocess
+import shlex
 from statistics import median
 
-from rig import Rig, until
+from rig import Client, Rig, resp_ports, until
 
 SCRIPT = "local~n=redis.call('INCR',KEYS[1])~redis.call('EXPIRE',KEYS[1],3600)~return~n"
 ROWS = {
@@ -21,18 +20,20 @@ FILLED_BY = {"GET": "SET", "EXEC": "INCR", "script": "INCR"}
 
 def twin(rig: Rig, program: str) -> int:
     """The port of a primary with two replicas."""
-    ports: list[int] = []
-    for _ in range(3):
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            port = free.getsockname()[1]
-        (home := rig.home / str(port)).mkdir()
-        role = f"--replicaof 127.0.0.1 {ports[0]}" if ports else "--repl-diskless-sync-delay 0"
-        rig.start(
-            f"{program} --bind 127.0.0.1 --port {port} --dir {home} --logfile log --save '' --appendonly yes --appendfsync always {role}"
-        )
-        ports.append(port)
-    until(lambda: subprocess.getoutput(f"redis-cli -p {ports[0]} info replication").count("state=online") == 2)
-    return ports[0]
+    *wrapper, binary = shlex.split(program)
+
+    def start(*role: object) -> int:
+        server = rig.redis("--appendonly", "yes", "--appendfsync", "always", *role, binary=binary, start=False)
+        server.wrapper = wrapper
+        server.start()
+        return server.port
+
+    primary = start("--repl-diskless-sync-delay", 0)
+    for _ in range(2):
+        start("--replicaof", "127.0.0.1", primary)
+    with Client(primary) as client:
+        until(lambda: client("INFO", "replication").count("state=online") == 2, "both replicas are online")
+    return primary
 
 
 def main() -> None:
@@ -48,7 +49,7 @@ def main() -> None:
     with Rig() as rig:
         before = rig.slow if options.slow else ""
         sides = [] if options.valkey == "-" else [([twin(rig, before + options.valkey)], "|WAITAOF 1 1 0")]
-        sides += [([node.port for node in rig.cluster(before + program)], "") for program in options.gyre]
+        sides += [(resp_ports(rig.cluster(before + program)), "") for program in options.gyre]
         for fill in sorted({FILLED_BY.get(row, row) for row in options.only.split(",")}):
             for ports, wait in sides:
                 rig.load(ports, "|".join([ROWS[fill].replace("KEY", "NEXT")] * 16) + wait, 60)
