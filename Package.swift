@@ -183,7 +183,7 @@ let package = Package(
                 "GyreData", "GyreReports", "GyreInquiries",
                 "GyreMetrics", "GyreTracing", "GyreRing", "GyreTLS", "GyreSecurity", httpServer, httpTypes, httpParts,
                 coreMetrics, nioHTTP1,
-                "GyreSystem", nioCore, nioPosix, logging, lifecycle, tracing,
+                nioCore, nioPosix, logging, lifecycle, tracing,
             ],
             resources: ["page.html", "page.css", "page.js", "keys.js", "panels.js"].map {
                 .embedInCode("StatusPage/\($0)")

@@ -1,7 +1,6 @@
-import GyreBase
+package import GyreBase
 import GyreCausality
 package import GyreMessages
-import GyreSystem
 package import NIOCore
 
 /// The keys that change in a cluster, each at least once and with its present state. It ends only by an error, or when its task is cancelled.
@@ -10,22 +9,29 @@ public struct ChangeFeed: AsyncSequence, Sendable {
     public typealias Failure = GyreError
     /// Asks the cluster, and gives it some seconds.
     package typealias Ask = @Sendable (ClientRequest) async throws(GyreError) -> ClientResponse
+    /// Tells the time by which the expiries in the reply to a get are judged.
+    package typealias Clock = @Sendable (ClientResponse) async throws(GyreError) -> WallTime
 
     private let request: FeedRequest
     private let ask: Ask
+    private let clock: Clock
 
     /// A feed whose requests `ask` delivers.
-    package init(bucket: BucketName?, prefix: ByteBuffer, from token: String?, ask: @escaping Ask) throws(GyreError) {
+    package init(
+        bucket: BucketName?, prefix: ByteBuffer, from token: String?, ask: @escaping Ask, clock: @escaping Clock
+    ) throws(GyreError) {
         let cursor = token.flatMap(FeedCursor.init(token:))
         guard token == nil || cursor != nil else { throw GyreError(.badRequest, "that is no token of the change feed") }
         guard prefix.readableBytes <= ObjectName.keyBytesMax else {
             throw GyreError(.badRequest, "a prefix has at most \(ObjectName.keyBytesMax) bytes")
         }
-        (self.request, self.ask) = (FeedRequest(bucket: bucket, prefix: prefix, cursor: cursor), ask)
+        self.request = FeedRequest(bucket: bucket, prefix: prefix, cursor: cursor)
+        self.ask = ask
+        self.clock = clock
     }
 
     /// Starts from the token, or at its first `next`.
-    public func makeAsyncIterator() -> Iterator { Iterator(self.request, self.ask) }
+    public func makeAsyncIterator() -> Iterator { Iterator(self.request, self.ask, self.clock) }
 
     /// Goes through the events. A key is read only after its earlier states were handed out, so its last event has its last state.
     public struct Iterator: AsyncIteratorProtocol, Sendable {
@@ -34,6 +40,7 @@ public struct ChangeFeed: AsyncSequence, Sendable {
 
         private var request: FeedRequest
         private let ask: Ask
+        private let clock: Clock
         /// The names of a page that are not read yet, and the cursor behind it.
         private var rest: (names: ArraySlice<FeedName>, cursor: FeedCursor)?
         private var events: ArraySlice<FeedEvent> = []
@@ -41,7 +48,11 @@ public struct ChangeFeed: AsyncSequence, Sendable {
         private var width = 4
         private var toldAt: ContinuousClock.Instant?
 
-        fileprivate init(_ request: FeedRequest, _ ask: @escaping Ask) { (self.request, self.ask) = (request, ask) }
+        fileprivate init(_ request: FeedRequest, _ ask: @escaping Ask, _ clock: @escaping Clock) {
+            self.request = request
+            self.ask = ask
+            self.clock = clock
+        }
 
         /// The next event; nil when the task is cancelled.
         /// - Throws: `GyreError` when the first request fails, the user may not go on, or nothing has succeeded for a minute.
@@ -104,9 +115,10 @@ public struct ChangeFeed: AsyncSequence, Sendable {
 
         private mutating func readKeys() async throws(GyreError) {
             guard let (names, cursor) = self.rest else { return }
-            let results = await withTaskGroup(of: (Int, Result<KeyChange, GyreError>).self) { [ask = self.ask] group in
+            let results = await withTaskGroup(of: (Int, Result<KeyChange, GyreError>).self) {
+                [ask = self.ask, clock = self.clock] group in
                 for (place, name) in names.prefix(self.width).enumerated() {
-                    group.addTask { (place, await Self.read(name, ask)) }
+                    group.addTask { (place, await Self.read(name, ask, clock)) }
                 }
                 return await group.reduce(into: []) { $0.append($1) }.sorted { $0.0 < $1.0 }
             }
@@ -122,16 +134,19 @@ public struct ChangeFeed: AsyncSequence, Sendable {
             self.width = Swift.min(64, 2 * self.width, (4 << 20) / (longest + 1) + 1)
         }
 
-        private static func read(_ one: FeedName, _ ask: Ask, reads: QuorumSize = .all) async -> Result<
+        private static func read(_ one: FeedName, _ ask: Ask, _ clock: Clock, reads: QuorumSize = .all) async -> Result<
             KeyChange, GyreError
         > {
+            var readAt: UInt64 = 0
             func change(_ shown: Siblings, isLongList: Bool = false) -> Result<KeyChange, GyreError> {
                 .success(
                     KeyChange(
-                        name: one.name, shown: shown, readAt: WallTime.current.milliseconds, isLongList: isLongList))
+                        name: one.name, shown: shown, readAt: readAt, isLongList: isLongList))
             }
             do {
-                switch try await ask(.get(GetRequest(name: one.name, reads: reads, primaryReads: .matching))) {
+                let response = try await ask(.get(GetRequest(name: one.name, reads: reads, primaryReads: .matching)))
+                readAt = try await clock(response).milliseconds
+                switch response {
                 case .found(let record):
                     return (try? Siblings(encoded: record)).map { change($0) }
                         ?? .failure(GyreClient.unexpectedResponse)
@@ -143,7 +158,7 @@ public struct ChangeFeed: AsyncSequence, Sendable {
                     return change(Siblings(), isLongList: true)
                 }
                 guard reads == .all, error.code == .unavailable else { return .failure(error) }
-                return await self.read(one, ask, reads: .count(UInt8(clamping: one.reads)))
+                return await self.read(one, ask, clock, reads: .count(UInt8(clamping: one.reads)))
             }
         }
     }
@@ -169,6 +184,8 @@ extension GyreClient {
         try ChangeFeed(bucket: bucket.map(Self.bucketName), prefix: ByteBuffer(string: prefix), from: token) {
             request throws(GyreError) in
             try await self.call(request, timeout: max(.seconds(5), self.options.timeout))
+        } clock: { response throws(GyreError) in
+            try await self.expiryTime(for: response, timeout: max(.seconds(5), self.options.timeout))
         }
     }
 }

@@ -6,7 +6,7 @@ public struct ClientOptions: Hashable, Sendable {
     public var cluster = ""
     /// What the nodes call this client in their logs.
     public var name = "gyre-client"
-    /// How long an operation may take, retries included, unless the call says otherwise. A put or delete that reads first has it twice.
+    /// How long an operation may take, retries included, unless the call says otherwise. A write that reads first has it twice.
     public var timeout = Duration.seconds(1)
     /// How long a call may wait for its turn before that time begins, when many are made at once. A call with a timeout of its own
     /// waits within that.

@@ -2,6 +2,7 @@ package import GyreBase
 package import GyreMembership
 package import GyreMessages
 package import GyreRing
+import NIOCore
 
 /// What clients on one event loop know of the cluster: its members, and who owns what.
 ///
@@ -20,6 +21,8 @@ package final class ClusterView {
     var onStale: (() -> Void)?
 
     private var ringMembers: [RingMember] = []
+    /// The cluster's time in the newest report that had one, and when that report arrived.
+    private var reportedTime: (time: WallTime, at: NIODeadline)?
 
     /// Knows nothing.
     package init() {}
@@ -27,6 +30,7 @@ package final class ClusterView {
     /// Takes in what a node said. Without a change of members or ring it costs a comparison.
     package func learn(_ report: StatusReport) {
         self.report = report
+        if let time = report.clusterTime { self.reportedTime = (time, .now()) }
         let members = report.members.map(\.record).filter { $0.state != .removed }.sorted { $0.node < $1.node }
         if members != self.members {
             self.members = members
@@ -45,6 +49,15 @@ package final class ClusterView {
         // A ring that cannot be computed costs a hop, no more: any node forwards what it does not own.
         self.ring = owners.isEmpty ? nil : try? Ring(members: owners, options: options)
         self.generation += 1
+    }
+
+    /// The cluster's time, carried forward from the newest report by the monotonic clock; nil until a report has told it.
+    ///
+    /// It lags by the time that the report was under way, so nothing looks expired too early.
+    var clusterTime: WallTime? {
+        guard let (time, arrival) = self.reportedTime else { return nil }
+        let elapsed = UInt64(clamping: (NIODeadline.now() - arrival).nanoseconds / 1_000_000)
+        return WallTime(milliseconds: time.milliseconds &+ elapsed)
     }
 
     /// The hash of the placement computed here; equal to the `ringHash` of every node that agrees.

@@ -23,7 +23,7 @@ public struct FeedEvent: Sendable {
 /// The present state of a key that has changed. Pure value; safe from any thread.
 public struct KeyChange: Sendable {
     package let name: ObjectName
-    /// What a get has shown, and when, in milliseconds since 1970.
+    /// What a get has shown, and the time by which its expiries are judged, in milliseconds since 1970.
     package let shown: Siblings
     package let readAt: UInt64
     /// Whether it is a list of more than 32 MiB, which comes without its elements.

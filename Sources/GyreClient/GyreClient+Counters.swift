@@ -26,9 +26,9 @@ extension GyreClient {
     package func increment(
         _ name: ObjectName, by change: Int64, _ quorums: WriteQuorums, timeout: Duration? = nil
     ) async throws(GyreError) -> AfterRead<Int64> {
-        var (key, readBelowQuorum) = try await self.readToChange(name, quorums, timeout)
-        let sum = try GyreError.on { () throws(KeyError) in try key.increment(by: change) }
-        try await self.write(key, writes: quorums.writes, timeout)
+        let result = try await self.apply(.increment(by: change), to: name, quorums, timeout: timeout)
+        guard case .incremented(let sum) = result.value else { throw Self.unexpectedResponse }
+        let readBelowQuorum = result.readBelowQuorum
         // The increment is stored. Reporting a failure of this second read would make the caller add it again.
         let latest = readBelowQuorum ? nil : try? await self.count(name, reads: quorums.reads, timeout: timeout)
         return AfterRead(value: latest ?? sum, readBelowQuorum: readBelowQuorum)
@@ -39,26 +39,15 @@ extension GyreClient {
         async throws(GyreError) -> Int64?
     {
         let key = try await self.read(name, reads: reads, timeout)
-        return try GyreError.on { () throws(KeyError) in try key.integer() }
+        do { return try key.integer() } catch { throw GyreError(error) }
     }
 }
 
 extension GyreError {
     /// Why a key cannot be used as a counter or a collection.
-    package init(_ error: KeyError) {
-        switch error {
-        case .wrongType: self.init(.badRequest, "there is a value of another type under this key")
-        case .notInteger:
-            self.init(.badRequest, "the value is no whole number of 64 bits, so nothing can be added to it")
-        case .overflow: self.init(.badRequest, "the sum would overflow 64 bits; nothing was added")
-        case .valueTooLarge: self.init(Failure.tooLarge(limit: UInt64(KeyState.valueBytesMax)))
-        case .collectionTooLarge: self.init(Failure.tooLarge(limit: UInt64(Collection.bytesMax)))
-        case .listTooLarge, .longList, .needsOwners: self.init(Failure.longList)
-        case .corrupt, .deferred: self.init(Failure.corrupt)
-        }
-    }
+    package init(_ error: KeyError) { self.init(Failure(error)) }
 
-    static func on<Value>(_ body: () throws(KeyError) -> Value) throws(GyreError) -> Value {
+    static func on<Value>(_ body: () throws(Failure) -> Value) throws(GyreError) -> Value {
         do { return try body() } catch { throw GyreError(error) }
     }
 }

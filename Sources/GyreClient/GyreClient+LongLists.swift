@@ -60,27 +60,24 @@ extension GyreClient {
         head: () async throws -> Void
     ) async throws {
         let (pin, began) = (ByteBuffer(string: hexadecimal(.random(in: 0 ... .max))), ContinuousClock.now)
-        func change(_ body: (inout Collection) -> Void) async throws {
+        func change(_ edits: [MemberEdit]) async throws {
             for registry in families.map(SegmentID.registry) {
-                var key = try await self.read(registry, Self.segmentTimeout)
-                try key.change(.hash, body)
-                guard let put = try key.request(self.requests.next(), writes: .quorum, primaryWrites: .matching) else {
-                    continue
-                }
-                _ = try await self.call(put, timeout: Self.segmentTimeout)
+                _ = try await self.apply(
+                    .change(CollectionChange(kind: .hash, edits: edits)), to: registry, WriteQuorums(writes: .quorum),
+                    primaryWrites: .matching, timeout: Self.segmentTimeout)
             }
         }
-        try await change {
-            $0.put(name.registryField)
-            $0.put(pin, ByteBuffer(string: "pin"), until: now + Self.pinSeconds * 1_000)
-        }
+        try await change([
+            .put(field: name.registryField, value: ByteBuffer()),
+            .put(field: pin, value: ByteBuffer(string: "pin"), expiry: now + Self.pinSeconds * 1_000),
+        ])
         let bucket = try await self.bucket(String(buffer: name.bucket), timeout: Self.segmentTimeout)
         try await segments(bucket.writes * 2 > bucket.replicas ? .count(UInt8(clamping: bucket.writes)) : .quorum)
         guard .now - began < .seconds(Self.pinSeconds / 2) else {
             throw GyreError(.timeout, "the segments of a long list took more than half an hour")
         }
         try await head()
-        try await change { $0.remove(pin, at: 0) }
+        try await change([.remove(pin)])
     }
 }
 

@@ -33,16 +33,28 @@ package struct AfterRead<Value: Sendable>: Sendable {
 
 extension GyreClient {
     /// The read that precedes a write, with the R of `request` unless `quorums` names another.
+    func readBeforeWrite(
+        _ request: GetRequest, _ quorums: WriteQuorums, within time: CallTime
+    ) async throws(GyreError) -> AfterRead<ClientResponse> {
+        try await self.withReadFallback(in: request.name.bucket, quorums, within: time) {
+            reads, readTime throws(GyreError) in
+            var request = request
+            request.reads = reads ?? request.reads
+            return try await self.call(.get(request), within: readTime)
+        }
+    }
+
+    /// Runs an `attempt` that begins with a read, and passes it the R of that read (nil for its own default) and the time for it.
     ///
     /// A caller who accepts a write on fewer replicas than a quorum wants it to succeed while the others are down. So if too few replicas
     /// answer, the key is read from W replicas instead. That loses no data: the write does not replace values that the read has missed.
-    func readBeforeWrite(
-        _ request: GetRequest, _ quorums: WriteQuorums, within time: CallTime
-    ) async throws(GyreError) -> (response: ClientResponse, isBelowQuorum: Bool) {
-        var request = request
+    /// An attempt that may have had an effect is never repeated.
+    func withReadFallback<Value: Sendable>(
+        in bucket: ByteBuffer, _ quorums: WriteQuorums, within time: CallTime,
+        attempt: (_ reads: QuorumSize?, _ readTime: CallTime) async throws(GyreError) -> Value
+    ) async throws(GyreError) -> AfterRead<Value> {
         guard quorums.reads == .standard else {
-            request.reads = quorums.reads.size
-            return (try await self.call(.get(request), within: time), false)
+            return AfterRead(value: try await attempt(quorums.reads.size, time), readBelowQuorum: false)
         }
         var firstTime = time
         if quorums.writeCount == 1 {
@@ -51,12 +63,12 @@ extension GyreClient {
             firstTime.timeout = min(time.timeout, half)
         }
         do throws(GyreError) {
-            return (try await self.call(.get(request), within: firstTime), false)
+            return AfterRead(value: try await attempt(nil, firstTime), readBelowQuorum: false)
         } catch {
-            guard let count = await self.fallbackReads(after: error, in: request.name.bucket, quorums, within: time)
+            guard !error.mayHaveHappened,
+                let count = await self.fallbackReads(after: error, in: bucket, quorums, within: time)
             else { throw error }
-            request.reads = .count(count)
-            return (try await self.call(.get(request), within: time), true)
+            return AfterRead(value: try await attempt(.count(count), time), readBelowQuorum: true)
         }
     }
 

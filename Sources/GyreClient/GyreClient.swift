@@ -141,14 +141,15 @@ public final class GyreClient: Sendable {
         try await self.getWithRecord(name, options).result
     }
 
-    /// A get, and from the same read the members at `now` (milliseconds since 1970) if every sibling is a collection.
-    package func get(
-        _ name: ObjectName, options: GetOptions, membersAt now: UInt64
-    ) async throws(GyreError) -> (result: GetResult, collection: StoredCollection?) {
+    /// A get, and from the same read the members if every sibling is a collection. `now` is the time by which expiries are judged.
+    package func getWithMembers(
+        _ name: ObjectName, options: GetOptions
+    ) async throws(GyreError) -> (result: GetResult, collection: StoredCollection?, now: WallTime) {
         let (result, response) = try await self.getWithRecord(name, options)
+        let now = try await self.expiryTime(for: response, timeout: options.timeout)
         guard !options.headOnly, case .found(let record) = response, let siblings = try? Siblings(encoded: record)
-        else { return (result, nil) }
-        return (result, StoredCollection(shown: siblings, at: now))
+        else { return (result, nil, now) }
+        return (result, StoredCollection(shown: siblings, at: now.milliseconds), now)
     }
 
     /// A get, with the response that it was made from.
@@ -247,7 +248,7 @@ public final class GyreClient: Sendable {
         case .readFirst:
             let request = GetRequest(name: name, reads: .quorum, headOnly: true)
             let read = try await self.readBeforeWrite(request, quorums, within: time)
-            return (.given(try Self.found(read.response).context), read.isBelowQuorum)
+            return (.given(try Self.found(read.value).context), read.readBelowQuorum)
         }
     }
 
@@ -300,7 +301,7 @@ public final class GyreClient: Sendable {
             return (siblings.context, siblings.versions)
         case .notFound(let context): return (context, [])
         case .stored, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .compared, .moment,
-            .cleared, .access, .inquired, .failed:
+            .cleared, .access, .inquired, .operated, .failed:
             throw Self.unexpectedResponse
         }
     }

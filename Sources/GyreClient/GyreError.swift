@@ -54,6 +54,8 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
     public internal(set) var isDenied = false
     /// Whether the call ended early because its task was cancelled.
     public internal(set) var isCancelled = false
+    /// Whether the node runs a version that does not know the request, which was therefore not sent.
+    var isUnsupported = false
     /// What a key holds whose value was asked for as one type, when it has several values or one of another type.
     public internal(set) var found: GetResult?
     /// The failure that this error reports; nil for errors that only clients have.
@@ -210,6 +212,12 @@ extension GyreError {
             .badRequest, reason, try: "look at ClientOptions.login, and whether the user is enabled",
             command: "look at --user and its secret, and whether the user is enabled")
         error.isDenied = true
+        return error
+    }
+
+    static func unsupported(_ reason: String) -> GyreError {
+        var error = GyreError(.badRequest, reason)
+        error.isUnsupported = true
         return error
     }
 

@@ -23,6 +23,8 @@ package enum CallFailure: Error, Equatable, Sendable {
     case loginRefused(reason: String)
     /// The request does not fit the protocol, and no node will ever take it; nothing was sent.
     case unencodable(WireError)
+    /// The node runs a version that does not know the request; nothing was sent. The reason is for people.
+    case unsupported(reason: String)
 }
 
 /// One connection to one node, with many calls in flight.
@@ -153,7 +155,7 @@ package final class NodeConnection {
             guard self.format >= format else {
                 let text =
                     "\(self.address.place) runs a version without \(feature): upgrade all nodes to \(format.firstRelease ?? "") or later"
-                return self.loop.assumeIsolated().execute { completion(.success(.failed(.badRequest(text)))) }
+                return self.later(completion, .unsupported(reason: text))
             }
         }
         if self.state != .open, request.dependsOnFormat {

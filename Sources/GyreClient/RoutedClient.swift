@@ -9,7 +9,7 @@ package import NIOCore
 /// **Retries.** What proves to have had no effect (connection refused, not a member, unavailable) goes to another node. A read gets
 /// half of its time at the first node and one more try at another. A write whose connection was lost is never sent again: its
 /// coordinator may have written it before it was killed, and one that is back does not know it any more. It would be there twice, as
-/// siblings, or undo what somebody wrote after the first.
+/// siblings, or undo what somebody wrote after the first. The same holds for a key operation, which would count twice.
 ///
 /// **Limits.** An operation waits until there is room: for a turn on a connection, and after `overloaded` for a while that doubles.
 /// Only its deadline ends that, and more than `ClientOptions.waitingMax` that wait for one node.
@@ -173,8 +173,14 @@ package final class RoutedClient {
         if operation.isRead, !operation.hasRetried, hasOthers {
             deadline = sentAt + .nanoseconds((operation.deadline - sentAt).nanoseconds / 2)
         }
+        var request = operation.request
+        if var keyOperation = request.keyOperation, self.allLines.count > 1 {
+            // As with a plain read, half of the time is left for one more try at another node.
+            keyOperation.readTimeoutMilliseconds = keyOperation.readTimeoutMilliseconds.map { max(1, $0 / 2) }
+            request = .admin(.operate(keyOperation))
+        }
         operation.isUnderWay = true
-        connection.send(operation.request, deadline: deadline) { result in
+        connection.send(request, deadline: deadline) { result in
             defer { line.serveWaiting() }
             operation.isUnderWay = false
             switch result {
@@ -185,6 +191,9 @@ package final class RoutedClient {
             case .success(.failed(let failure)):
                 line.noteSuccess()
                 self.onFailure(failure, of: operation)
+            case .success(.operated(.readTimedOut)):
+                line.noteSuccess()
+                self.retryOnce(operation, GyreError(.timeout, isRead: true))
             case .success(let response):
                 line.noteSuccess()
                 operation.finish(.success(response))
@@ -227,6 +236,7 @@ package final class RoutedClient {
         case .lost(let reason): self.retryRead(operation, self.lost(reason))
         case .timeout: self.retryRead(operation, GyreError(Failure.timeout))
         case .loginRefused(let reason): operation.fail(.loginRefused(reason))
+        case .unsupported(let reason): operation.fail(.unsupported(reason))
         case .noTurn: operation.fail(.noTurn)
         case .overloaded: operation.fail(.crowded(at: line.address, self.options.waitingMax))
         case .unencodable(.frameTooLong(_, let bytesMax)):
@@ -314,7 +324,7 @@ package final class RoutedClient {
         case .notSent, .lost, .timeout, .loginRefused:
             line.noteFailure(at: .now())
             self.view.onStale?()
-        case .overloaded, .noTurn, .unencodable: break
+        case .overloaded, .noTurn, .unencodable, .unsupported: break
         }
     }
 

@@ -33,6 +33,7 @@ package final class RoutedOperation {
         switch request {
         // A change of a bucket that is done twice is the same change.
         case .write, .admin(.bucketSet): self.isRead = false
+        case .admin(.operate): self.isRead = false
         case .admin(.transact(let commit)): self.isRead = commit.writes.isEmpty
         // What operators ask does no more when it is asked twice.
         case .get, .list, .admin: self.isRead = true

@@ -1,5 +1,7 @@
 package import GyreBase
 package import GyreCausality
+import GyreData
+import GyreMessages
 
 extension GetResult {
     /// What a get returns that is shown these siblings.
@@ -14,6 +16,6 @@ extension StoredCollection {
         guard siblings.versions.allSatisfy({ $0.collectionKind != nil }),
             let latest = siblings.showingLatest().versions.first, let all = Collection(latest)
         else { return nil }
-        self.init(all, at: now)
+        self.init(MemberListing(all, at: now))
     }
 }

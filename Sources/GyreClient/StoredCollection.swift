@@ -1,5 +1,5 @@
 package import GyreCausality
-import GyreData
+import GyreMessages
 public import NIOCore
 
 /// What a set, a hash, a sorted set, a list or a stream holds, as Redis clients make them too.
@@ -42,68 +42,42 @@ public struct StoredCollection: Hashable, Sendable {
         self.all.first { $0.name == ByteBuffer(string: name) }.map { String(buffer: $0.value) }
     }
 
-    init(_ all: Collection, at now: UInt64) {
-        self.kind = Kind(all.kind)
-        var members: [Member] = []
-        let count = all.shownCount(at: now)
-        all.forEach(at: now) { key, value in
-            guard members.count < count else { return false }
-            members.append(Member(name: all.kind == .list ? ByteBuffer() : key, value: value))
-            return true
-        }
-        self.all = members
+    init(_ listing: MemberListing) {
+        self.kind = Kind(listing.kind)
+        self.all = listing.members.map { Member(name: $0.name, value: $0.value) }
     }
 }
 
 /// A change of one member of a set, a hash, a sorted set or a list.
 public struct MemberChange: Hashable, Sendable {
-    enum What: Hashable {
-        case add, remove
-        case put(ByteBuffer)
-        case score(Double)
-        case push(isFront: Bool)
-    }
+    let edit: MemberEdit
 
-    let name: ByteBuffer
-    let what: What
-
-    private init(_ name: ByteBuffer, _ what: What) { (self.name, self.what) = (name, what) }
+    private init(_ edit: MemberEdit) { self.edit = edit }
 
     /// Adds a member to a set.
-    public static func add(_ member: ByteBuffer) -> Self { Self(member, .add) }
+    public static func add(_ member: ByteBuffer) -> Self { Self(.add(member)) }
     /// Adds a member to a set.
     public static func add(_ member: String) -> Self { .add(ByteBuffer(string: member)) }
     /// Gives a field of a hash a value.
-    public static func put(_ field: ByteBuffer, _ value: ByteBuffer) -> Self { Self(field, .put(value)) }
+    public static func put(_ field: ByteBuffer, _ value: ByteBuffer) -> Self { Self(.put(field: field, value: value)) }
     /// Gives a field of a hash a value.
     public static func put(_ field: String, _ value: String) -> Self {
         .put(ByteBuffer(string: field), ByteBuffer(string: value))
     }
     /// Gives a member of a sorted set a score.
-    public static func score(_ member: ByteBuffer, _ score: Double) -> Self { Self(member, .score(score)) }
+    public static func score(_ member: ByteBuffer, _ score: Double) -> Self { Self(.score(member: member, score)) }
     /// Gives a member of a sorted set a score.
     public static func score(_ member: String, _ score: Double) -> Self { .score(ByteBuffer(string: member), score) }
     /// Adds an element at the end of a list.
-    public static func append(_ element: ByteBuffer) -> Self { Self(element, .push(isFront: false)) }
+    public static func append(_ element: ByteBuffer) -> Self { Self(.push(element, isFront: false)) }
     /// Adds an element at the end of a list.
     public static func append(_ element: String) -> Self { .append(ByteBuffer(string: element)) }
     /// Adds an element at the front of a list.
-    public static func prepend(_ element: ByteBuffer) -> Self { Self(element, .push(isFront: true)) }
+    public static func prepend(_ element: ByteBuffer) -> Self { Self(.push(element, isFront: true)) }
     /// Adds an element at the front of a list.
     public static func prepend(_ element: String) -> Self { .prepend(ByteBuffer(string: element)) }
     /// Removes a member, a field, or all such elements of a list.
-    public static func remove(_ name: ByteBuffer) -> Self { Self(name, .remove) }
+    public static func remove(_ name: ByteBuffer) -> Self { Self(.remove(name)) }
     /// Removes a member, a field, or all such elements of a list.
     public static func remove(_ name: String) -> Self { .remove(ByteBuffer(string: name)) }
-
-    /// What it makes sense for; nil for all.
-    var kind: Collection.Kind? {
-        switch self.what {
-        case .add: .set
-        case .put: .hash
-        case .score: .sorted
-        case .push: .list
-        case .remove: nil
-        }
-    }
 }

@@ -44,7 +44,8 @@ final class CollectionCache {
     }
 
     /// Reads a key. Those who take no lock and come while a read is under way share the next one: a large collection is loaded once.
-    func read(_ get: GetRequest, then: @escaping Reader) {
+    func read(_ get: GetRequest, through sender: (any RequestSender)? = nil, then: @escaping Reader) {
+        if let sender { return self.fetch(get, through: sender, then: then) }
         if get.headOnly { return self.readHead(get, then: then) }
         guard get.lock == nil, get.reads == .standard else { return self.fetch(get, then: then) }
         guard let count = self.readers[get.name]?.count else { return self.share(get.name, among: [then]) }
@@ -79,13 +80,20 @@ final class CollectionCache {
 
     private func timeout(_ lock: RequestID?) -> TimeSpan { lock == nil ? self.timeouts.plain : self.timeouts.locked }
 
-    private func fetch(_ get: GetRequest, then: @escaping Reader) {
+    private func ask(
+        _ request: ClientRequest, through sender: (any RequestSender)?, timeout: TimeSpan,
+        then: @escaping (ClientResponse) -> Void
+    ) {
+        if let sender { sender.ask(request, then: then) } else { self.store.ask(request, timeout: timeout, then: then) }
+    }
+
+    private func fetch(_ get: GetRequest, through sender: (any RequestSender)? = nil, then: @escaping Reader) {
         let (name, lock) = (get.name, get.lock)
         // The reply goes on from this, whatever becomes of what is known meanwhile.
         var before = self.known[name]?.journal
         var get = get
         get.journal = before?.mark ?? .start
-        self.store.ask(.get(get), timeout: self.timeout(lock)) { response in
+        self.ask(.get(get), through: sender, timeout: self.timeout(lock)) { response in
             if case .found(let record) = response, record.readableBytes > Self.quickBytes,
                 (try? Siblings(encoded: record))?.versions.contains(where: { $0.collectionKind != nil }) ?? false
             {
@@ -138,11 +146,13 @@ final class CollectionCache {
     }
 
     /// The writes that store what commands have made of keys. A large collection that is written whole is encoded aside.
+    ///
+    /// Without `hasIntent` the coordinator derives what a write does from the versions that it supersedes, as for any client's put.
     func requests(
-        for keys: [KeyState], _ id: RequestID, mayAppend: Bool = true,
+        for keys: [KeyState], _ id: RequestID, mayAppend: Bool = true, hasIntent: Bool = true,
         then: @escaping (Result<[WriteRequest], KeyError>) -> Void
     ) {
-        let rules = keys.map { self.store.mergesByRules($0.name) }
+        let rules = keys.map { hasIntent && self.store.mergesByRules($0.name) }
         let removalTime = self.store.removalTime.milliseconds
         @Sendable func encode(upTo most: Int) -> Result<[WriteRequest], KeyError> {
             Result { () throws(KeyError) in
@@ -171,15 +181,21 @@ final class CollectionCache {
     }
 
     /// Does such a write by itself; `then` gets what went wrong, or nil.
-    func write(_ key: KeyState, _ id: RequestID, mayAppend: Bool = true, then: @escaping (ExecutionError?) -> Void) {
-        self.requests(for: [key], id, mayAppend: mayAppend) { result in
+    func write(
+        _ key: KeyState, _ id: RequestID, mayAppend: Bool = true, through sender: (any RequestSender)? = nil,
+        then: @escaping (ExecutionError?) -> Void
+    ) {
+        // Without a lock, others write between the read and this write, so neither the journal's end nor an intent can be relied on.
+        let isIsolated = sender?.takesLock ?? true
+        self.requests(for: [key], id, mayAppend: mayAppend && isIsolated, hasIntent: isIsolated) { result in
             let request: ClientRequest?
             do throws(KeyError) { request = try result.get().first.map(ClientRequest.write) } catch {
                 return then(.key(error))
             }
             guard let request else { return then(nil) }
-            let again = request.isAppending ? { self.write(key, id, mayAppend: false, then: then) } : nil
-            self.store.ask(request, timeout: self.timeouts.locked) { response in
+            let again =
+                request.isAppending ? { self.write(key, id, mayAppend: false, through: sender, then: then) } : nil
+            self.ask(request, through: sender, timeout: self.timeouts.locked) { response in
                 if case .stored = response { return then(nil) }
                 if let again, response.refusesAppending { return again() }
                 then(.failed(Failure(response)))

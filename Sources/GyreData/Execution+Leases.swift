@@ -1,14 +1,26 @@
 import GyreBase
 import GyreMessages
 
-/// Writing keys that are locked each by itself.
+/// Renewing locks, and writing keys that are locked each by itself.
 extension Execution {
+    func isRenewalDue(at now: Instant) -> Bool { now >= self.renewAt }
+
+    func renew(at now: Instant) {
+        self.renewAt = now.advanced(by: Self.renewInterval)
+        if now.since(self.forwardAt) < Self.stuckAfter {
+            for lock in self.locks { self.executor.store.renew(lock.id) }
+        } else if case .atomic(let id) = self.way {
+            self.executor.store.release(id)
+        }
+    }
+
     /// The node itself refuses the write of a lock that has run out.
     func commitOnlyKey() {
         let began = self.executor.store.instant
         let isPut = self.transaction.keys[0].isChanged && self.transaction.keys[0].exists
         if self.transaction.keys[0].bytes > CollectionCache.quickBytes { self.keepLocksWhilePaused() }
-        self.executor.cache.write(self.transaction.keys[0], self.locks[0].id) { error in
+        let id = self.locks.first?.id ?? self.executor.nextID()
+        self.executor.cache.write(self.transaction.keys[0], id, through: self.sender) { error in
             // A put that is done unlocks its key.
             if isPut, error == nil { self.locks = [] }
             let isSlow = error != nil && self.executor.store.instant.since(began) >= Self.slowFailure

@@ -9,7 +9,7 @@ package final class Execution {
     enum Way: Equatable {
         /// Not at all.
         case unlocked
-        /// Each by itself under a lease: a single key, and several where no commit can be atomic.
+        /// Each by itself under a lease: a single key, and several where no commit can be atomic. A sender may do without the lease.
         case leases
         /// All together, as the node's transaction of that name.
         case atomic(RequestID)
@@ -21,7 +21,7 @@ package final class Execution {
     /// How often locks are renewed, and what must be left of each lease when the first write begins.
     static let renewInterval = TimeSpan.milliseconds(500)
     /// Locks end when nothing has gone forward for so long: a script may wait long for a process.
-    private static let stuckAfter = TimeSpan.seconds(10)
+    static let stuckAfter = TimeSpan.seconds(10)
     /// It begins again after a lost lock until both of these are used up.
     private static let (attemptsMax, patience) = (3, TimeSpan.seconds(3))
     /// How often it begins again with keys that it had not declared.
@@ -47,6 +47,8 @@ package final class Execution {
     private(set) var way: Way
     /// Where its work comes from, and further work waits.
     let queue: Executor.Queue?
+    /// Sends its read and its write in place of the executor's defaults.
+    let sender: (any RequestSender)?
     private var jobs: [Executor.Job]
     /// How many of them have run.
     private var applied = 0
@@ -66,14 +68,21 @@ package final class Execution {
     private var beganAt = Instant.start
     private var appliedAt = Instant.start
     var forwardAt = Instant.start
-    private var renewAt = Instant.start
+    var renewAt = Instant.start
 
     init(
         _ executor: Executor, _ names: [ObjectName], _ mode: Executor.Mode, jobs: [Executor.Job] = [],
-        queue: Executor.Queue? = nil
+        queue: Executor.Queue? = nil, sender: (any RequestSender)? = nil
     ) {
-        (self.executor, self.names, self.mode, self.jobs, self.queue) = (executor, names, mode, jobs, queue)
-        (self.isPlain, self.maySeal) = (!mode.contains(.exclusive), executor.store.diskFormat >= .segments)
+        self.executor = executor
+        self.names = names
+        self.mode = mode
+        self.jobs = jobs
+        self.queue = queue
+        self.sender = sender
+        self.isPlain = !mode.contains(.exclusive)
+        // Sealing a list is a transaction, which would ignore the quorums of a sender.
+        self.maySeal = sender == nil && executor.store.diskFormat >= .segments
         self.way = mode.contains(.readOnly) ? .unlocked : .leases
         self.transaction = Transaction(at: WallTime(milliseconds: 0))
         self.reservation = Reservation(in: executor.memory)
@@ -175,10 +184,11 @@ package final class Execution {
     }
 
     private func read(_ place: Int, waits: Bool, then: @escaping (Result<KeyState, Failure>) -> Void) {
-        let lock = self.mode.contains(.readOnly) ? nil : self.executor.nextID()
+        let takesLock = self.sender?.takesLock ?? !self.mode.contains(.readOnly)
+        let lock = takesLock ? self.executor.nextID() : nil
         var get = GetRequest(name: self.names[place], headOnly: self.mode.contains(.headOnly), lock: lock)
         get.waitsForLock = waits
-        self.executor.cache.read(get) { result in
+        self.executor.cache.read(get, through: self.sender) { result in
             if let lock { self.locks.append((place, lock)) }
             then(result)
         }
@@ -295,17 +305,6 @@ package final class Execution {
                 self.transaction.noteLock(id)
                 then()
             }
-        }
-    }
-
-    func isRenewalDue(at now: Instant) -> Bool { now >= self.renewAt }
-
-    func renew(at now: Instant) {
-        self.renewAt = now.advanced(by: Self.renewInterval)
-        if now.since(self.forwardAt) < Self.stuckAfter {
-            for lock in self.locks { self.executor.store.renew(lock.id) }
-        } else if case .atomic(let id) = self.way {
-            self.executor.store.release(id)
         }
     }
 

@@ -38,6 +38,9 @@ package protocol Store: AnyObject {
     func safeWrites(like name: ObjectName) -> QuorumSize
     /// Hands a request to the node; `then` is called once.
     func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void)
+    /// The same for a request that belongs to `trace`, if there is one.
+    func ask(
+        _ request: ClientRequest, timeout: TimeSpan, trace: TraceContext?, then: @escaping (ClientResponse) -> Void)
     /// The same about a transaction; `then` gets nil for success.
     func ask(_ request: TransactionRequest, then: @escaping (Failure?) -> Void)
     /// Whether a transaction on these keys is atomic or refused. If not, its keys have to be written one by one.

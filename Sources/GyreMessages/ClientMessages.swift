@@ -185,6 +185,8 @@ package enum ClientResponse: Hashable, Sendable {
     indirect case access(AccessReport)
     /// The answer to `inquire`, as JSON.
     indirect case inquired(ByteBuffer)
+    /// The answer to `operate`.
+    indirect case operated(KeyOutcome)
     /// It did not succeed.
     case failed(Failure)
 }

@@ -212,6 +212,8 @@ package enum AdminRequest: Hashable, Sendable {
     case login(UserName, secret: ByteBuffer)
     /// Commit a client's transaction. Whoever holds the connection runs it; a node that is asked refuses.
     case transact(ClientCommit)
+    /// Change a counter or a collection. The executor of the process runs it; a node that is asked refuses.
+    case operate(KeyOperationRequest)
     /// A question to the process, which answers it; a node that is asked refuses.
     case inquire(Inquiry)
     /// Let that member answer, for a client that reaches one node only. The request is one that `mayBeRelayed`.
@@ -240,6 +242,7 @@ package enum ClientRequest: Hashable, Sendable {
         case .write(let write): write.name
         case .get(let get): get.name
         case .admin(.locate(let name)), .admin(.explain(let name)): name
+        case .admin(.operate(let request)): request.name
         case .list, .admin: nil
         }
     }
@@ -258,8 +261,17 @@ package enum ClientRequest: Hashable, Sendable {
     }
     /// Bytes of the value that it brings.
     package var valueBytes: Int {
-        if case .write(.put(let put)) = self { put.value.readableBytes } else { self.commit?.bytes ?? 0 }
+        switch self {
+        case .write(.put(let put)): put.value.readableBytes
+        case .admin(.transact(let commit)): commit.bytes
+        case .admin(.operate(let request)): request.bytes
+        case .write(.delete), .get, .list, .admin: 0
+        }
     }
     /// The transaction that it commits, if any.
     package var commit: ClientCommit? { if case .admin(.transact(let commit)) = self { commit } else { nil } }
+    /// The key operation that it asks for, if any.
+    package var keyOperation: KeyOperationRequest? {
+        if case .admin(.operate(let request)) = self { request } else { nil }
+    }
 }

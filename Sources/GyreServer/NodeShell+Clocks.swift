@@ -3,6 +3,9 @@ import Logging
 
 /// Clocks that are wrong.
 extension NodeShell {
+    /// Tells code outside the node's loop the cluster's time, so that it does not have to trust this machine's clock.
+    func publishClusterTime() { self.board.clusterTime = self.clusterTime }
+
     /// A member's clock differs from the others' so far, or agrees with them again.
     func noteClock(of name: String, ahead milliseconds: Int64?) {
         guard let milliseconds else {

@@ -249,6 +249,7 @@ final class NodeShell {
         var effects: [NodeEffect] = []
         self.node.start(at: self.now, ownClient: self.clientNumber, into: &effects)
         self.endTurn(&effects)
+        self.publishClusterTime()
         let bound = NIOLoopBound(self, eventLoop: self.loop)
         let interval = TimeAmount.nanoseconds(self.node.options.tickInterval.nanoseconds)
         self.tickTask = self.loop.scheduleRepeatedTask(initialDelay: .zero, delay: interval) { _ in bound.value.onTick()
@@ -327,6 +328,7 @@ final class NodeShell {
         if self.node.isDeparting, self.dismissRedisClients() { self.node.waitForClients(false) }
         self.redis.onTick()
         self.returnMemoryIfScarce()
+        self.publishClusterTime()
         self.board.givesRiakContexts.store(self.node.givesRiakContexts, ordering: .relaxed)
         if !self.isReady { self.noticeServing() }
         if !self.flushIsScheduled { self.submitBatch() }

@@ -40,7 +40,7 @@ struct CommandWordTests {
         #expect(try await node.gyre(["get", "visits"]).out == "42\n")
         #expect(try await node.gyre(["put", "name", "ada"]).code == 0)
         let refused = try await node.gyre(["incr", "name"])
-        #expect(refused.code != 0 && refused.error.contains("no whole number"))
+        #expect(refused.code != 0 && refused.error.contains("not a 64-bit integer"))
     }
 
     @Test("collection shows and changes members")
@@ -56,7 +56,7 @@ struct CommandWordTests {
         #expect(try await node.gyre(["collection", "ada", "--add", "b"]).error.contains("fields put into hashes"))
         #expect(try await node.gyre(["collection", "none"]).code == 1)
         #expect(try await node.gyre(["put", "name", "ada"]).code == 0)
-        #expect(try await node.gyre(["collection", "name"]).error.contains("is no set"))
+        #expect(try await node.gyre(["collection", "name"]).error.contains("is not a set"))
     }
 
     @Test("words that other stores have for the same thing do it")

@@ -119,7 +119,7 @@ struct RandomFrames {
     }
 
     mutating func request() -> ClientRequest {
-        switch self.random.below(18) {
+        switch self.random.below(19) {
         case 0:
             .put(self.put())
         case 1:
@@ -150,6 +150,7 @@ struct RandomFrames {
         case 14: .admin(.clear(self.clearRequest()))
         case 15: .admin(.access(self.accessRequest()))
         case 16: .admin(.login(self.userName(), secret: self.bytes(max: 40)))
+        case 17: .admin(.operate(self.keyOperationRequest()))
         default: .admin(.locate(self.name()))
         }
     }
@@ -169,7 +170,7 @@ struct RandomFrames {
     }
 
     mutating func response() -> ClientResponse {
-        switch self.random.below(13) {
+        switch self.random.below(14) {
         case 0:
             .stored(
                 context: self.context(), acks: UInt8(self.random.below(256)), needed: UInt8(self.random.below(256))
@@ -196,6 +197,7 @@ struct RandomFrames {
         case 9: .moment(self.moment())
         case 10: .cleared(self.clearedKeys())
         case 11: .access(self.accessReport())
+        case 12: .operated(self.keyOutcome())
         case 7:
             .repairing(
                 self.repairCounts(), isOver: self.coin(), silent: (0..<self.random.below(4)).map { _ in self.node() })

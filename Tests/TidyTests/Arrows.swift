@@ -51,7 +51,7 @@ enum Arrows {
             .union(platform),
         "GyreHTTP": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics"
-                + " GyreData GyreInquiries GyreTracing GyreTLS GyreSecurity Tracing HummingbirdCore HTTPTypes NIOHTTPTypes NIOHTTP1 GyreSystem NIOCore NIOPosix CoreMetrics Logging ServiceLifecycle"
+                + " GyreData GyreInquiries GyreTracing GyreTLS GyreSecurity Tracing HummingbirdCore HTTPTypes NIOHTTPTypes NIOHTTP1 NIOCore NIOPosix CoreMetrics Logging ServiceLifecycle"
         ).union(platform),
         "GyreSimulator": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreStorage GyreNode GyreWire"

@@ -3,7 +3,6 @@ import GyreCausality
 import GyreMessages
 import GyreReports
 import GyreServer
-import GyreSystem
 import HTTPTypes
 import NIOCore
 
@@ -74,7 +73,8 @@ struct BrowserRoutes: Sendable {
         let from = try query.integer("from", in: 0...Int(Int32.max)) ?? 0
         let get = GetRequest(name: name, reads: try query.size("r"))
         let siblings = try await self.buckets.objects.look(get, Self.timeout)
-        let document = KeyDocument(name: name, siblings: siblings, from: from, now: WallTime.current.milliseconds)
+        let now = self.buckets.objects.local.clusterTime
+        let document = KeyDocument(name: name, siblings: siblings, from: from, now: now.milliseconds)
         return Answer(confidential: try document.json)
     }
 }

@@ -24,6 +24,8 @@ struct FeedRoute: Sendable {
         do throws(GyreError) {
             var events = try ChangeFeed(bucket: bucket, prefix: prefix, from: token) { request throws(GyreError) in
                 try await self.ask(request, for: requester, channel)
+            } clock: { _ in
+                self.objects.local.clusterTime
             }.makeAsyncIterator()
             let first = try await events.next()
             answer.stream = { [events] out in

@@ -14,16 +14,21 @@ extension ObjectRoutes {
         guard let sum = try Refusal.on({ () throws(KeyError) in try key.integer() }) else {
             return Answer(.notFound, json: .object([("type", .text("counter")), ("error", .text("notfound"))]))
         }
-        return Answer(json: .object([("type", .text("counter")), ("value", .integer(sum))]))
+        return Self.document(sum)
     }
 
     /// `POST`: adds what `{"increment":N}`, `{"decrement":N}` or a plain number says.
     func add(_ body: ByteBuffer, to request: ObjectRequest) async throws(Refusal) -> Answer {
-        let change = try Self.change(in: body)
-        var key = try await self.readKey(request)
-        _ = try Refusal.on { () throws(KeyError) in try key.increment(by: change) }
-        _ = try await self.writeKey(key, self.local.makeRequestID(), request)
-        return request.returnsBody ? try await self.count(request) : Answer(.noContent)
+        let outcome = try await self.apply(.increment(by: try Self.change(in: body)), to: request, takesLock: false)
+        guard case .incremented(let sum) = outcome else { throw Self.unexpectedResponse }
+        guard request.returnsBody else { return Answer(.noContent) }
+        // The increment is stored. Reporting a failure of this second read would make the client add it again.
+        let latest = try? await self.readKey(request).integer()
+        return Self.document(latest ?? sum)
+    }
+
+    private static func document(_ sum: Int64) -> Answer {
+        Answer(json: .object([("type", .text("counter")), ("value", .integer(sum))]))
     }
 
     private static func change(in body: ByteBuffer) throws(Refusal) -> Int64 {

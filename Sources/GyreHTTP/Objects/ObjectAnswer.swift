@@ -1,7 +1,6 @@
 import GyreBase
 import GyreCausality
 import GyreMessages
-import GyreSystem
 import HTTPTypes
 import NIOCore
 
@@ -48,7 +47,7 @@ struct ObjectAnswer {
     /// of contexts.
     init(
         _ request: ObjectRequest, _ siblings: Siblings, vtag: String? = nil, contextIsForRiak: Bool,
-        at now: WallTime = .current
+        at now: WallTime
     ) {
         self.name = request.name
         self.siblings = siblings
@@ -139,7 +138,7 @@ struct ObjectAnswer {
         fields[.lastModified] = Self.lastModified(of: versions, at: self.now)
     }
 
-    /// When the latest of them was put. A date ahead of the clock here, as another node may have it, is now (RFC 9110 §8.8.2.1).
+    /// When the latest of them was put. A date ahead of `now`, as another node may have it, is now (RFC 9110 §8.8.2.1).
     static func lastModified(of versions: [Version], at now: WallTime) -> String? {
         let latest = versions.map(\.time.wall).max().map { min($0, now) }
         return latest.flatMap { HTTPDate.text(milliseconds: $0.milliseconds) }

@@ -3,7 +3,6 @@ import GyreCausality
 import GyreClient
 import GyreMessages
 import GyreServer
-import GyreSystem
 import HTTPTypes
 import NIOCore
 
@@ -21,7 +20,7 @@ struct ObjectRoutes: Sendable {
         let found = self.answer(request, siblings, vtag: request.vtag)
         // Conditions are for what is there (RFC 9110 §13.2.1).
         guard let tag = found.tag else { return found.notFound }
-        switch request.conditions.verdict(on: found.versions, at: .current, answer: tag) {
+        switch request.conditions.verdict(on: found.versions, at: self.local.clusterTime, answer: tag) {
         case .hold: return found.answer(boundary: Self.makeBoundary())
         case .notModified: return found.notModified(isNamed: request.conditions.nameTags)
         case .fail: throw .precondition
@@ -38,7 +37,9 @@ struct ObjectRoutes: Sendable {
         defer { if isJudgedHere { self.local.release(id) } }
         if isJudgedHere {
             let siblings = try await self.look(request, request.reads, lock: id)
-            guard request.conditions.verdict(on: siblings.versions, at: .current) == .hold else { throw .precondition }
+            guard request.conditions.verdict(on: siblings.versions, at: self.local.clusterTime) == .hold else {
+                throw .precondition
+            }
             // What was compared is what is replaced: a write in between stays beside this one instead of being lost.
             seen = seen ?? .given(siblings.context)
         }
@@ -71,7 +72,9 @@ struct ObjectRoutes: Sendable {
             let siblings = try await self.look(
                 request, request.reads, lock: id, headOnly: !request.conditions.bindWrites)
             if siblings.versions.isEmpty { return self.answer(request, siblings).notFound }
-            guard request.conditions.verdict(on: siblings.versions, at: .current) == .hold else { throw .precondition }
+            guard request.conditions.verdict(on: siblings.versions, at: self.local.clusterTime) == .hold else {
+                throw .precondition
+            }
             seen = seen ?? siblings.context
         }
         let delete = DeleteRequest(
@@ -84,7 +87,8 @@ struct ObjectRoutes: Sendable {
     }
 
     private func answer(_ request: ObjectRequest, _ siblings: Siblings, vtag: String? = nil) -> ObjectAnswer {
-        ObjectAnswer(request, siblings, vtag: vtag, contextIsForRiak: self.local.givesRiakContexts)
+        ObjectAnswer(
+            request, siblings, vtag: vtag, contextIsForRiak: self.local.givesRiakContexts, at: self.local.clusterTime)
     }
 
     func field(_ context: VersionVector, of request: ObjectRequest) -> HTTPField {
@@ -135,7 +139,24 @@ struct ObjectRoutes: Sendable {
         }
     }
 
-    func written(_ write: ClientRequest, _ request: ObjectRequest) async throws(Refusal) -> VersionVector {
+    /// Has the executor apply an operation with the quorums of the request.
+    func apply(_ operation: KeyOperation, to request: ObjectRequest, takesLock: Bool) async throws(Refusal)
+        -> KeyOutcome
+    {
+        var sent = KeyOperationRequest(operation, on: request.name)
+        sent.reads = request.reads
+        sent.primaryReads = request.primaryReads
+        sent.writes = request.writes
+        sent.primaryWrites = request.primaryWrites
+        sent.takesLock = takesLock
+        switch try await self.ask(.admin(.operate(sent)), request.timeout) {
+        case .operated(.readTimedOut): throw Refusal(GyreError(.timeout, isRead: true))
+        case .operated(let outcome): return outcome
+        default: throw Self.unexpectedResponse
+        }
+    }
+
+    private func written(_ write: ClientRequest, _ request: ObjectRequest) async throws(Refusal) -> VersionVector {
         guard case .stored(let context, _, _) = try await self.ask(write, request.timeout) else {
             throw Self.unexpectedResponse
         }
@@ -151,7 +172,7 @@ struct ObjectRoutes: Sendable {
         if case .failed(let failure) = response {
             let isWrite =
                 switch request {
-                case .write, .admin(.bucketSet): true
+                case .write, .admin(.bucketSet), .admin(.operate): true
                 case .get, .list, .admin: false
                 }
             throw Refusal(GyreError(failure, isRead: !isWrite))

@@ -2,7 +2,6 @@ import GyreBase
 import GyreInquiries
 import GyreMessages
 import GyreServer
-import GyreSystem
 import GyreTLS
 import HTTPTypes
 import HummingbirdCore
@@ -132,6 +131,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private let gate: ConnectionGate
+    /// Tells the cluster's time, which `Date` must agree with because `Last-Modified` does.
+    private let local: LocalClient
     private let memory: MemoryBudget
     private let timeout: TimeAmount
     private var standing = Standing.admitted
@@ -140,8 +141,9 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private var arrival: Scheduled<Void>?
     private var departure: Scheduled<Void>?
 
-    init(_ gate: ConnectionGate, _ limits: HTTPLimits, _ memory: MemoryBudget) {
+    init(_ gate: ConnectionGate, _ limits: HTTPLimits, _ memory: MemoryBudget, _ local: LocalClient) {
         self.gate = gate
+        self.local = local
         self.memory = memory
         self.timeout = .nanoseconds(limits.receiveTimeout.nanoseconds)
     }
@@ -172,7 +174,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         let response = refusal.answer.response(to: method)
         var head = response.head
         head.headerFields[.connection] = "close"
-        context.write(self.wrapOutboundOut(.head(Self.dated(head))), promise: nil)
+        context.write(self.wrapOutboundOut(.head(self.dated(head))), promise: nil)
         if method != .head { context.write(self.wrapOutboundOut(.body(refusal.answer.body)), promise: nil) }
         context.writeAndFlush(self.wrapOutboundOut(.end(nil)), promise: nil)
         self.closeSoon(context)
@@ -208,7 +210,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         switch self.unwrapOutboundIn(data) {
         case .head(var head):
             if self.standing != .admitted { head.headerFields[.connection] = "close" }
-            return context.write(self.wrapOutboundOut(.head(Self.dated(head))), promise: promise)
+            return context.write(self.wrapOutboundOut(.head(self.dated(head))), promise: promise)
         case .body(let body) where body.readableBytes > MemoryBudget.shortAnswerBytes:
             // Whoever writes goes on as soon as the channel has it, long before the client does.
             let (memory, bytes) = (self.memory, body.readableBytes)
@@ -232,10 +234,10 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     /// Every answer says when it was given (RFC 9110 §6.6.1), also those that the library makes.
-    private static func dated(_ head: HTTPResponse) -> HTTPResponse {
+    private func dated(_ head: HTTPResponse) -> HTTPResponse {
         guard head.status.kind != .informational else { return head }
         var head = head
-        head.headerFields[.date] = HTTPDate.text(milliseconds: WallTime.current.milliseconds)
+        head.headerFields[.date] = HTTPDate.text(milliseconds: self.local.clusterTime.milliseconds)
         return head
     }
 

@@ -93,7 +93,7 @@ package final class HTTPListener: Service, Sendable {
         ThreadName.set("gyre-http", of: group.next())
         let quiet = log.quiet(below: .warning)
         let configuration = HTTP1Channel.Configuration(
-            additionalChannelHandlers: [ConnectionGuard(gate, limits, routes.memory)],
+            additionalChannelHandlers: [ConnectionGuard(gate, limits, routes.memory, routes.objects.local)],
             idleTimeout: .nanoseconds(limits.idleTimeout.nanoseconds),
             httpDecoderConfiguration: .init(
                 maxHeaderFieldSize: limits.headBytesMax, maxHeaderListSize: limits.headBytesMax,

@@ -41,6 +41,7 @@ extension AdminRequest {
         case .locate(let name), .explain(let name): .bucket(.read, name.bucket)
         // Each of its `parts` has a need of its own.
         case .transact: .login
+        case .operate(let request): .bucket([.read, .write], request.name.bucket)
         case .bucketList: .everywhere(.list)
         case .bucketSet(let name, _): .bucket(.admin, name.bytes)
         // Its answers count keys, and which ones are gone tells what was there.

@@ -45,6 +45,7 @@ extension Node {
         case .clear(let clear): self.startClear(clear, target, timeout: timeout)
         case .access(let request): self.onAccess(request, target, timeout: timeout)
         case .transact: self.answer(target, .failed(.badRequest("a transaction is run by the node that a client asks")))
+        case .operate: self.answer(target, .failed(.badRequest("a key operation is run by the executor")))
         case .inquire(let inquiry) where inquiry.topic == .keyCounts:
             self.answerAfterTransactions(
                 .count(inquiry.body, target), about: Token(rawValue: 0)...Token(rawValue: .max))

@@ -117,18 +117,6 @@ extension Arguments {
     }
 }
 
-extension KeyEvent.Class {
-    init(_ kind: Collection.Kind) {
-        switch kind {
-        case .set: self = .set
-        case .hash: self = .hash
-        case .sorted: self = .sorted
-        case .list: self = .list
-        case .stream: self = .stream
-        }
-    }
-}
-
 extension Collection {
     /// Removes the members at some places, and returns them.
     @discardableResult

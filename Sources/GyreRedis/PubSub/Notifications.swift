@@ -142,13 +142,9 @@ final class Notifications {
         case .set(let hasTTL):
             self.send(KeyEvent(change.name, .string, "set"))
             if hasTTL { self.send(KeyEvent(change.name, .generic, "expire")) }
-        case .incremented: self.send(KeyEvent(change.name, .string, "incrby"))
+        case .incremented: self.send(KeyEvent(change.name, .string, KeyEvent.incrementEvent))
         case .deleted: self.send(KeyEvent(change.name, .generic, "del"))
-        case .members(let kind):
-            let events: [Collection.Kind: String] = [
-                .set: "sadd", .hash: "hset", .sorted: "zadd", .list: "rpush", .stream: "xadd",
-            ]
-            self.send(KeyEvent(change.name, KeyEvent.Class(kind), events[kind] ?? ""))
+        case .members(let kind): self.send(KeyEvent(change.name, KeyEvent.Class(kind), kind.changeEvent))
         }
     }
 

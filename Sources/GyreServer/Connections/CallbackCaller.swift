@@ -15,9 +15,16 @@ final class CallbackCaller {
     }
 
     /// Hands a request to the node; `then` is called once.
-    func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void) {
+    func ask(
+        _ request: ClientRequest, timeout: TimeSpan, trace: TraceContext? = nil,
+        then: @escaping (ClientResponse) -> Void
+    ) {
         let address = ReplyAddress(connection: self.id, request: self.waiting.insert(then))
-        self.shell.deliver(.client(address, request, timeout: timeout))
+        if let trace {
+            self.shell.deliver(.tracedClient(address, request, timeout: timeout, trace))
+        } else {
+            self.shell.deliver(.client(address, request, timeout: timeout))
+        }
     }
 
     /// The same about a transaction.

@@ -38,9 +38,11 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         /// The bucket whose keys it lists.
         var listed: ByteBuffer?
         var isFeed = false
+        /// Whether it is a key operation whose answer lists members.
+        var returnsMembers = false
 
         /// Whether the answer is likely to carry values.
-        var isRead: Bool { self.operation == .get || self.operation == .other }
+        var isRead: Bool { self.operation == .get || self.operation == .other || self.returnsMembers }
     }
 
     /// The number that answers carry.
@@ -232,6 +234,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         self.last = (entry.operation, entry.started)
         if case .list(let list) = request { entry.listed = list.bucket }
         if case .admin(.inquire(let inquiry)) = request.unrelayed { entry.isFeed = inquiry.topic == .changes }
+        if let operation = request.keyOperation { entry.returnsMembers = operation.returnsMembers }
         let hasRoom = self.shell.requests.admits(bytes)
         self.inFlightCount += 1
         if entry.isRead { self.readsInFlight += 1 }
@@ -242,6 +245,12 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             return self.reply(.failed(.overloaded), to: address.request)
         }
         if let commit = request.commit { return self.onCommit(commit, address.request) }
+        if let operation = request.keyOperation {
+            if let reason = self.shell.refusal(ofAnyOf: operation.parts, from: self.access, self.origin) {
+                return self.reply(self.refusal(reason), to: address.request)
+            }
+            return self.shell.perform(operation, for: address, timeout: timeout, trace: nil)
+        }
         if case .admin = request, let reason = self.shell.refusalOfHashes(request, self.access, self.origin) {
             return self.reply(self.refusal(reason), to: address.request)
         }
@@ -253,17 +262,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     }
 
     private func onCommit(_ commit: ClientCommit, _ request: UInt64) {
-        var parts = self.shell.watches(self.access.requester) ? commit.parts : []
-        // The audit log must not show the other keys of a refused transaction as written.
-        if self.shell.accessMode(for: self.access.requester) == .on,
-            let denied = parts.first(where: { self.access.objection(to: $0) != nil })
-        {
-            parts.insert(denied, at: 0)
-        }
-        for part in parts {
-            guard case .refused(let reason) = self.shell.admission(of: part, from: self.access, self.origin) else {
-                continue
-            }
+        if let reason = self.shell.refusal(ofAnyOf: commit.parts, from: self.access, self.origin) {
             return self.reply(self.refusal(reason), to: request)
         }
         for write in commit.writes { self.shell.redis.traffic.note(write.name, isWrite: true) }

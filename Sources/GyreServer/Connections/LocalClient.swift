@@ -55,6 +55,9 @@ package final class LocalClient: Sendable {
     /// Whether contexts may have the form that clients of Riak decode: all nodes that may get them back read it.
     package var givesRiakContexts: Bool { self.board.givesRiakContexts.load(ordering: .relaxed) }
 
+    /// The cluster's time, by which keys and fields expire. It is at least as recent as the node's last reply to this client.
+    package var clusterTime: WallTime { self.board.clusterTime }
+
     /// Lets go of an object that a get holds under the name `id` (`GetRequest.hold`).
     package func release(_ id: RequestID) {
         let caller = self.caller
@@ -130,7 +133,9 @@ final class LocalCaller {
         self.requestBytes += bytes
         self.shell.requests.count(bytes)
         let address = ReplyAddress(connection: self.id, request: self.inFlight.insert(entry))
-        if let trace = span?.trace ?? trace {
+        if let operation = request.keyOperation {
+            self.shell.perform(operation, for: address, timeout: timeout, trace: span?.trace ?? trace)
+        } else if let trace = span?.trace ?? trace {
             self.shell.redis.traffic.note(request)
             self.shell.deliver(.tracedClient(address, request, timeout: timeout, trace))
         } else {
@@ -154,6 +159,7 @@ final class LocalCaller {
         let span = self.shell.now.instant.since(entry.started)
         self.shell.counters.record(entry.operation, response, valueBytes: entry.bytes, took: span)
         entry.span?.end(with: response)
+        self.shell.publishClusterTime()
         if case .status(let report) = response {
             entry.promise.succeed(.status(self.shell.completed(report)))
         } else {

@@ -16,6 +16,14 @@ extension NodeShell {
         self.ask(admin, timeout: timeout) { self.connections[address.connection]?.reply($0, to: address.request) }
     }
 
+    /// Hands a key operation that is allowed to the executor.
+    func perform(_ request: KeyOperationRequest, for address: ReplyAddress, timeout: TimeSpan, trace: TraceContext?) {
+        self.redis.traffic.note(request.name, isWrite: true)
+        self.redis.executor.perform(request, timeout: timeout, trace: trace) {
+            self.connections[address.connection]?.reply($0, to: address.request)
+        }
+    }
+
     private func answersItself(_ request: AdminRequest) -> Bool {
         switch request {
         case .inquire: true

@@ -9,7 +9,7 @@ extension OperationKind {
     /// What `request` asks for. No initializer, which would own what it is given and so keep a copy of it.
     static func of(_ request: ClientRequest) -> OperationKind {
         switch request {
-        case .write(.put): .put
+        case .write(.put), .admin(.operate): .put
         case .write(.delete): .delete
         case .get: .get
         case .list, .admin: .other
@@ -34,8 +34,9 @@ enum OutcomeLabel: Int, CaseIterable {
     /// How a request that was answered with `response` ended.
     static func of(_ response: ClientResponse) -> OutcomeLabel {
         switch response {
+        case .operated(.readTimedOut): .timeout
         case .stored, .found, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .compared,
-            .moment, .cleared, .access, .inquired:
+            .moment, .cleared, .access, .inquired, .operated:
             .done
         case .notFound: .notFound
         case .failed(let failure):

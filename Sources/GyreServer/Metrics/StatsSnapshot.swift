@@ -1,6 +1,7 @@
 import GyreBase
 import GyreNode
 import GyreRedis
+import NIOCore
 import Synchronization
 
 /// What one kind of request did in one second. Pure value.
@@ -74,7 +75,18 @@ package final class StatsSnapshot: Sendable {
     /// See `Node.givesRiakContexts`.
     let givesRiakContexts = Atomic<Bool>(false)
 
+    /// The cluster's time minus the monotonic clock, in milliseconds.
+    private let clusterTimeOrigin = Atomic<UInt64>(0)
+
     init() {}
+
+    private static var uptimeMilliseconds: UInt64 { NIODeadline.now().uptimeNanoseconds / 1_000_000 }
+
+    /// The cluster's time as it was last set, carried forward by the monotonic clock.
+    var clusterTime: WallTime {
+        get { WallTime(milliseconds: self.clusterTimeOrigin.load(ordering: .relaxed) &+ Self.uptimeMilliseconds) }
+        set { self.clusterTimeOrigin.store(newValue.milliseconds &- Self.uptimeMilliseconds, ordering: .relaxed) }
+    }
 
     func add(_ sample: StatsSample) {
         self.kept.withLock { samples in

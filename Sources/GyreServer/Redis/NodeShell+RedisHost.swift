@@ -24,6 +24,12 @@ extension NodeShell: RedisHost {
         self.calls.ask(request, timeout: timeout, then: then)
     }
 
+    func ask(
+        _ request: ClientRequest, timeout: TimeSpan, trace: TraceContext?, then: @escaping (ClientResponse) -> Void
+    ) {
+        self.calls.ask(request, timeout: timeout, trace: trace, then: then)
+    }
+
     func ask(_ request: TransactionRequest, then: @escaping (Failure?) -> Void) {
         self.calls.ask(request) { then(.of($0)) }
     }

@@ -106,6 +106,7 @@ extension AdminRequest {
         case .locate(let name), .explain(let name): name.bucket
         case .bucketShow(let name), .bucketSet(let name, _): name.bytes
         case .clear(let clear): clear.bucket
+        case .operate(let request): request.name.bucket
         case .status, .repair, .repairCounts, .repairCancel, .bucketList, .ring, .compare, .moment, .access, .login,
             .transact, .inquire, .relay:
             nil
@@ -121,7 +122,7 @@ extension AdminRequest {
         case .inquire(let inquiry): [.changeSettings, .userTable, .changeRegions].contains(inquiry.topic)
         case .relay(_, let request): request.isChange
         case .status, .locate, .explain, .repairCounts, .bucketList, .bucketShow, .ring(.report), .compare, .moment,
-            .access(.mode), .access(.users), .access(.user), .login, .transact:
+            .access(.mode), .access(.users), .access(.user), .login, .transact, .operate:
             false
         }
     }
@@ -153,6 +154,7 @@ extension AdminRequest {
         case .access(.change(_, _, let isNew)): isNew ? "user add" : "user change"
         case .login: "login"
         case .transact: "transaction"
+        case .operate: "put"
         case .inquire(let inquiry): inquiry.topic.name
         case .relay(_, let request): request.auditName
         }

@@ -106,6 +106,24 @@ extension NodeShell {
         return .taken
     }
 
+    /// Checks the gets and writes that one request stands for, and notes them in the audit log; nil if all are allowed.
+    func refusal(
+        ofAnyOf parts: @autoclosure () -> [ClientRequest], from access: ConnectionAccess, _ origin: AccessOrigin
+    ) -> String? {
+        guard self.watches(access.requester) else { return nil }
+        var parts = parts()
+        // The audit log must not show the other parts of a refused request as done.
+        if self.accessMode(for: access.requester) == .on,
+            let denied = parts.first(where: { access.objection(to: $0) != nil })
+        {
+            parts.insert(denied, at: 0)
+        }
+        for part in parts {
+            if case .refused(let reason) = self.admission(of: part, from: access, origin) { return reason }
+        }
+        return nil
+    }
+
     /// A page of the change feed as a connection gets it. Its keys are noted in the audit log.
     func delivered(feed response: ClientResponse, to access: ConnectionAccess, _ origin: AccessOrigin) -> ClientResponse
     {

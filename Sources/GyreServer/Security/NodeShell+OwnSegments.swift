@@ -22,11 +22,11 @@ extension NodeShell {
         let get = GetRequest(name: registry, reads: .quorum, primaryReads: .matching)
         self.calls.ask(.get(get), timeout: timeout) { response in
             if case .failed(let failure) = response { return then(.failure(failure)) }
-            guard var key = try? KeyState(response, registry, at: self.now.wall),
+            guard var key = try? KeyState(response, registry, at: self.clusterTime),
                 let fields = try? key.collection(.hash)
             else { return then(.failure(.corrupt)) }
             var lists: [ObjectName] = []
-            fields.forEach(at: self.now.wall.milliseconds) { field, value in
+            fields.forEach(at: key.now) { field, value in
                 if let list = ObjectName(registryField: field, value: value) { lists.append(list) }
                 return true
             }

@@ -37,6 +37,8 @@ struct RedisHistory {
     static let sum = "sum"
 
     var random: SeededRandom
+    /// The random stream of the clients that send key operations.
+    var operationRandom: SeededRandom
     /// By key.
     var counts: [String: Count] = [:]
     var members: [String: [Member]] = [:]
@@ -68,6 +70,7 @@ extension SimWorld {
     func onRedisClient() {
         guard self.isServing else { return }
         self.queue.schedule(.redisClient, after: .milliseconds(self.redis.random.within(1...160)))
+        self.sendKeyOperation()
         // Some come together, and want the same.
         let (kind, key) = (self.redis.random.below(10), Int(self.redis.random.below(30)))
         for _ in 0..<(self.redis.random.chance(1, in: 5) ? 3 : 1) {
@@ -115,7 +118,7 @@ extension SimWorld {
         if reply.isRefusal { self.redis.counts[key]?.possible -= 1 }
     }
 
-    /// Reads, changes and writes a key without a lock, as the Swift client does.
+    /// Reads, changes and writes a key without a lock, as the Swift client does with older nodes.
     private func changeUnlocked(
         _ key: String, at host: SimRedisHost, _ change: @escaping (inout KeyState) -> Void,
         then: @escaping (Reply) -> Void
@@ -133,7 +136,7 @@ extension SimWorld {
 
     // MARK: - Collections
 
-    private func newMember(of key: String) -> Int {
+    func newMember(of key: String) -> Int {
         self.redis.members[key, default: []].append(RedisHistory.Member())
         return (self.redis.members[key]?.count ?? 0) - 1
     }

@@ -233,7 +233,7 @@ struct ScenarioStage {
             guard let siblings = try? Siblings(encoded: record) else { return }
             self.contexts[name, default: [:]][key] = siblings.context
         case .status, .location, .explained, .repairing, .buckets, .ring, .listed, .compared, .moment, .cleared,
-            .access, .inquired, .failed, nil:
+            .access, .inquired, .operated, .failed, nil:
             break
         }
     }

@@ -29,6 +29,7 @@ extension ClientRequest {
         static let transact: UInt8 = 0x21
         static let inquire: UInt8 = 0x22
         static let relay: UInt8 = 0x23
+        static let operate: UInt8 = 0x24
     }
 
     /// Appends the kind, then what belongs to it.
@@ -97,6 +98,9 @@ extension ClientRequest {
         case .transact(let commit):
             buffer.writeInteger(Kind.transact)
             try commit.encode(into: &buffer)
+        case .operate(let request):
+            buffer.writeInteger(Kind.operate)
+            try request.encode(into: &buffer)
         case .inquire(let inquiry):
             buffer.writeInteger(Kind.inquire)
             buffer.writeInteger(inquiry.topic.rawValue)
@@ -151,6 +155,7 @@ extension ClientRequest {
         case Kind.clear: self = .admin(.clear(try ClearRequest(decoding: &buffer)))
         case Kind.access: self = .admin(.access(try AccessRequest(decoding: &buffer)))
         case Kind.transact: self = .admin(.transact(try ClientCommit(decoding: &buffer)))
+        case Kind.operate: self = .admin(.operate(try KeyOperationRequest(decoding: &buffer)))
         case Kind.inquire:
             let topic = Inquiry.Topic(rawValue: try buffer.readFixed())
             self = .admin(.inquire(Inquiry(topic: topic, body: try buffer.readCounted(bytesMax: Inquiry.bodyBytesMax))))

@@ -23,6 +23,7 @@ extension ClientResponse {
         static let cleared: UInt8 = 11
         static let access: UInt8 = 12
         static let inquired: UInt8 = 0x22
+        static let operated: UInt8 = 0x24
     }
 
     /// Appends the kind, then what belongs to it.
@@ -78,6 +79,9 @@ extension ClientResponse {
         case .inquired(let body):
             buffer.writeInteger(Kind.inquired)
             buffer.writeCounted(body)
+        case .operated(let outcome):
+            buffer.writeInteger(Kind.operated)
+            try outcome.encode(into: &buffer)
         case .access(let report):
             buffer.writeInteger(Kind.access)
             try report.encode(into: &buffer)
@@ -111,6 +115,7 @@ extension ClientResponse {
         case Kind.moment: self = .moment(try Moment(decoding: &buffer))
         case Kind.cleared: self = .cleared(try ClearedKeys(decoding: &buffer))
         case Kind.inquired: self = .inquired(try buffer.readCounted(bytesMax: Inquiry.answerBytesMax))
+        case Kind.operated: self = .operated(try KeyOutcome(decoding: &buffer))
         case Kind.access: self = .access(try AccessReport(decoding: &buffer))
         default: throw .invalid(field: "client response")
         }

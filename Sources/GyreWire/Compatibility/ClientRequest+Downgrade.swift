@@ -24,6 +24,7 @@ extension ClientRequest {
         guard case .admin(let request) = self else { return nil }
         return switch request {
         case .transact: (.transactions, "transactions")
+        case .operate: (.keyOperations, "key operations")
         case .inquire(let inquiry) where [.changeRegions, .regionBarrier, .changes].contains(inquiry.topic):
             (.regions, "regions or the change feed")
         case .bucketSet(_, let changes) where changes.contains { if case .home = $0 { true } else { false } }:

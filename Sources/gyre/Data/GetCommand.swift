@@ -1,7 +1,6 @@
 import ArgumentParser
 import GyreBase
 import GyreClient
-import GyreSystem
 
 /// Reads a value.
 struct GetCommand: AsyncParsableCommand {
@@ -38,11 +37,9 @@ struct GetCommand: AsyncParsableCommand {
             options.reads = self.r?.count ?? .standard
             options.primaryReads = self.strict ? .matching : self.pr?.count ?? .standard
             options.headOnly = self.head
-            let (result, members) = try await client.get(
-                try self.target.name(), options: options, membersAt: WallTime.current.milliseconds)
+            let (result, members, now) = try await client.getWithMembers(try self.target.name(), options: options)
             try ValuePrinter(
-                bucket: self.target.bucket, key: self.target.key, now: WallTime.current.milliseconds,
-                json: self.cluster.json,
+                bucket: self.target.bucket, key: self.target.key, now: now.milliseconds, json: self.cluster.json,
                 raw: self.raw, head: self.head
             ).print(result, members)
         }

@@ -1,12 +1,11 @@
 import GyreBase
 import GyreCausality
-import GyreData
 import GyreMessages
 import GyreReports
 import NIOCore
 
 /// What a document of Riak's clients changes in a set or a map. Pure value.
-struct CollectionChanges {
+struct CollectionDocument {
     /// The whole document, or what it says of one field.
     private struct Document {
         var text: String?
@@ -45,7 +44,8 @@ struct CollectionChanges {
             func names(_ name: String) throws -> [String] {
                 try field(name) { if case .list(let all) = $0 { try all.map(text) } else { [try text($0)] } } ?? []
             }
-            (self.text, self.context) = (try field("assign", text), try field("context", text))
+            self.text = try field("assign", text)
+            self.context = try field("context", text)
             self.number = try field("increment", number) ?? field("decrement", number).map { 0 &- $0 }
             self.added = try names("add") + names("add_all")
             self.removed = try names("remove") + names("remove_all")
@@ -60,19 +60,10 @@ struct CollectionChanges {
         }
     }
 
-    private enum Step {
-        case put(String)
-        case add(Int64)
-        case remove
-        /// All members whose names begin so.
-        case removeAll
-    }
-
-    /// Removals come first, as in Riak.
-    private var steps: [(key: ByteBuffer, step: Step)] = []
+    /// What the document asks for. Removals come first, as in Riak, and remove at most what the client had seen.
+    private(set) var change: CollectionChange
+    private let type: DataType
     private var bytes = 0
-    /// What the client had seen, and so removes at most; nil for all that is there.
-    private let seen: VersionVector?
 
     init(_ type: DataType, _ body: ByteBuffer, of name: ObjectName) throws(Refusal) {
         let help =
@@ -83,21 +74,32 @@ struct CollectionChanges {
         guard let document = JSONReader.read(body).flatMap({ try? Document($0, depth: 0) }) else {
             throw .badRequest("the body must be a document such as \(help)")
         }
-        self.seen = try ObjectRequest.seen(document.context, of: name, in: "context")
+        let seen = try ObjectRequest.seen(document.context, of: name, in: "context")
+        self.change = CollectionChange(kind: type.kind, edits: [], seen: seen)
+        self.type = type
         if type == .sets { try self.changeSet(document, at: "") } else { try self.changeMap(document, at: "") }
-        guard !self.steps.isEmpty else { throw .badRequest("the document changes nothing; it must be such as \(help)") }
+        guard !self.change.edits.isEmpty else {
+            throw .badRequest("the document changes nothing; it must be such as \(help)")
+        }
     }
 
-    private mutating func note(_ step: Step, _ key: String) throws(Refusal) {
+    /// Adds the edit that `make` builds for the member with that name.
+    private mutating func note(_ name: String, _ make: (ByteBuffer) -> MemberEdit) throws(Refusal) {
         // Paths make more of a document than it has.
-        self.bytes += key.utf8.count + 16
+        self.bytes += name.utf8.count + MemberEdit.overheadBytes
         guard self.bytes <= Collection.bytesMax else { throw Refusal(.tooLarge(limit: UInt64(Collection.bytesMax))) }
-        self.steps.append((ByteBuffer(string: key), step))
+        self.change.edits.append(make(ByteBuffer(string: name)))
+    }
+
+    /// Adds a member without a value. In a map it is a field of the hash.
+    private mutating func add(_ name: String) throws(Refusal) {
+        let isSet = self.type == .sets
+        try self.note(name) { isSet ? .add($0) : .put(field: $0, value: ByteBuffer()) }
     }
 
     private mutating func changeSet(_ document: Document, at path: String) throws(Refusal) {
-        for name in document.removed { try self.note(.remove, path + name) }
-        for name in document.added { try self.note(.put(""), path + name) }
+        for name in document.removed { try self.note(path + name) { .remove($0) } }
+        for name in document.added { try self.add(path + name) }
     }
 
     private mutating func changeMap(_ document: Document, at path: String) throws(Refusal) {
@@ -105,26 +107,26 @@ struct CollectionChanges {
         for name in document.removed where removed.insert(Array(name.utf8)).inserted {
             let (field, key) = try Self.field(name, at: path)
             if field == .register || field == .counter {
-                try self.note(.remove, key)
+                try self.note(key) { .remove($0) }
             } else {
-                try self.note(.removeAll, key + "\0")
+                try self.note(key + "\0") { .removeFields(prefix: $0) }
             }
         }
         for (name, value) in document.updated {
             let (field, key) = try Self.field(name, at: path)
-            let count = self.steps.count
+            let count = self.change.edits.count
             switch (field, value.text, value.number) {
-            case (.register, let text?, nil): try self.note(.put(text), key)
-            case (.counter, nil, let number?): try self.note(.add(number), key)
-            case (.flag, "enable", nil): try self.note(.put(""), key + "\0on")
+            case (.register, let text?, nil): try self.note(key) { .put(field: $0, value: ByteBuffer(string: text)) }
+            case (.counter, nil, let number?): try self.note(key) { .increment(field: $0, by: number) }
+            case (.flag, "enable", nil): try self.add(key + "\0on")
             case (.flag, "disable", nil):
-                try self.note(.remove, key + "\0on")
-                try self.note(.put(""), key + "\0")
+                try self.note(key + "\0on") { .remove($0) }
+                try self.add(key + "\0")
             case (.set, nil, nil): try self.changeSet(value, at: key + "\0")
             case (.map, nil, nil): try self.changeMap(value, at: key)
             default: break
             }
-            guard self.steps.count > count else {
+            guard self.change.edits.count > count else {
                 throw .badRequest("the value of '\(name.prefix(100))' does not fit its name")
             }
         }
@@ -144,28 +146,5 @@ struct CollectionChanges {
             )
         }
         return (field, path + "\0" + name)
-    }
-
-    /// Carries them out.
-    func apply(to all: inout Collection, at now: UInt64) throws(Refusal) {
-        let before = all
-        func remove(_ key: ByteBuffer) {
-            if let seen = self.seen { all.remove(key, seenBy: seen) } else { all.remove(key, at: now) }
-        }
-        for (key, step) in self.steps {
-            switch step {
-            case .put(let text): all.put(key, text.isEmpty ? ByteBuffer() : ByteBuffer(string: text))
-            case .add(let change):
-                guard (try? all.increment(key, by: change, at: now)) != nil else {
-                    throw .badRequest("'\(String(buffer: key).prefix(100))' is no number that this can be added to")
-                }
-            case .remove: remove(key)
-            case .removeAll:
-                for place in before.place(of: key)..<before.count(at: 0) {
-                    guard before[place].key.readableBytesView.starts(with: key.readableBytesView) else { break }
-                    remove(before[place].key)
-                }
-            }
-        }
     }
 }

@@ -1,0 +1,33 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreSystem
+
+/// The client judges expiries by the cluster's time, because the clock of its own machine may be wrong.
+extension GyreClient {
+    /// The time by which the expiries in the reply to a get are judged.
+    ///
+    /// If nothing in the reply can expire, it is zero, so that most reads never wait for a status report.
+    func expiryTime(for response: ClientResponse, timeout: Duration?) async throws(GyreError) -> WallTime {
+        // The caller reports a record that cannot be decoded.
+        guard case .found(let record) = response, let siblings = try? Siblings(encoded: record),
+            siblings.versions.contains(where: { $0.expiry != nil || $0.collectionKind == .hash })
+        else { return WallTime(milliseconds: 0) }
+        let known = await withCheckedContinuation { continuation in
+            self.onLoop { continuation.resume(returning: $0?.view.clusterTime) }
+        }
+        if let known { return known }
+        guard case .status(let report) = try await self.call(.admin(.status), timeout: timeout) else {
+            throw Self.unexpectedResponse
+        }
+        // The oldest versions do not report a time.
+        return report.clusterTime ?? .current
+    }
+}
+
+extension StatusReport {
+    /// The cluster's time when the report was made.
+    var clusterTime: WallTime? {
+        self.counters.first { $0.name == Self.clusterClock }.map { WallTime(milliseconds: $0.value) }
+    }
+}

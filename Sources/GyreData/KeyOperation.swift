@@ -1,0 +1,164 @@
+package import GyreBase
+package import GyreCausality
+package import GyreMessages
+import NIOCore
+
+/// What a `KeyOperation` does to its key, for HTTP, the command line and the Swift client alike.
+extension KeyOperation {
+    /// Why the operation is invalid whatever the key holds; nil if it is valid.
+    package var objection: Failure? {
+        guard case .change(let change) = self else { return nil }
+        guard change.edits.count <= CollectionChange.editsMax else {
+            return .tooLarge(limit: UInt64(Collection.bytesMax))
+        }
+        for case .score(_, let score) in change.edits where score.isNaN {
+            return .badRequest("a score must be a number")
+        }
+        for case .put(_, _, let expiry?) in change.edits where expiry == 0 || expiry > Int64.max {
+            return .badRequest("the expiry of a field must be between 1 and \(Int64.max)")
+        }
+        return nil
+    }
+
+    /// Changes `key`, judging expiries by the time at which it was read. After a failure the key is unchanged.
+    /// - Returns: the outcome, with the context that was read. See `KeyOutcome.written`.
+    package func apply(to key: inout KeyState, random: inout SeededRandom) throws(Failure) -> KeyOutcome {
+        if let objection = self.objection { throw objection }
+        switch self {
+        case .increment(let amount):
+            return .incremented(sum: try Failure.on { () throws(KeyError) in try key.increment(by: amount) })
+        case .change(let change):
+            var members = try change.target(in: &key)
+            if members.kind == .list {
+                change.apply(toList: &members, random: &random)
+            } else {
+                try change.apply(to: &members, at: key.now)
+            }
+            try Failure.on { () throws(KeyError) in try key.change(members.kind) { $0 = members } }
+            let listing = change.returnsMembers ? MemberListing(members, at: key.now) : nil
+            return .changed(context: key.context, members: listing)
+        }
+    }
+}
+
+extension CollectionChange {
+    /// The collection that is changed, which is empty if the key does not exist.
+    fileprivate func target(in key: inout KeyState) throws(Failure) -> Collection {
+        let members: Collection
+        if let kind = self.kind {
+            members = try Failure.on { () throws(KeyError) in try key.collection(kind) }
+        } else {
+            members = try key.anyCollection(else: self.edits.lazy.compactMap(\.kind).first ?? .set)
+        }
+        guard members.kind != .stream, self.edits.allSatisfy({ $0.kind == nil || $0.kind == members.kind }) else {
+            throw .badRequest(
+                "members are added to sets, fields put into hashes, scores given in sorted sets, and elements appended to lists"
+            )
+        }
+        return members
+    }
+
+    /// Applies the edits to a set, a hash or a sorted set.
+    fileprivate func apply(to members: inout Collection, at now: UInt64) throws(Failure) {
+        let before = members
+        var removedPrefixes: Set<ByteBuffer> = []
+        func remove(_ name: ByteBuffer) {
+            if let seen = self.seen { members.remove(name, seenBy: seen) } else { members.remove(name, at: now) }
+        }
+        for edit in self.edits {
+            switch edit {
+            case .add(let member): members.put(member)
+            case .put(let field, let value, let expiry): members.put(field, value, until: expiry)
+            case .increment(let field, let amount):
+                do throws(KeyError) { try members.increment(field, by: amount, at: now) } catch {
+                    let cause = error == .overflow ? "the sum would overflow 64 bits" : "it is not a 64-bit integer"
+                    throw .badRequest("cannot increment '\(String(buffer: field).prefix(100))': \(cause)")
+                }
+            case .score(let member, let score): members.put(member, ByteBuffer(string: score.text))
+            case .remove(let name): remove(name)
+            case .removeFields(let prefix):
+                // A prefix counts once, so that repeating it cannot make the node scan the hash again and again.
+                guard removedPrefixes.insert(prefix).inserted else { continue }
+                for place in before.place(of: prefix)..<before.count(at: 0) {
+                    guard before[place].key.readableBytesView.starts(with: prefix.readableBytesView) else { break }
+                    remove(before[place].key)
+                }
+            case .push: preconditionFailure("an element was pushed onto a collection that is not a list")
+            }
+        }
+    }
+
+    /// Applies the edits to a list in one pass over it, however many of them are removals.
+    fileprivate func apply(toList list: inout Collection, random: inout SeededRandom) {
+        var lastRemoval: [ByteBuffer: Int] = [:]
+        for case (let index, .remove(let element)) in self.edits.enumerated() { lastRemoval[element] = index }
+        if !lastRemoval.isEmpty {
+            let before = list
+            before.forEach(at: 0) { place, element in
+                if lastRemoval[element] != nil { list.remove(place, at: 0) }
+                return true
+            }
+        }
+        // An element that a later edit removes is not pushed at all.
+        for case (let index, .push(let element, let isFront)) in self.edits.enumerated()
+        where index > lastRemoval[element] ?? -1 {
+            list.settle()
+            list.push([element], isFront: isFront) { random.next() }
+        }
+    }
+}
+
+extension KeyOutcome {
+    /// The same outcome after a write that has given the key this context.
+    package func written(_ context: VersionVector) -> KeyOutcome {
+        guard case .changed(_, let members) = self else { return self }
+        return .changed(context: context, members: members)
+    }
+}
+
+extension KeyState {
+    /// The collection under the key, of whichever type; an empty one of `kind` if the key does not exist.
+    package mutating func anyCollection(else kind: Collection.Kind) throws(Failure) -> Collection {
+        guard self.kind != nil || !self.exists else {
+            throw .badRequest("the value is not a set, hash, sorted set or list")
+        }
+        do { return try self.collection(self.kind ?? kind) } catch { throw Failure(error) }
+    }
+}
+
+extension MemberListing {
+    /// What a collection shows at `now`, in milliseconds since 1970.
+    package init(_ collection: Collection, at now: UInt64) {
+        var members: [Member] = []
+        let count = collection.shownCount(at: now)
+        let isList = collection.kind == .list
+        let isHash = collection.kind == .hash
+        collection.forEach(at: now) { key, value in
+            guard members.count < count else { return false }
+            members.append(
+                Member(name: isList ? ByteBuffer() : key, value: value, isNumber: isHash && collection.isNumber(key)))
+            return true
+        }
+        self.init(kind: collection.kind, members: members)
+    }
+}
+
+extension Failure {
+    /// Why a key cannot be used as a counter or a collection, for every protocol except Redis.
+    package init(_ error: KeyError) {
+        self =
+            switch error {
+            case .wrongType: .badRequest("there is a value of another type under this key")
+            case .notInteger: .badRequest("cannot increment: the value is not a 64-bit integer")
+            case .overflow: .badRequest("the sum would overflow 64 bits; nothing was added")
+            case .valueTooLarge: .tooLarge(limit: UInt64(KeyState.valueBytesMax))
+            case .collectionTooLarge: .tooLarge(limit: UInt64(Collection.bytesMax))
+            case .listTooLarge, .longList, .needsOwners: .longList
+            case .corrupt, .deferred: .corrupt
+            }
+    }
+
+    fileprivate static func on<Value>(_ body: () throws(KeyError) -> Value) throws(Failure) -> Value {
+        do { return try body() } catch { throw Failure(error) }
+    }
+}

@@ -1,0 +1,168 @@
+package import GyreBase
+package import GyreCausality
+package import NIOCore
+
+/// A change of a counter or a collection that HTTP, the command line or the Swift client asks for. Pure value.
+///
+/// It says what to change and not what to store, so the node that receives it judges every expiry by the cluster's time.
+package enum KeyOperation: Hashable, Sendable {
+    /// Adds to a counter.
+    case increment(by: Int64)
+    /// Changes members of a set, a hash, a sorted set or a list.
+    case change(CollectionChange)
+}
+
+/// Edits of one collection, which are applied in order, either all or none. Pure value.
+package struct CollectionChange: Hashable, Sendable {
+    /// The most edits in one change.
+    package static let editsMax = Collection.bytesMax / MemberEdit.overheadBytes
+
+    /// The type that the key must have if it exists; nil accepts every type that the edits fit.
+    package var kind: Collection.Kind?
+    /// The edits.
+    package var edits: [MemberEdit]
+    /// In a set, a hash or a sorted set, only members whose writes this context covers are removed; nil removes any member.
+    package var seen: VersionVector?
+    /// Whether the reply lists the members after the change.
+    package var returnsMembers: Bool
+
+    /// Joins the parts.
+    package init(
+        kind: Collection.Kind? = nil, edits: [MemberEdit], seen: VersionVector? = nil, returnsMembers: Bool = false
+    ) {
+        self.kind = kind
+        self.edits = edits
+        self.seen = seen
+        self.returnsMembers = returnsMembers
+    }
+}
+
+/// One step of a `CollectionChange`. Pure value.
+package enum MemberEdit: Hashable, Sendable {
+    /// What an edit counts as in limits, besides its name and value.
+    package static let overheadBytes = 16
+
+    /// Adds a member to a set.
+    case add(ByteBuffer)
+    /// Sets a field of a hash. `expiry` is in milliseconds since 1970, by the cluster's time.
+    case put(field: ByteBuffer, value: ByteBuffer, expiry: UInt64? = nil)
+    /// Adds to a field of a hash.
+    case increment(field: ByteBuffer, by: Int64)
+    /// Sets the score of a member of a sorted set.
+    case score(member: ByteBuffer, Double)
+    /// Adds an element at one end of a list.
+    case push(ByteBuffer, isFront: Bool)
+    /// Removes a member, a field, or all equal elements of a list.
+    case remove(ByteBuffer)
+    /// Removes the fields of a hash that begin with these bytes and existed before the change.
+    case removeFields(prefix: ByteBuffer)
+
+    /// The type of collection that it fits; nil for any.
+    package var kind: Collection.Kind? {
+        switch self {
+        case .add: .set
+        case .put, .increment, .removeFields: .hash
+        case .score: .sorted
+        case .push: .list
+        case .remove: nil
+        }
+    }
+
+    /// What it counts as in limits.
+    package var bytes: Int {
+        switch self {
+        case .put(let field, let value, _): Self.overheadBytes + field.readableBytes + value.readableBytes
+        case .add(let name), .increment(let name, _), .score(let name, _), .push(let name, _), .remove(let name),
+            .removeFields(let name):
+            Self.overheadBytes + name.readableBytes
+        }
+    }
+}
+
+/// A `KeyOperation` with its key and the quorums of its read and its write. Pure value.
+///
+/// A node does not recognize a request that it receives twice. A client may send it again only after a reply which says that
+/// nothing was changed.
+package struct KeyOperationRequest: Hashable, Sendable {
+    /// The key.
+    package var name: ObjectName
+    /// What is done with the key.
+    package var operation: KeyOperation
+    /// R.
+    package var reads = QuorumSize.standard
+    /// PR.
+    package var primaryReads = QuorumSize.standard
+    /// W.
+    package var writes = QuorumSize.standard
+    /// PW.
+    package var primaryWrites = QuorumSize.standard
+    /// Whether the key is locked from the read to the write. Without a lock, concurrent operations merge and no majority is needed.
+    package var takesLock = false
+    /// How much of the request's timeout the read may take; nil for all of it.
+    package var readTimeoutMilliseconds: UInt32?
+
+    /// An operation with the default quorums and without a lock.
+    package init(_ operation: KeyOperation, on name: ObjectName) {
+        self.name = name
+        self.operation = operation
+    }
+
+    /// About how many bytes it holds.
+    package var bytes: Int {
+        guard case .change(let change) = self.operation else { return 0 }
+        return change.edits.reduce(0) { $0 + $1.bytes }
+    }
+
+    /// Whether its reply lists members, and so may be large.
+    package var returnsMembers: Bool {
+        if case .change(let change) = self.operation { change.returnsMembers } else { false }
+    }
+
+    /// The get and the put that it stands for in permissions and in the audit log.
+    package var parts: [ClientRequest] {
+        let put = PutRequest(
+            id: RequestID(client: 0, sequence: 0), name: self.name, seen: .overwrite, value: ByteBuffer())
+        return [.get(GetRequest(name: self.name)), .put(put)]
+    }
+}
+
+/// The reply to a `KeyOperationRequest`, unless that is a `Failure`. Pure value.
+package enum KeyOutcome: Hashable, Sendable {
+    /// The increment is stored. `sum` is the number that was read, plus the increment.
+    case incremented(sum: Int64)
+    /// The change is stored, or had no effect. `members` is present if the request asked for it.
+    case changed(context: VersionVector, members: MemberListing?)
+    /// The read timed out, so nothing was written. After `Failure.timeout` the write may still take effect.
+    case readTimedOut
+}
+
+/// The members that a collection shows at one moment. Pure value.
+package struct MemberListing: Hashable, Sendable {
+    /// One member.
+    package struct Member: Hashable, Sendable {
+        /// The member or the field; empty for an element of a list.
+        package let name: ByteBuffer
+        /// The value of a field, a score, or an element of a list; empty in a set.
+        package let value: ByteBuffer
+        /// Whether it is a field of a hash that was incremented.
+        package let isNumber: Bool
+
+        /// Joins the parts.
+        package init(name: ByteBuffer, value: ByteBuffer, isNumber: Bool) {
+            self.name = name
+            self.value = value
+            self.isNumber = isNumber
+        }
+    }
+
+    /// The type of the collection.
+    package let kind: Collection.Kind
+    /// In the order of the list, or else of the bytes of the names.
+    package let members: [Member]
+
+    /// Joins the two.
+    package init(kind: Collection.Kind, members: [Member]) {
+        self.kind = kind
+        self.members = members
+    }
+}

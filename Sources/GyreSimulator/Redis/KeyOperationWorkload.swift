@@ -1,0 +1,138 @@
+import GyreBase
+import GyreCausality
+import GyreData
+import GyreMembership
+package import GyreMessages
+import GyreNode
+import GyreRedis
+import NIOCore
+
+/// Clients of HTTP and of the native protocol, which send key operations for the counters and collections that Redis clients use.
+/// They enter what they were told into the same history, so INV 19 and INV 20 cover them.
+extension SimWorld {
+    /// The TTL that keys and fields get. No sum of clock jumps reaches it, so nothing may expire.
+    private static let timeToLiveSeconds: UInt64 = 10 * 365 * 86_400
+    /// How many nodes a client tries while it is told that nothing was changed.
+    private static let operationAttemptsMax = 3
+
+    /// Sometimes sends an operation. Runs with a planted bug send none, and neither do clients of older nodes, so the recorded
+    /// seeds of both stay valid.
+    func sendKeyOperation() {
+        guard self.options.plantedBug == nil, self.redis.operationRandom.chance(1, in: 3),
+            let host = self.drawOperationHost()
+        else { return }
+        switch self.redis.operationRandom.below(10) {
+        case 0..<3: self.count(.increment(by: 1), on: self.drawKey(among: RedisHistory.counters), at: host)
+        case 3:
+            let edit = MemberEdit.increment(field: ByteBuffer(string: RedisHistory.sum), by: 1)
+            self.count(.change(CollectionChange(edits: [edit])), on: "hash", at: host)
+        case 4..<8: self.addMember(to: self.drawKey(among: RedisHistory.collections), at: host)
+        case 8: self.removeMember(from: self.drawKey(among: ["set", "hash", "sorted"]), at: host)
+        default:
+            // Operations on a key with a TTL depend on the time.
+            let key = self.drawKey(among: [RedisHistory.counters[0], "set"])
+            host.connect().send(["EXPIRE \(key) \(Self.timeToLiveSeconds)"]) { _ in }
+        }
+    }
+
+    private func drawKey(among keys: [String]) -> String {
+        keys[Int(self.redis.operationRandom.below(UInt64(keys.count)))]
+    }
+
+    /// A random node, if it runs and knows key operations.
+    private func drawOperationHost() -> SimRedisHost? {
+        let machine = self.nodes[Int(self.redis.operationRandom.below(UInt64(self.plan.machineCount)))]
+        guard let life = machine.life, life.node.membership.me.format >= .keyOperations else { return nil }
+        return life.redis
+    }
+
+    /// However often the client sends the increment, it may count once at most.
+    private func count(_ operation: KeyOperation, on key: String, at host: SimRedisHost) {
+        self.redis.counts[key, default: .init()].possible += 1
+        self.send(operation, on: key, at: host) { response in
+            if response.isApplied { self.redis.counts[key]?.acknowledged += 1 }
+            if response.isWithoutEffect { self.redis.counts[key]?.possible -= 1 }
+        }
+    }
+
+    private func addMember(to key: String, at host: SimRedisHost) {
+        let member = self.newMember(of: key)
+        let text = ByteBuffer(string: "\(member)")
+        let expiry = host.clusterTime.milliseconds + Self.timeToLiveSeconds * 1_000
+        let edit: MemberEdit =
+            switch key {
+            case "set": .add(text)
+            case "hash": .put(field: text, value: text, expiry: expiry)
+            case "sorted": .score(member: text, Double(member))
+            default: .push(text, isFront: false)
+            }
+        self.send(.change(CollectionChange(edits: [edit])), on: key, at: host) { response in
+            self.redis.members[key]?[member].isAdded = response.isApplied
+        }
+    }
+
+    /// The reply does not say whether the read had the member, so the member is only excused from being there.
+    private func removeMember(from key: String, at host: SimRedisHost) {
+        guard let member = self.redis.members[key]?.firstIndex(where: { $0.isAdded && !$0.mayBeGone }) else { return }
+        self.redis.members[key]?[member].mayBeGone = true
+        self.send(.change(CollectionChange(edits: [.remove(ByteBuffer(string: "\(member)"))])), on: key, at: host) {
+            _ in
+        }
+    }
+
+    /// Sends an operation with random options, and again to other nodes as the Swift client would. `then` gets the last reply.
+    private func send(
+        _ operation: KeyOperation, on key: String, at host: SimRedisHost, attempt: Int = 1,
+        then: @escaping (ClientResponse) -> Void
+    ) {
+        guard let name = RedisHistory.name(key) else { return }
+        var request = KeyOperationRequest(operation, on: name)
+        if case .change = operation { request.takesLock = self.redis.operationRandom.chance(1, in: 2) }
+        if !request.takesLock, self.redis.operationRandom.chance(1, in: 4) {
+            request.reads = .one
+            request.writes = .one
+        }
+        request.readTimeoutMilliseconds = 1_000
+        host.service.executor.perform(request, timeout: .seconds(2)) { response in
+            guard response.isWithoutEffect, attempt < Self.operationAttemptsMax, self.isServing,
+                let next = self.drawOperationHost()
+            else { return then(response) }
+            self.send(operation, on: key, at: next, attempt: attempt + 1, then: then)
+        }
+    }
+}
+
+extension ClientResponse {
+    /// Whether this reply to a key operation acknowledges it.
+    fileprivate var isApplied: Bool {
+        if case .operated(let outcome) = self { outcome != .readTimedOut } else { false }
+    }
+
+    /// Whether this reply to a key operation says that nothing was changed.
+    fileprivate var isWithoutEffect: Bool {
+        switch self {
+        case .operated(.readTimedOut): true
+        case .failed(let failure): !ExecutionError.failed(failure).isUncertain
+        default: false
+        }
+    }
+}
+
+extension SimRedisHost {
+    /// Simulated clients of key operations start no traces.
+    func ask(
+        _ request: ClientRequest, timeout: TimeSpan, trace: TraceContext?, then: @escaping (ClientResponse) -> Void
+    ) {
+        self.ask(request, timeout: timeout, then: then)
+    }
+}
+
+extension RedisCluster {
+    /// Hands a key operation to the executor of a node, and returns its reply; nil if there is none within a minute.
+    package func perform(_ request: KeyOperationRequest, at node: Int = 0) throws -> ClientResponse? {
+        var response: ClientResponse?
+        self.world.nodes[node].life?.redis?.service.executor.perform(request, timeout: .seconds(3)) { response = $0 }
+        try self.wait(.seconds(60)) { response != nil }
+        return response
+    }
+}

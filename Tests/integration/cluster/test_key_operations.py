@@ -1,0 +1,239 @@
+"""HTTP and the command line change and show counters and collections by the cluster's time, whatever their own clock shows."""
+
+import contextlib
+import functools
+import json
+import os
+import socket
+import socketserver
+import threading
+from datetime import timedelta
+from email.utils import format_datetime, parsedate_to_datetime
+
+import pytest
+from harness import default_binary, gyre, served, together, until
+
+TEN_MINUTES = 600
+TTL = 300
+
+
+@pytest.fixture(scope="module")
+def nodes(module_cluster):
+    """Five nodes. The clock of n4 is ten minutes behind, and that of n5 ten minutes ahead."""
+    nodes = module_cluster(5, partitions=16)
+    for node, seconds in ((nodes[3], -TEN_MINUTES), (nodes[4], TEN_MINUTES)):
+        node.restart(env=module_cluster.clock_offset(seconds))
+        client = node.client()
+        until(lambda client=client: client("SET", "ready", 1, "EX", TTL) == "OK", f"{node.name} serves by the cluster's time")
+    return nodes
+
+
+def fill(node, prefix):
+    """Stores a set, a counter and a hash field that expire in five minutes. Returns a client and their keys."""
+    client = node.client()
+    keys = members, counter, fields = [f"{prefix}-{name}" for name in ("set", "counter", "hash")]
+    commands = [
+        ["SADD", members, "a"],
+        ["EXPIRE", members, TTL],
+        ["SET", counter, 5, "EX", TTL],
+        ["HSET", fields, "a", 1],
+        ["HEXPIRE", fields, TTL, "FIELDS", 1, "a"],
+    ]
+    assert [served(lambda command=command: client(*command)) for command in commands] == [1, 1, "OK", 1, [1]]
+    return client, keys
+
+
+def expiries(client, members, counter, fields):
+    return [client("EXPIRETIME", members), client("EXPIRETIME", counter), *client("HEXPIRETIME", fields, "FIELDS", 1, "a")]
+
+
+def expect_changed(client, keys, expiries_before):
+    """Each key has its old contents, the change, and its old expiry."""
+    members, counter, fields = keys
+    assert sorted(client("SMEMBERS", members)) == ["a", "x"]
+    assert client("GET", counter) == "7"
+    assert client("HMGET", fields, "a", "b") == ["1", "2"]
+    # A wrong clock would move an expiry by ten minutes.
+    assert expiries(client, *keys) == pytest.approx(expiries_before, abs=60)
+
+
+def change_by_command_line(node, prefix, run):
+    """Changes keys that were stored through `node`. `run` runs a command."""
+    client, keys = fill(node, prefix)
+    members, counter, fields = keys
+    before = expiries(client, *keys)
+    added = run("collection", "--bucket=redis", members, "--add=x").stdout
+    total = run("incr", "--bucket=redis", counter, "--by=2").stdout
+    put = run("collection", "--bucket=redis", fields, "--put=b=2").stdout
+    expect_changed(client, keys, before)
+    assert [added, total, put] == ["a\nx\n", "7\n", "a\t1\nb\t2\n"]
+
+
+def post(node, kind, key, document, query="returnbody=true"):
+    return node.http("POST", f"/types/{kind}/buckets/redis/datatypes/{key}?{query}", json.dumps(document))
+
+
+def change_by_http(node, prefix):
+    client, keys = fill(node, prefix)
+    members, counter, fields = keys
+    before = expiries(client, *keys)
+    replies = [
+        post(node, "sets", members, {"add": "x"}),
+        post(node, "counters", counter, {"increment": 2}),
+        post(node, "maps", fields, {"update": {"b_register": "2"}}),
+    ]
+    expect_changed(client, keys, before)
+    assert [reply.json()["value"] for reply in replies] == [["a", "x"], 7, {"a_register": "1", "b_register": "2"}]
+
+
+@pytest.mark.parametrize("seconds", [TEN_MINUTES, -TEN_MINUTES])
+def test_a_command_with_a_wrong_clock_keeps_values_and_expiries(module_cluster, nodes, seconds):
+    change_by_command_line(nodes[0], f"cli{seconds}", functools.partial(nodes[0].gyre, env=module_cluster.clock_offset(seconds)))
+
+
+@pytest.mark.parametrize("place", [4, 3], ids=["ahead", "behind"])
+def test_a_post_through_a_node_with_a_wrong_clock_keeps_values_and_expiries(nodes, place):
+    change_by_http(nodes[place], f"http{place}")
+
+
+def test_a_command_whose_clock_is_ahead_shows_fields_and_ttls(module_cluster, nodes):
+    _, (_, counter, fields) = fill(nodes[0], "cli-read")
+    env = module_cluster.clock_offset(TEN_MINUTES)
+    for command in ("collection", "get"):
+        assert nodes[0].gyre(command, "--bucket=redis", fields, env=env).stdout == "a\t1\n"
+    (sibling,) = nodes[0].json("get", "--bucket=redis", counter, env=env)["siblings"]
+    assert 0 < sibling["ttl_s"] <= TTL + 1
+
+
+def test_a_node_whose_clock_is_ahead_shows_fields_and_ttls_over_http(nodes):
+    _, (_, counter, fields) = fill(nodes[0], "http-read")
+    assert nodes[4].http("GET", f"/types/maps/buckets/redis/datatypes/{fields}").json()["value"] == {"a_register": "1"}
+    assert [sibling["count"] for sibling in nodes[4].http("GET", f"/v1/key?bucket=redis&key={fields}").json()["siblings"]] == [1]
+    (sibling,) = nodes[4].http("GET", f"/v1/key?bucket=redis&key={counter}").json()["siblings"]
+    assert 0 < sibling["ttl_ms"] <= (TTL + 1) * 1000
+
+
+def test_a_node_whose_clock_is_behind_does_not_overwrite_what_was_modified_since(nodes):
+    path = "/buckets/plain/keys/dated"
+    assert nodes[0].http("PUT", path, "first").status == 204
+    modified = parsedate_to_datetime(nodes[0].http("GET", path).headers["Last-Modified"])
+    earlier = format_datetime(modified - timedelta(minutes=5), usegmt=True)
+    assert nodes[3].http("PUT", path, "second", {"If-Unmodified-Since": earlier}).status == 412
+
+
+def test_concurrent_operations_all_count_once(nodes):
+    def work(node):
+        for number in range(5):
+            assert post(node, "counters", "busy-counter", 1, query="").status == 204
+            assert post(node, "sets", "busy-set", {"add": f"{node.name}-{number}"}, query="").status == 204
+        node.gyre("incr", "--bucket=redis", "busy-counter")
+        node.gyre("collection", "--bucket=redis", "busy-set", f"--add={node.name}")
+
+    together(*[lambda node=node: work(node) for node in nodes])
+    client = nodes[0].client()
+    assert [client("GET", "busy-counter"), client("SCARD", "busy-set")] == ["30", 30]
+
+
+def test_operations_without_a_lock_work_without_a_majority(cluster):
+    n1, n2, n3 = cluster(3, partitions=16)
+    assert n1.gyre("incr", "n", "--w=all").stdout == "1\n"
+    n2.kill()
+    n3.kill()
+    refused = n1.gyre("incr", "n", "--json", code=None).json()
+    assert [refused["error"], refused["may_have_happened"]] == ["unavailable", False]
+    result = n1.gyre("incr", "n", "--w=1")
+    assert result.stdout == "2\n" and "read" in result.stderr
+    assert n1.gyre("collection", "s", "--add=x", "--r=1", "--w=1").stdout == "x\n"
+    reply = n1.http("POST", "/types/counters/buckets/default/datatypes/n?r=1&w=1&returnbody=true", "1")
+    assert reply.json()["value"] == 3
+
+
+def test_an_operation_needs_read_and_write_permission_and_is_audited_as_both(cluster):
+    log = cluster.directory / "audit.log"
+    (node,) = cluster(1, partitions=16, audit=log, audit_bucket="shop")
+    for user, permissions in (("reader", "read"), ("writer", "write"), ("both", "read,write")):
+        node.add_user(user, f"{permissions}:shop")
+    node.require_login()
+    for user, missing in (("reader", "write"), ("writer", "read")):
+        assert f"{user} needs {missing} on" in node.gyre("collection", "--bucket=shop", "s", "--add=a", user=user, code=None).stderr
+    assert node.gyre("collection", "--bucket=shop", "s", "--add=b", user="both").stdout == "b\n"
+    node.stop()
+    events = [json.loads(line) for line in log.read_text().splitlines()]
+    assert [(event["user"], event["operation"], event["result"]) for event in events if event.get("bucket") == "shop"] == [
+        ("reader", "put", "denied"),
+        ("writer", "get", "denied"),
+        ("both", "get", "ok"),
+        ("both", "put", "ok"),
+    ]
+
+
+# The first frame that the command line of 0.11.0 sends. It offers protocol version 17, the last one without key operations.
+OLD_HELLO = bytes.fromhex("0000000901010000e13fb20ffd38d201001100010467797265")
+FRAME_HEADER_BYTES = 16
+# In a request frame, the kind of request follows the header, a tag of 8 bytes and a timeout of 4.
+REQUEST_KIND_OFFSET = FRAME_HEADER_BYTES + 12
+PUT, KEY_OPERATION = 0x01, 0x24
+
+
+@contextlib.contextmanager
+def as_older_node(node, path):
+    """Serves `node` on the socket `path`, where the handshake agrees on version 17. Yields the kinds of the requests that pass."""
+    kinds = []
+
+    class Relay(socketserver.StreamRequestHandler):
+        def frames(self):
+            while header := self.rfile.read(FRAME_HEADER_BYTES):
+                yield header + self.rfile.read(int.from_bytes(header[:4]))
+
+        def forward_requests(self, upstream):
+            # A command that has its answer exits without reading the rest.
+            with contextlib.suppress(ConnectionError):
+                for number, frame in enumerate(self.frames()):
+                    if number > 0:
+                        kinds.append(frame[REQUEST_KIND_OFFSET])
+                    upstream.sendall(frame if number > 0 else OLD_HELLO)
+            upstream.shutdown(socket.SHUT_RDWR)
+
+        def forward_replies(self, upstream):
+            with contextlib.suppress(ConnectionError):
+                while data := upstream.recv(65536):
+                    self.wfile.write(data)
+
+        def handle(self):
+            with socket.create_connection((node.host, node.ports["listen"])) as upstream:
+                together(lambda: self.forward_requests(upstream), lambda: self.forward_replies(upstream))
+
+    with socketserver.ThreadingUnixStreamServer(str(path), Relay) as server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield kinds
+        finally:
+            server.shutdown()
+
+
+def test_with_an_older_protocol_the_client_changes_the_key_itself_by_the_cluster_time(module_cluster, nodes):
+    path = module_cluster.directory / "older.sock"
+    env = module_cluster.clock_offset(TEN_MINUTES)
+    with as_older_node(nodes[0], path) as kinds:
+        change_by_command_line(nodes[0], "older", lambda *words: gyre(*words, f"--node={path}", "--timeout=20s", env=env))
+    assert kinds.count(PUT) == 3 and KEY_OPERATION not in kinds
+
+
+@pytest.mark.long
+@pytest.mark.skipif("GYRE_OLD_BINARY" not in os.environ, reason="GYRE_OLD_BINARY must name the program of 0.11.0")
+def test_values_and_expiries_are_kept_at_each_step_of_an_upgrade(cluster):
+    old = os.path.abspath(os.environ["GYRE_OLD_BINARY"])
+    ahead = cluster.clock_offset(TEN_MINUTES)
+    nodes = cluster(5, partitions=16, binary=old)
+
+    def change_through_each_node(step):
+        for node in nodes:
+            change_by_command_line(node, f"new-{step}-{node.name}", functools.partial(node.gyre, binary=default_binary(), env=ahead))
+            change_by_command_line(node, f"old-{step}-{node.name}", functools.partial(node.gyre, binary=old))
+            change_by_http(node, f"http-{step}-{node.name}")
+
+    change_through_each_node("before")
+    for node in nodes:
+        node.restart(binary=default_binary(), env=ahead if node is nodes[0] else {})
+        until(lambda node=node: node.client()("SET", "ready", 1, "EX", TTL) == "OK", f"{node.name} serves by the cluster's time")
+        change_through_each_node(node.name)
