@@ -229,10 +229,17 @@ struct SimulationPlan: Sendable {
         self.upgradeInterval = .milliseconds(Int64(options.virtualSeconds) * 1_000 / restarts)
     }
 
-    /// The oldest format that gives the guarantees which the checkers demand for this workload.
-    var oldestFormat: FormatVersion {
-        if self.speaksRedis { return .messages }
-        return self.lists || self.clears || self.races ? .tombstoneGC : .unversioned
+    /// Leaves out the workloads whose guarantees nodes of the starting format do not give.
+    mutating func restrictWorkloadToFormat() {
+        if self.format < .messages { self.speaksRedis = false }
+        if self.format < .tombstoneGC {
+            self.lists = false
+            self.clears = false
+        }
+        if self.format < .locks {
+            self.races = false
+            self.keepsOrder = false
+        }
     }
 
     /// Exchanges and hints mend within seconds what this mistake leaves, so it takes slow disks, few keys and many power cuts to see.

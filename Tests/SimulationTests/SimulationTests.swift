@@ -4,7 +4,7 @@ import Testing
 
 private let everyFault = Set(FaultClass.ofMachines)
 
-/// A few runs in debug, where assertions are checked; Tests/steps/30 to 65 run hundreds in release.
+/// A few runs in debug; Tests/steps/30 to 33 run hundreds in release.
 @Suite struct Runs {
     @Test(arguments: UInt64(0)..<2)
     func ofOneSeedAreEqual(seed: UInt64) throws {

@@ -152,7 +152,12 @@ final class SimWorld {
         plan.managesUsers =
             accessRandom.chance(1, in: 4) && options.plantedBug == nil || options.plantedBug?.isOfAccess ?? false
         var upgradeRandom = root.split("upgrade")
-        if options.drawsUpgrade(&upgradeRandom) { plan.drawUpgrade(options, oldest: plan.oldestFormat, &upgradeRandom) }
+        if options.drawsUpgrade(&upgradeRandom) {
+            plan.drawUpgrade(options, oldest: .unversioned, &upgradeRandom)
+            // Most formats changed something that only Redis clients use.
+            if upgradeRandom.chance(1, in: 2) { plan.speaksRedis = true }
+        }
+        plan.restrictWorkloadToFormat()
         let keys = (0..<plan.keyCount).map { "k\($0)" }
         self.init(options: options, plan: plan, keys: keys, bucketRandom: bucketRandom)
     }
