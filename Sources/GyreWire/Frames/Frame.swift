@@ -40,5 +40,7 @@ package enum Frame: Hashable, Sendable {
 
 extension ClientRequest {
     /// A restored value may be longer than any other request, and a decoder must know the limit from the frame's header.
-    var frameKind: FrameKind { self.skipsClientLimits ? .restoreRequest : .clientRequest }
+    var frameKind: FrameKind {
+        if case .write(.put(let put)) = self, put.skipsClientLimits { .restoreRequest } else { .clientRequest }
+    }
 }
