@@ -163,6 +163,9 @@ use_python() {
         cp Tests/requirements.txt "$place"
     ) 9>"$place.lock"
     export PATH=$place/bin:$PATH
+    # Without cached bytecode, every test process compiles pytest and the client libraries again.
+    export PYTHONPYCACHEPREFIX=$project_root/.build/pycache
+    unset PYTHONDONTWRITEBYTECODE
 }
 
 # Runs the integration tests that the arguments choose. Tests marked `long` are left out, unless the arguments have their own `-m`.
