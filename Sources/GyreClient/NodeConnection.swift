@@ -87,6 +87,8 @@ package final class NodeConnection {
     var hasRoom: Bool {
         self.callsInFlight < Self.operationsMax && self.out.readableBytes < Self.waitingBytesMax
     }
+    /// Whether the node has answered the handshake and is checking the login.
+    var isLoggingIn: Bool { self.state == .loggingIn }
     /// Whether the connection has ended; it takes no more calls.
     package var isClosed: Bool { self.state == .closed }
 

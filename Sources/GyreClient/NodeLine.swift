@@ -85,6 +85,11 @@ final class NodeLine {
         for index in self.connections.indices { self.connections[index] = nil }
     }
 
+    /// Ends the connections after a failed probe. A login can take longer than a probe, and has a timeout of its own.
+    func closeUnlessLoggingIn() {
+        for connection in self.connections where connection?.isLoggingIn == false { connection?.close() }
+    }
+
     // MARK: - Waiting for room
 
     /// A connection that has room; nil when there is none, or when others wait for it.

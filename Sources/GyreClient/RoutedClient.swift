@@ -361,7 +361,7 @@ package final class RoutedClient {
         self.askStatus(line, timeout: Self.refreshTimeout) { result in
             line.isProbing = false
             // After an outage TCP may take minutes to find out that it is over; a new connection does not.
-            if case .failure = result { line.close() }
+            if case .failure = result { line.closeUnlessLoggingIn() }
         }
     }
 

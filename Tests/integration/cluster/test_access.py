@@ -349,7 +349,7 @@ def test_no_client_publishes_sentinel_events(node):
 
 
 def test_a_slow_login_may_take_until_the_timeout_of_the_command(node):
-    """Hashing a password on a busy machine can take longer than the one second that the client allows for connecting."""
+    """Hashing a password on a busy machine can take longer than the client allows for connecting or for a health probe."""
 
     class SlowLogin(socketserver.BaseRequestHandler):
         """Forwards a connection to the node, and delays the second request, which is the login."""
@@ -366,7 +366,7 @@ def test_a_slow_login_may_take_until_the_timeout_of_the_command(node):
                         continue
                     requests += 1
                     if requests == 2:
-                        time.sleep(1.5)
+                        time.sleep(2.5)
                     upstream.sendall(data)
 
     with socketserver.ThreadingTCPServer(("127.0.0.1", 0), SlowLogin) as proxy:
