@@ -73,8 +73,9 @@ def blocked_clients(nodes):
     return sum(int(re.search(r"blocked_clients:(\d+)", node.client()("INFO", "clients"))[1]) for node in nodes)
 
 
-def test_large_collections_match_redis(both):
-    both.compare_random_commands(6000)
+@pytest.mark.parametrize("count", [1200, pytest.param(6000, marks=pytest.mark.long)])
+def test_large_collections_match_redis(both, count):
+    both.compare_random_commands(count)
     for text in ("COPY z y", "ZADD y 1 new", "RENAME y x", "ZRANGE x 0 -1", "DEL x", "ZCARD x"):
         both.compare(*text.split())
     drawn = set(both.clients[0]("SRANDMEMBER", "s", 500))
@@ -134,7 +135,8 @@ def test_blocked_clients_are_served_in_order_across_nodes(nodes):
         time.sleep(0.05)
 
 
-def test_killed_node_catches_up_on_large_collections(nodes, both):
+@pytest.mark.parametrize("count", [200, pytest.param(600, marks=pytest.mark.long)])
+def test_killed_node_catches_up_on_large_collections(nodes, both, count):
     def owners_agree():
         return all(gyre(nodes, "explain", "--bucket", "redis", key, "--json").json()["in_sync"] for key in "shzl")
 
@@ -142,11 +144,11 @@ def test_killed_node_catches_up_on_large_collections(nodes, both):
         node.kill()
         both.reconnect()
         time.sleep(0.5)
-        both.compare_random_commands(600)
+        both.compare_random_commands(count)
         nodes.start()
         both.reconnect()
         until(owners_agree, "the owners agree")
-        both.compare_random_commands(600)
+        both.compare_random_commands(count)
 
 
 def test_full_set_refuses_additions_can_shrink_and_is_restored_from_a_backup(nodes, both, tmp_path):

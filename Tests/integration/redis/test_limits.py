@@ -57,6 +57,9 @@ SHAPES = {
     "config": "GET PATTERN", "latency": "HISTORY LONG", "flushdb flushall": "SYNC", "gyre.get": "redis K", "gyre.put": "bucket new LONG",
 }  # fmt: skip
 SHAPES = {name: shapes.split(" | ") for names, shapes in SHAPES.items() for name in names.split()}
+ROUTES = ["alone", "multi", "script"]
+# CI sends every command alone. These stand for the others in MULTI and in scripts: many arguments, many keys, a huge reply, a costly pattern.
+ALL_ROUTES_IN_CI = {"hset", "zunionstore", "srandmember", "keys"}
 # These have nothing to do by themselves.
 REFUSED = {"exec", "discard", "cluster"}
 TYPES = {
@@ -211,28 +214,34 @@ def command_table(observer):
     return {row[0]: row for row in client("COMMAND")}
 
 
-def send_largest_inputs(observer, row):
+def requests(route, command):
+    """The encoded requests that send the largest forms of `command`, a name and a shape, by this route."""
+    if route == "script":
+        return inputs(f"EVAL return(redis.call(unpack(ARGV))) 0 {command}", SCRIPT_ARGUMENTS)
+    return map(multi, inputs(command, ARGUMENTS)) if route == "multi" else inputs(command, ARGUMENTS)
+
+
+def send_largest_inputs(observer, row, route):
     name, arity, flags, first_key, last_key, step, categories, *_ = row
     node = observer.node
     kind = next((TYPES[one] for one in categories if one in TYPES), "string")
     heads = []
-    key_is_intact = False
     for shape in shapes(name, arity, first_key, last_key, step):
-        alone = list(inputs(f"{name} {shape}", ARGUMENTS))
-        routes = [("alone", one) for one in alone] + [("in MULTI", multi(one)) for one in alone]
-        routes += [("in a script", one) for one in inputs(f"EVAL return(redis.call(unpack(ARGV))) 0 {name} {shape}", SCRIPT_ARGUMENTS)]
-        for route, commands in routes:
-            if not key_is_intact:
+        for request in requests(route, f"{name} {shape}"):
+            if not heads or "write" in flags:
                 with node.client() as client:
-                    assert client.pipeline([["DEL", "new"], ["SELECT", 1], ["COPY", kind, "K", "DB", 0, "REPLACE"]])[-1] == 1
-            key_is_intact = "write" not in flags
-            with observer.during(f"{name} {shape}, {route}"):
-                heads.append((route, talk(node, commands)[0]))
-    if name == "flushall":
-        fill(node.client())
-    # A command that only ever fails for its syntax has not been tried.
-    is_tried = any(not re.match(rb"-(ERR|WRONGTYPE) (?!the pattern takes)", head) for route, head in heads if route == "alone")
-    assert is_tried or name in REFUSED, f"{name} needs a line in SHAPES: {heads[0]}"
+                    client("DEL", "new")
+                    # Most of these commands need K. A flush needs a key to delete.
+                    if re.search(r"\bK(EY)?\b", shape) or name.startswith("flush"):
+                        assert client.pipeline([["SELECT", 1], ["COPY", kind, "K", "DB", 0, "REPLACE"]]) == ["OK", 1]
+            with observer.during(f"{name} {shape} ({route})"):
+                heads.append(talk(node, request)[0])
+            if name == "flushall":
+                fill(node.client())
+    if route == "alone" and name not in REFUSED:
+        # A command that only ever fails for its syntax has not been tried.
+        is_tried = any(not re.match(rb"-(ERR|WRONGTYPE) (?!the pattern takes)", head) for head in heads)
+        assert is_tried, f"{name} needs a line in SHAPES: {heads[0]}"
 
 
 def is_done(reply, wanted):
@@ -298,12 +307,14 @@ def test_many_bit_changes_in_a_large_string(node):
     assert client("BITCOUNT", "bits") == 20_001
 
 
+@pytest.mark.long
 def test_many_searches_in_a_long_list(node):
     client = node.client()
     client("RPUSH", "searched", *range(60_000))
     assert is_done(client.multi(*[["LPOS", "searched", "none"]] * 500), [None] * 500)
 
 
+@pytest.mark.long
 def test_repeated_adds_of_many_members(node):
     talk(node, encoded(["SADD", "members", *range(30_000)]) * 20)
     assert node.client()("SCARD", "members") == 30_000
@@ -339,6 +350,7 @@ def test_reading_one_stream_thousands_of_times_is_refused(node):
         assert is_error(client(*command, "STREAMS", *["pending"] * 8_000, *[0] * 8_000), "TOOLARGE")
 
 
+@pytest.mark.long
 def test_pfcount_of_thousands_of_keys(node):
     client, keys = node.client(decode=False), [f"counter:{number}" for number in range(8_000)]
     _, count, dense = client.pipeline([["PFADD", "counter", *range(20_000)], ["PFCOUNT", "counter"], ["GET", "counter"]])
@@ -366,11 +378,18 @@ def test_deep_map_costs_about_as_much_as_a_flat_one(node):
     assert deep < 4 * flat + 0.1, f"a deep map takes {deep:.2f} s, and a flat one {flat:.2f} s"
 
 
-@pytest.mark.parametrize("name", SHAPES)
-def test_largest_input(observer, command_table, name):
-    send_largest_inputs(observer, command_table[name])
+def largest_input_cases():
+    for name in SHAPES:
+        for route in ROUTES:
+            yield pytest.param(name, route, marks=[] if route == "alone" or name in ALL_ROUTES_IN_CI else [pytest.mark.long])
 
 
-def test_largest_input_of_commands_without_a_shape(observer, command_table):
+@pytest.mark.parametrize(("name", "route"), list(largest_input_cases()))
+def test_largest_input(observer, command_table, name, route):
+    send_largest_inputs(observer, command_table[name], route)
+
+
+@pytest.mark.parametrize("route", ["alone", *(pytest.param(route, marks=pytest.mark.long) for route in ROUTES[1:])])
+def test_largest_input_of_commands_without_a_shape(observer, command_table, route):
     for name in sorted(command_table.keys() - SHAPES.keys() - {"quit"}):
-        send_largest_inputs(observer, command_table[name])
+        send_largest_inputs(observer, command_table[name], route)

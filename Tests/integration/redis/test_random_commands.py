@@ -146,7 +146,7 @@ class Script:
 
 
 @pytest.mark.parametrize(
-    ("count", "seed"), [(2_000, 1), pytest.param(100_000, None, marks=[pytest.mark.long, pytest.mark.timeout(7200)], id="100000-random")]
+    ("count", "seed"), [(1_000, 1), pytest.param(100_000, None, marks=[pytest.mark.long, pytest.mark.timeout(7200)], id="100000-random")]
 )
 def test_random_commands_match_redis_while_nodes_restart(cluster, count, seed):
     seed = int(os.environ.get("SEQUENCE_SEED") or seed or random.randrange(10**9))

@@ -8,11 +8,21 @@ import pytest
 
 def run(tool, node, *words, input=""):
     command = [tool, "-h", "127.0.0.1", "-p", str(node.ports["resp"]), *map(str, words)]
-    return subprocess.run(command, check=True, input=input, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=200).stdout
+    done = subprocess.run(command, check=False, input=input, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=200)
+    assert done.returncode == 0, done.stdout
+    return done.stdout
 
 
 # PING has two rows, for inline and for bulk commands. One MSET writes ten keys.
-@pytest.mark.parametrize(("commands", "requests", "rows"), [("ping,set,get", 10_000, 4), ("mset", 2_000, 1)])
+@pytest.mark.parametrize(
+    ("commands", "requests", "rows"),
+    [
+        ("ping,set,get", 3_000, 4),
+        ("mset", 1_024, 1),
+        pytest.param("ping,set,get", 10_000, 4, marks=pytest.mark.long),
+        pytest.param("mset", 2_000, 1, marks=pytest.mark.long),
+    ],
+)
 @pytest.mark.parametrize("pipeline", [1, 16])
 def test_redis_benchmark_runs_without_errors(nodes, commands, requests, rows, pipeline):
     output = run("redis-benchmark", nodes[0], "-t", commands, "-n", requests, "-P", pipeline, "-c", 64, "-r", 100_000, "--csv")

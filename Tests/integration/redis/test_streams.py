@@ -4,12 +4,13 @@ import itertools
 import time
 from functools import partial
 
+import pytest
 from harness import Error, is_error, together, until
 
-ENTRIES = 6_000
+COUNTS = [2_000, pytest.param(6_000, marks=pytest.mark.long)]
 
 
-def pass_entries(nodes, key, meanwhile):
+def pass_entries(nodes, key, count, meanwhile):
     """Three producers and six consumers, who go to the next node when theirs fails. Returns the IDs that were added, and those that were got."""
     added, got, producing = [], [], {0, 1, 2}
     assert nodes[0].client()("XGROUP", "CREATE", key, "g", 0, "MKSTREAM") == "OK"
@@ -27,7 +28,7 @@ def pass_entries(nodes, key, meanwhile):
 
     def produce(client, number):
         added.extend(one for one in client.pipeline([["XADD", key, "*", "job", "x" * 200]] * 20) if not isinstance(one, Error))
-        return len(added) < ENTRIES or producing.remove(number)
+        return len(added) < count or producing.remove(number)
 
     def consume(client, number):
         # What was delivered in a reply that was lost is among the consumer's pending entries.
@@ -40,23 +41,25 @@ def pass_entries(nodes, key, meanwhile):
 
     jobs = [partial(repeat, number, produce) for number in range(3)] + [partial(repeat, number, consume) for number in range(6)]
     together(partial(meanwhile, got), *jobs)
-    assert len(set(added)) == len(added) >= ENTRIES
+    assert len(set(added)) == len(added) >= count
     return added, got
 
 
-def test_each_entry_is_delivered_to_one_consumer(nodes):
-    added, got = pass_entries(nodes, "calm", lambda _: None)
+@pytest.mark.parametrize("count", COUNTS)
+def test_each_entry_is_delivered_to_one_consumer(nodes, count):
+    added, got = pass_entries(nodes, f"calm:{count}", count, lambda _: None)
     assert sorted(got) == sorted(added)
-    assert nodes[1].client()("XPENDING", "calm", "g")[0] == 0
+    assert nodes[1].client()("XPENDING", f"calm:{count}", "g")[0] == 0
 
 
-def test_no_entry_is_lost_when_a_node_is_killed(nodes):
+@pytest.mark.parametrize("count", COUNTS)
+def test_no_entry_is_lost_when_a_node_is_killed(nodes, count):
     def kill(got):
-        until(lambda: len(got) > ENTRIES // 4, "entries flow")
+        until(lambda: len(got) > count // 4, "entries flow")
         nodes[1].kill()
         nodes[1].start()
 
-    added, got = pass_entries(nodes, "killed", kill)
+    added, got = pass_entries(nodes, f"killed:{count}", count, kill)
     assert not set(added) - set(got)
     nodes.wait_until_healthy()
 
