@@ -66,6 +66,9 @@ package struct Node: ~Copyable {
     var usage: UsageState
     var healing: Healing
     let regions: RegionState
+    var changeLog: ChangeLogState
+    /// Requests to the change feed that wait for members.
+    var feeds: [FeedOperation] = []
     var status = StatusQueue()
     var disk = DiskSpace()
     /// What waits until the cluster has formed.
@@ -107,12 +110,13 @@ package struct Node: ~Copyable {
         let ringChange = try RingChangeState(document: recovered.ring, ring: ring)
         guard let open = try? recovered.transactions.map({ try TransactionRecord.read(key: $0.key, value: $0.value) })
         else { throw TransactionRecordError() }
-        self.regions = try RegionState(recovered, options.regions, at: now)
+        let regionDocument = try RegionDocument(recovered.regions, region: options.regions.name)
         var me = me
         me.note(leased: recovered.counterFloor)
         self.options = options
         self.now = now
-        (self.me, self.diskFormat) = (me.node, me.diskFormat)
+        self.me = me.node
+        self.diskFormat = me.diskFormat
         self.membership = Membership(
             me: me, seeds: seeds, known: known, options: options.membership, now: now.instant)
         self.ring = ring
@@ -126,6 +130,8 @@ package struct Node: ~Copyable {
             author: recovered.author ?? me.node, floor: recovered.counterFloor, block: options.leaseBlock)
         // Every life has leased dots further on than the one before, or else started at another time.
         let life = StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds)
+        self.regions = RegionState(regionDocument, life: NodeLife(number: life, floor: recovered.counterFloor))
+        self.changeLog = ChangeLogState(recovered, regionDocument, options.regions, at: now.instant)
         self.puts = SlotTable(kind: .put, life: life)
         self.gets = SlotTable(kind: .get, life: life)
         self.forwards = SlotTable(kind: .forward, life: life)
@@ -133,7 +139,7 @@ package struct Node: ~Copyable {
         self.explains = SlotTable(kind: .explain, life: life)
         self.inspections = SlotTable(kind: .inspection, life: life)
         self.clears = SlotTable(kind: .clear, life: life)
-        self.diskWork = SlotTable(kind: .replica, life: life)
+        self.diskWork = SlotTable(kind: .diskWork, life: life)
         let mayHaveHeld = recovered.counterFloor > 1 && !known.isEmpty
         self.locks = LockTable(
             life: life, from: mayHaveHeld ? now.instant.advanced(by: options.lockFarewell) : .start)
@@ -159,22 +165,8 @@ package struct Node: ~Copyable {
     /// Whether clients' reads and writes are taken: the ring is known and founded, and this node has a part in it.
     package var servesClients: Bool { mutating get { !self.isNoMember } }
 
-    /// Operations in flight.
-    package var inFlight: Int {
-        @inline(__always) get {
-            self.puts.count - self.writes.answered + self.writes.silent + self.gets.count + self.forwards.count
-                + self.diskWork.count + self.healing.heals.count + self.lists.count + self.locks.count
-                + self.transactions.count + self.early.count
-        }
-    }
-
-    /// The same with its limit.
+    /// The operations in flight, and their limit.
     package mutating func load() -> (inFlight: Int, most: Int) { (self.inFlight, self.options.inFlightMax) }
-
-    /// Whether a put, get or forward has that tag.
-    private func isInFlight(_ tag: UInt64) -> Bool {
-        self.puts.index(of: tag) != nil || self.gets.index(of: tag) != nil || self.forwards.index(of: tag) != nil
-    }
 
     /// The first step of a life: leases dots and learns the ring from the members known. `ownClient` names requests of this very process, which
     /// never come twice.
@@ -252,10 +244,7 @@ package struct Node: ~Copyable {
     }
 
     private mutating func noticeDrained() {
-        let waiting =
-            self.puts.count - self.writes.answered + self.gets.count + self.forwards.count + self.lists.count
-            + self.locks.count + self.clears.count + self.transactions.count + self.early.count
-        guard !self.drained, waiting == 0 else { return }
+        guard !self.drained, !self.hasWaitingClients else { return }
         self.drained = true
         self.event(.drained)
     }
@@ -269,7 +258,6 @@ package struct Node: ~Copyable {
         }
         switch message {
         case .replicate(let tag, let name, let record, let need):
-            self.observe(record)
             self.onReplicate(from: node, tag, name, record, need: need)
         case .replicated(let tag, let outcome):
             self.onReplicated(from: node, tag, outcome)
@@ -286,7 +274,6 @@ package struct Node: ~Copyable {
         case .forwarded(let tag, let response):
             self.onForwarded(from: node, tag, response)
         case .hint(let tag, let target, let name, let record):
-            self.observe(record)
             self.onHint(from: node, tag, for: target, name, record)
         case .fetchHint(let tag, let target, let name, let whole):
             self.onFetchHint(from: node, tag, for: target, name, whole: whole)
@@ -325,17 +312,7 @@ package struct Node: ~Copyable {
     private mutating func onStorage(_ reply: StorageReply) {
         let tag = reply.tag.rawValue
         if reply.outcome.hasWritten, tag != self.regions.keeping { self.dots.hasWritten = true }
-        switch OperationKind(rawValue: tag >> 60) {
-        case .put:
-            self.regions.log.updates &+= 1
-            self.onOwnWrite(tag, reply.outcome)
-        case .get: self.onOwnRead(tag, reply.outcome)
-        case .replica: self.onDiskWork(tag, reply.outcome)
-        case .lock: self.onLockedRead(tag, reply.outcome)
-        case .forward, .heal, .delivery, .exchange, .served, .inspection, .explain, .list, .clear, .transaction,
-            .region, nil:
-            break
-        }
+        self.dispatchStorageReply(tag, reply.outcome)
         if !self.transactions.awaited.isEmpty { self.noteStored(tag) }
     }
 
@@ -343,7 +320,7 @@ package struct Node: ~Copyable {
         // A node that has stood still may not have read yet what peers have said.
         if self.now.instant.since(self.clocks.lastTick) >= QuietPeers.most / 2 { self.peers.quiet = QuietPeers() }
         self.expireOperations()
-        if !self.traces.isEmpty { self.traces.retain(self.traces.tags.filter { self.isInFlight($0) }) }
+        if !self.traces.isEmpty { self.traces.retain(self.traces.tags.filter { self.keepsTrace($0) }) }
         self.requestLog.expire(at: self.now.instant)
         self.leaseDots()
         self.deliverHints()

@@ -8,21 +8,19 @@ import NIOCore
 
 /// A reader's request, while the members are asked.
 final class FeedOperation {
-    let (tag, target, deadline): (UInt64, ReplyTarget, Instant)
+    let tag: UInt64
+    let target: ReplyTarget
+    let deadline: Instant
     var waiting: [NodeID] = []
     var names: [ObjectName] = []
     var page: FeedPage
 
     init(_ tag: UInt64, _ target: ReplyTarget, _ page: FeedPage, until deadline: Instant) {
-        (self.tag, self.target, self.page, self.deadline) = (tag, target, page, deadline)
+        self.tag = tag
+        self.target = target
+        self.page = page
+        self.deadline = deadline
     }
-}
-
-/// What one member is asked for it.
-struct FeedQuestion {
-    let (asker, tag, request): (NodeID, UInt64, FeedRequest)
-    /// Whether the log had its last entry before it was read.
-    var isFinal = false
 }
 
 /// The change feed: a page of names from the log of each member. Nodes keep nothing of a reader; its cursor has a place in each log.
@@ -30,10 +28,12 @@ extension Node {
     private static let feedsMax = 256
 
     mutating func beginFeed(_ request: FeedRequest, _ target: ReplyTarget, until deadline: Instant) {
-        guard self.regions.feeds.count < Self.feedsMax else { return self.answer(target, .failed(.overloaded)) }
-        let (places, gone) = (request.cursor?.places ?? [], UInt64(self.ringChange.banned.count))
+        guard self.feeds.count < Self.feedsMax else { return self.answer(target, .failed(.overloaded)) }
+        let places = request.cursor?.places ?? []
+        let gone = UInt64(self.ringChange.banned.count)
         let members = self.membership.members.filter { $0.state != .removed }.map(\.node)
-        let (banned, known) = (Set(self.ringChange.banned), Set(members))
+        let banned = Set(self.ringChange.banned)
+        let known = Set(members)
         let finished = (request.cursor?.gone ?? gone) &+ UInt64(places.count { $0.isFinal && banned.contains($0.node) })
         // A member that went with a log that was not read to its end, or a cursor of another cluster.
         let hasGap = finished < gone || request.cursor != nil && !places.contains { known.contains($0.node) }
@@ -43,7 +43,7 @@ extension Node {
             self.regions.nextTag(), target, FeedPage(names: [], cursor: cursor, hasGap: hasGap, silent: []),
             until: min(deadline, self.now.instant.advanced(by: .seconds(1))))
         feed.waiting = members
-        self.regions.feeds.append(feed)
+        self.feeds.append(feed)
         for node in members where self.isReachable(node) {
             var own = request
             own.cursor =
@@ -54,16 +54,13 @@ extension Node {
 
     mutating func readLog(_ question: FeedQuestion) {
         self.watch(for: self.options.regions.watchSpan)
-        let log = self.regions.log
-        guard log.isOn else {
-            if log.questions.count < Self.feedsMax { self.regions.log.questions.append(question) }
-            return
-        }
+        let log = self.changeLog
+        guard log.isOn else { return self.changeLog.hold(question) }
         // A member that the reader has not met may be new, and then its log has all that it wrote.
-        let place = question.request.cursor.map {
-            $0.places.first.map { ($0.epoch, $0.position) } ?? (LogState.firstEpoch, 0)
-        }
-        guard let (epoch, position) = place, epoch == log.extent.epoch else {
+        let place = question.request.cursor?.places.first
+        let epoch = place?.epoch ?? ChangeLogState.firstEpoch
+        let position = place?.position ?? 0
+        guard question.request.cursor != nil, epoch == log.extent.epoch else {
             return self.askLog(.read(from: .max, bytes: 0), .feed(question, from: nil))
         }
         var question = question
@@ -93,7 +90,7 @@ extension Node {
     }
 
     mutating func onLogRead(_ tag: UInt64, _ place: FeedPlace, _ names: [ObjectName]?) {
-        guard let feed = self.regions.feeds.first(where: { $0.tag == tag }), feed.waiting.contains(place.node) else {
+        guard let feed = self.feeds.first(where: { $0.tag == tag }), feed.waiting.contains(place.node) else {
             return
         }
         feed.waiting.removeAll { $0 == place.node }
@@ -107,9 +104,9 @@ extension Node {
     }
 
     mutating func continueFeeds() {
-        for feed in self.regions.feeds
+        for feed in self.feeds
         where self.now.instant >= feed.deadline || !feed.waiting.contains(where: { self.isReachable($0) }) {
-            self.regions.feeds.removeAll { $0 === feed }
+            self.feeds.removeAll { $0 === feed }
             var seen: Set<ObjectName> = []
             for name in feed.names where seen.insert(name).inserted {
                 let reachable = self.ring.owners(of: self.ring.partition(of: name.token)).count { self.isReachable($0) }

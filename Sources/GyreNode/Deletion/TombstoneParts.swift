@@ -31,7 +31,7 @@ extension Node {
             guard let part = self.tombstones.part, part.number == round, part.leader == node, case .quiet = part.phase
             else { return }
             self.tombstones.part = nil
-            self.removeTombstones(part.listed, marks, isLedHere: !self.farNodes.contains(node))
+            self.removeTombstones(part.listed, marks, isLedHere: !self.remoteNodes.contains(node))
         case .listed, .quiet, .refused: self.onTombstoneAnswer(from: node, message)
         }
     }
@@ -75,7 +75,8 @@ extension Node {
     /// What a round may do with a listed record; nil for nothing, as yet.
     private mutating func offer(_ entry: ListedObject) -> RoundEntry? {
         guard let digest = entry.digest, let siblings = try? Siblings(encoded: entry.record) else { return nil }
-        let (name, isDropped) = (entry.name, siblings.isDroppable)
+        let name = entry.name
+        let isDropped = siblings.isDroppable
         guard isDropped || self.mergesByRules(in: name.bucket) else {
             // Its bucket shows siblings again.
             if self.tombstones.mergesByRules, entry.hasExpiry {
@@ -105,35 +106,7 @@ extension Node {
         // What the disk was asked before, it has done when it answers this: who is banned is on it by then, and can never be forgotten.
         let tag = self.diskTag(.deletion(.pass))
         self.store(.endings(tag, .tombstones(from: Token(rawValue: .max), after: nil, countMax: 1)))
-        self.setPhase(.ending(self.workUnderWay, isSecond: false))
-    }
-
-    /// The tags of all that may still send or store a record that was read or sent before now.
-    private var workUnderWay: [UInt64] {
-        // A comparison with another region has names only.
-        var exchanges: [Int] = []
-        self.healing.exchanges.indices(into: &exchanges) { $0.purpose.region == nil }
-        return [
-            self.puts.tags, self.gets.tags, self.locks.allTags, self.handoff.deliveries.tags, self.healing.heals.tags,
-            exchanges.map { self.healing.exchanges.tag($0) }, self.healing.served.tags, self.diskWork.tags,
-            self.transactions.underWay.sorted(), self.regions.fetches.map(\.tag),
-        ].flatMap(\.self)
-    }
-
-    func isUnderWay(_ tag: UInt64) -> Bool {
-        switch OperationKind(rawValue: tag >> 60) {
-        case .put: self.puts.index(of: tag) != nil
-        case .get: self.gets.index(of: tag) != nil
-        case .delivery: self.handoff.deliveries.index(of: tag) != nil
-        case .heal: self.healing.heals.index(of: tag) != nil
-        case .exchange: self.healing.exchanges.index(of: tag) != nil
-        case .served: self.healing.served.index(of: tag) != nil
-        case .replica: self.diskWork.index(of: tag) != nil
-        case .transaction: self.transactions.underWay.contains(tag)
-        case .lock: self.locks.index(of: tag) != nil
-        case .region: self.regions.inbox.arrivals[tag] != nil || self.regions.fetches.contains { $0.tag == tag }
-        case .forward, .inspection, .explain, .list, .clear, nil: false
-        }
+        self.setPhase(.ending(self.tagsHoldingRecords, isSecond: false))
     }
 
     /// Goes on as far as what is under way allows; wanted with every tick.
@@ -146,7 +119,7 @@ extension Node {
         switch part.phase {
         case .listing, .quiet: break
         case .ending(let tags, let isSecond):
-            let left = tags.filter { self.isUnderWay($0) }
+            let left = tags.filter { self.isInFlight($0) }
             guard left.isEmpty else { return self.setPhase(.ending(left, isSecond: isSecond)) }
             if isSecond { return self.sendMarkers(part) }
             // What is over may have left something to the disk.
@@ -154,9 +127,9 @@ extension Node {
         case .marked:
             guard self.collectors.allSatisfy({ part.markers.contains($0) }) else { return }
             // What came before the markers may still wait for the disk.
-            self.setPhase(.settling(self.diskWork.tags + self.regions.inbox.arrivals.keys.sorted()))
+            self.setPhase(.settling(self.tagsHoldingReceivedRecords))
         case .settling(let tags):
-            let left = tags.filter { self.isUnderWay($0) }
+            let left = tags.filter { self.isInFlight($0) }
             guard left.isEmpty else { return self.setPhase(.settling(left)) }
             guard self.isStillQuiet(part) else { return self.leaveTombstones() }
             self.setPhase(.quiet)
@@ -200,7 +173,8 @@ extension Node {
     /// Removes or joins those of the `listed` records that the leader names, where nothing was written since.
     private mutating func removeTombstones(_ listed: [RoundEntry], _ marks: [TombstoneMark], isLedHere: Bool) {
         var wanted = marks.sorted()[...]
-        var (objects, joins) = ([ListedTombstone](), 0)
+        var objects: [ListedTombstone] = []
+        var joins = 0
         for entry in listed {
             wanted = wanted.drop { $0 < entry.mark }
             guard wanted.first == entry.mark else { continue }

@@ -37,14 +37,14 @@ extension Node {
 
     /// All members of all regions that are not removed, sorted: each may hold something older than a tombstone.
     var collectors: [NodeID] {
-        (self.membership.members.filter { $0.state != .removed }.map(\.node) + self.farNodes).sorted()
+        (self.membership.members.filter { $0.state != .removed }.map(\.node) + self.remoteNodes).sorted()
     }
 
     /// Members without which there can be no round: they cannot be reached, or run a program that knows of none.
     var collectorsMissing: Int {
         self.membership.members.count {
             $0.state != .removed && (!self.isReachable($0.node) || $0.format < .tombstoneGC)
-        } + self.regions.far.reduce(0) { $0 + max(0, max(1, $1.members.count) - $1.connections.count) }
+        } + self.regions.remotes.reduce(0) { $0 + max(0, max(1, $1.members.count) - $1.connections.count) }
     }
 
     /// Who belongs to the cluster and who owns what, in one number. Who is banned counts, because nobody listens to it.
@@ -57,12 +57,12 @@ extension Node {
     /// The same for all regions.
     var collectionView: UInt64 {
         guard !self.regions.table.records.isEmpty else { return self.regionView }
-        return self.regions.far.reduce(self.regionView &+ self.regions.table.hash) { $0 &+ ($1.view?.hash ?? 0) }
+        return self.regions.remotes.reduce(self.regionView &+ self.regions.table.hash) { $0 &+ ($1.view?.hash ?? 0) }
     }
 
     /// Whether the owners of all regions are known, and no other region listens to a member that was removed here.
     private var areRegionsSettled: Bool {
-        self.regions.table == self.regions.staged && self.regions.far.allSatisfy { $0.ring != nil }
+        self.regions.table == self.regions.staged && self.regions.remotes.allSatisfy { $0.ring != nil }
             && self.regions.own.map { self.ringChange.banned.allSatisfy($0.banned.contains) } ?? true
     }
 
@@ -102,7 +102,7 @@ extension Node {
     private mutating func compareTombstones() {
         guard var round = self.tombstones.round else { return }
         var all: [TombstoneMark] = []
-        let rings = [self.ring] + self.regions.far.compactMap(\.ring)
+        let rings = [self.ring] + self.regions.remotes.compactMap(\.ring)
         for (node, marks) in round.lists.sorted(by: { $0.key < $1.key }) {
             for mark in marks where mark.token <= round.last && all.count < TombstoneMark.countMax {
                 let owners = rings.flatMap { $0.owners(of: $0.partition(of: mark.token)) }

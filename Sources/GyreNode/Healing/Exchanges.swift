@@ -68,11 +68,11 @@ extension Node {
     private mutating func ask(_ index: Int, _ question: ExchangeQuestion) {
         self.healing.exchanges[index].step &+= 1
         self.healing.exchanges[index].isAsking = true
-        var patience = self.options.exchange.timeout
-        if case .root = question { patience = self.options.exchange.rootTimeout }
+        var timeout = self.options.exchange.timeout
+        if case .root = question { timeout = self.options.exchange.rootTimeout }
         // A link loses nothing, but may be slow.
-        if self.healing.exchanges[index].purpose.region != nil { patience = .seconds(120) }
-        self.healing.exchanges[index].deadline = self.now.instant.advanced(by: patience)
+        if self.healing.exchanges[index].purpose.region != nil { timeout = .seconds(120) }
+        self.healing.exchanges[index].deadline = self.now.instant.advanced(by: timeout)
         self.count(index, question.bytes)
         self.say(
             self.healing.exchanges[index].peer,
@@ -305,20 +305,16 @@ extension Node {
     }
 
     private mutating func merge(_ index: Int, _ records: [NamedRecord]) {
-        // A change of the ring may use the reserve, because adding a node is a way out of a full disk.
-        guard self.hasRoom(for: records, need: self.healing.exchanges[index].purpose.isRingChange ? .update : .addition)
-        else {
+        let readable = records.filter { $0.record.readableBytes > 0 }
+        let source = MergeSource.exchange(
+            self.healing.exchanges.tag(index), isRingChange: self.healing.exchanges[index].purpose.isRingChange)
+        guard self.mergeRecords(readable, from: source) == .accepted else {
             self.counters.diskFull += 1
             let next = self.healing.exchanges[index].machine.onFailure(.noAnswer)
             return self.follow(index, next)
         }
         self.healing.exchanges[index].deadline = self.now.instant.advanced(by: self.options.exchange.timeout)
-        for entry in records where entry.record.readableBytes > 0 {
-            self.healing.exchanges[index].pending += 1
-            let digest = RecordDigest(of: entry.record, name: entry.name)
-            let tag = self.diskTag(.exchange(.merge(self.healing.exchanges.tag(index), entry.name, sent: digest)))
-            self.store(.merge(tag, entry.name, record: entry.record, isPatient: true))
-        }
+        self.healing.exchanges[index].pending += readable.count
         self.settle(index)
     }
 

@@ -52,8 +52,9 @@ extension Node {
             // It was taken for unreachable by somebody else.
             return self.onReplicate(from: node, tag, name, record)
         }
+        self.observe(record)
         guard self.inFlight < self.options.inFlightMax, self.writes.recordBytes < self.options.recordBytesMax,
-            self.hasRoom(for: record),
+            self.hasRoom(for: CollectionOfOne(NamedRecord(name: name, record: record)), need: .addition),
             self.handoff.index(of: target) != nil || self.handoff.targets.count < HintBacklog.targetsMax
         else {
             self.counters.overloaded += 1
@@ -186,8 +187,7 @@ extension Node {
                 deadline: self.now.instant.advanced(by: self.options.handoff.timeout)))
         for node in receivers {
             if node == self.me {
-                let work = self.diskTag(.merge(from: self.me, tag: tag, name: name, bytes: 0))
-                self.store(.merge(work, name, record: record))
+                self.mergeRecord(record, of: name, from: .localHint(delivery: tag))
             } else {
                 self.send(node, .replicate(tag: tag, name: name, record: record))
             }

@@ -35,8 +35,10 @@ extension Node {
         // Between half and one and a half of the pause, which on average is the pause.
         let jittered = pause / 2 + random.within(0...max(0, pause))
         self.healing.roundAt = self.now.instant.advanced(by: TimeSpan(nanoseconds: max(1, jittered)))
-        let far = self.regions.far.reduce(0) { $0 + $1.comparison.active }
-        guard self.healing.exchanges.count - far < self.options.exchange.backgroundMax, !self.mustYield else { return }
+        let remoteCount = self.regions.remotes.reduce(0) { $0 + $1.comparison.active }
+        guard self.healing.exchanges.count - remoteCount < self.options.exchange.backgroundMax, !self.mustYield else {
+            return
+        }
         let partition = self.healing.roundPartition
         self.healing.roundPartition = (partition + 1) % partitions
         // A lost disk is filled by its own comparisons, which its operator reads the count of.

@@ -97,18 +97,14 @@ extension Node {
             self.readOn(index)
         case .merge(let records):
             guard !records.isEmpty else { return }
-            guard self.hasRoom(for: records) else {
+            let index = self.healing.served.place(
+                ServedExchange(asker: asker, pending: records.count, rest: [], records: [], isMerge: true))
+            guard self.mergeRecords(records, from: .servedExchange(self.healing.served.tag(index))) == .accepted else {
+                _ = self.healing.served.remove(index)
                 self.counters.diskFull += 1
                 return self.answer(asker, .overloaded)
             }
             self.healing.mergesServed += records.count
-            let served = self.healing.served.insert(
-                ServedExchange(
-                    asker: asker, pending: records.count, rest: [], records: [], isMerge: true))
-            for entry in records {
-                let work = self.diskTag(.served(.merge(served, entry.name)))
-                self.store(.merge(work, entry.name, record: entry.record, isPatient: true))
-            }
         case .root, .leaves, .suspect: break
         }
     }

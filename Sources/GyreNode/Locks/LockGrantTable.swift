@@ -35,6 +35,11 @@ struct LockGrantTable {
     /// The transaction that locks an object.
     func holder(of name: ObjectName) -> Participation? { self.lines[name]?.first?.part }
 
+    /// Whether this grant is the one that locks the object.
+    func isGranted(_ tag: UInt64, of holder: NodeID, for name: ObjectName) -> Bool {
+        self.lines[name]?.first.map { $0.tag == tag && $0.holder == holder } ?? false
+    }
+
     /// Whether somebody stands in line for it.
     func isWanted(_ name: ObjectName) -> Bool { self.lines[name]?.count ?? 0 > 1 }
 
@@ -107,6 +112,20 @@ struct LockGrantTable {
                 var grant = grant
                 if grant.holder == holder, grant.part == nil { grant.until = min(grant.until, moment) }
                 return grant
+            }
+        }
+    }
+
+    func checkInvariants() throws(InvariantViolation) {
+        guard self.lines.count <= InvariantViolation.scanMax else { return }
+        for line in self.lines.values {
+            try require(!line.isEmpty, "a key counts as locked without a grant")
+            try require(line.count <= Self.lineMax, "too many grants wait for one key")
+            // No timeout ends the grant of a transaction, so one that is left behind would block its key permanently.
+            for (place, grant) in line.prefix(InvariantViolation.scanMax).enumerated() {
+                guard let part = grant.part else { continue }
+                try require(part.phase != .unlocked, "a grant outlives its transaction")
+                try require(place == 0 || part.isInLine, "a transaction is queued for a key without waiting for it")
             }
         }
     }

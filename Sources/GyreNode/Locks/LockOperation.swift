@@ -44,6 +44,8 @@ struct LockTable: ~Copyable {
         self.operations.indices(into: &found, where: matches)
     }
 
+    func contains(where matches: (inout LockOperation) -> Bool) -> Bool { self.operations.contains(where: matches) }
+
     subscript(_ index: Int) -> LockOperation {
         _read { yield self.operations[index] }
         _modify { yield &self.operations[index] }
@@ -137,7 +139,7 @@ struct LockOperation {
 
 extension LockOperation {
     /// How long an owner may say nothing at first.
-    private static let patience = TimeSpan.milliseconds(150)
+    private static let firstOwnerTimeout = TimeSpan.milliseconds(150)
     /// How often an owner is asked again where somebody else was first: the word that it is free may have been lost.
     static let lineInterval = TimeSpan.milliseconds(500)
 
@@ -167,8 +169,8 @@ extension LockOperation {
         case .writing: false
         case .looking(let again): now >= again || now >= self.deadline
         case .asking(let since, let isInLine):
-            now >= self.deadline || now.since(since) >= (isInLine ? Self.lineInterval : self.patience)
-        case .reading(let since): now >= self.deadline || now.since(since) >= self.patience
+            now >= self.deadline || now.since(since) >= (isInLine ? Self.lineInterval : self.ownerTimeout)
+        case .reading(let since): now >= self.deadline || now.since(since) >= self.ownerTimeout
         }
     }
 
@@ -194,8 +196,8 @@ extension LockOperation {
         }
     }
 
-    private var patience: TimeSpan {
-        TimeSpan(nanoseconds: Self.patience.nanoseconds << Int64(min(self.rounds, 4)))
+    private var ownerTimeout: TimeSpan {
+        TimeSpan(nanoseconds: Self.firstOwnerTimeout.nanoseconds << Int64(min(self.rounds, 4)))
     }
 
     /// All that the owners have said as one record, empty for nothing; nil where what they differ in cannot be read.

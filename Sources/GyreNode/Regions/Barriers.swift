@@ -6,29 +6,38 @@ package import NIOCore
 
 /// Somebody waits until all regions have each other's writes.
 final class Barrier {
-    let (target, deadline): (ReplyTarget, Instant)
+    let target: ReplyTarget
+    let deadline: Instant
     /// The buckets that get their new home by it.
     let homes: [BucketRecord]
-    var (tag, view, askAt) = (UInt64(0), UInt64(0), Instant.start)
+    var tag: UInt64 = 0
+    var view: UInt64 = 0
+    var askAt = Instant.start
     var waiting: [NodeID] = []
     /// The second flush brings what was written by those who had not seen the result of the first.
     var flushesLeft = 2
 
     init(_ target: ReplyTarget, homes: [BucketRecord], until deadline: Instant) {
-        (self.target, self.homes, self.deadline) = (target, homes, deadline)
+        self.target = target
+        self.homes = homes
+        self.deadline = deadline
     }
 }
 
 /// One node's part in a barrier.
 final class Flush {
-    let (asker, tag): (NodeID, UInt64)
+    let asker: NodeID
+    let tag: UInt64
     var askedAt: Instant
     /// The writes under way; nil when the log was asked for its end behind them.
     var tags: [UInt64]?
     var end: UInt64?
 
     init(_ tag: UInt64, for asker: NodeID, tags: [UInt64], at now: Instant) {
-        (self.asker, self.tag, self.tags, self.askedAt) = (asker, tag, tags, now)
+        self.asker = asker
+        self.tag = tag
+        self.tags = tags
+        self.askedAt = now
     }
 }
 
@@ -43,7 +52,8 @@ extension Node {
     }
 
     mutating func continueBarriers() {
-        let (state, now) = (self.regions, self.now.instant)
+        let state = self.regions
+        let now = self.now.instant
         if now >= state.secondAt || state.toldTables != self.buckets.table.hash ^ self.access.spread.table.hash {
             self.moveHomes()
         }
@@ -51,15 +61,21 @@ extension Node {
         for barrier in state.barriers {
             // Whoever has come or gone meanwhile makes others compare.
             let view = self.collectionView ^ state.losses
-            if barrier.view != view { (barrier.view, barrier.flushesLeft, barrier.waiting) = (view, 2, []) }
+            if barrier.view != view {
+                barrier.view = view
+                barrier.flushesLeft = 2
+                barrier.waiting = []
+            }
             let isOver = barrier.waiting.isEmpty && barrier.flushesLeft == 0 || !self.isLinked
             if isOver || now >= barrier.deadline || self.draining {
                 self.end(barrier, isPassed: isOver)
                 continue
             }
-            guard state.far.allSatisfy({ $0.view != nil }) else { continue }
+            guard state.remotes.allSatisfy({ $0.view != nil }) else { continue }
             if barrier.waiting.isEmpty {
-                (barrier.tag, barrier.waiting, barrier.askAt) = (state.nextTag(), self.collectors, now)
+                barrier.tag = state.nextTag()
+                barrier.waiting = self.collectors
+                barrier.askAt = now
                 barrier.flushesLeft -= 1
             }
             guard now >= barrier.askAt else { continue }
@@ -87,22 +103,22 @@ extension Node {
             known.askedAt = self.now.instant
         } else if self.regions.flushes.count < 1_024 {
             for home in homes { self.onBuckets(from: node, .records([home], wantsRest: false)) }
-            let tags = self.puts.tags + self.transactions.underWay.sorted()
+            let tags = self.tagsOfUnloggedWrites
             self.regions.flushes.append(Flush(tag, for: node, tags: tags, at: self.now.instant))
         }
     }
 
     private mutating func continueFlush(_ flush: Flush) {
         let state = self.regions
-        flush.tags = flush.tags?.filter { self.isUnderWay($0) }
+        flush.tags = flush.tags?.filter { self.isInFlight($0) }
         if flush.tags?.isEmpty ?? false {
             flush.tags = nil
             self.askLog(.note([], at: self.now.wall), .flush(flush))
         }
         let isOver =
-            state.log.isOn && !state.comparesAfterHints
-            && state.far.allSatisfy {
-                $0.outbox.acknowledged >= flush.end ?? .max && $0.note.compared == self.ground
+            self.changeLog.isOn && !state.comparesAfterHints
+            && state.remotes.allSatisfy {
+                $0.outbox.acknowledged >= flush.end ?? .max && $0.note.compared == self.comparisonEpoch
             }
         if isOver { self.tell(flush.asker, .flushed(tag: flush.tag)) }
         if isOver || self.now.instant.since(flush.askedAt) > .seconds(5) { state.flushes.removeAll { $0 === flush } }
@@ -128,7 +144,7 @@ extension Node {
     /// The home that a bucket gets for the one that an operator wants.
     func home(_ wanted: BucketHome, after known: BucketHome?) throws(Failure) -> BucketHome {
         let regions =
-            self.regions.table.records.isEmpty ? [] : [self.regions.name] + self.regions.farRecords.map(\.region)
+            self.regions.table.records.isEmpty ? [] : [self.regions.name] + self.regions.remoteRecords.map(\.region)
         guard regions.contains(wanted.region) else {
             throw .badRequest("there is no linked region \(wanted.region); see gyre region list")
         }

@@ -8,42 +8,45 @@ extension Node {
     /// Sorted by name.
     package var linkFigures: [LinkFigures] {
         let others = self.peers.reachable.flatMap { self.regions.shares[$0] ?? [] }
-        return self.regions.far.map { far in
-            var figures = far.figures
-            (figures.nodes, figures.connected) = (max(far.members.count, far.connections.count), far.connections.count)
-            if far.connections.isEmpty { figures.roundTripMilliseconds = nil }
-            for share in [self.share(of: far)] + others where share.region == far.record.name {
+        return self.regions.remotes.map { remote in
+            var figures = remote.figures
+            figures.nodes = max(remote.members.count, remote.connections.count)
+            figures.connected = remote.connections.count
+            if remote.connections.isEmpty { figures.roundTripMilliseconds = nil }
+            for share in [self.share(of: remote)] + others where share.region == remote.record.name {
                 figures.lagMilliseconds = max(figures.lagMilliseconds, share.lag)
                 figures.waitingBytes &+= share.bytes
                 figures.uncompared &+= share.uncompared
                 figures.pacedKeys = max(figures.pacedKeys, share.paced)
                 if figures.fault.isEmpty { figures.fault = share.fault }
             }
-            if let (since, before) = far.outage, let free = self.disk.room?.freeBytes, free < before {
-                figures.grownBytes = before - free
+            if let outage = remote.outage, let free = self.disk.room?.freeBytes, free < outage.freeBytes {
+                let grown = outage.freeBytes - free
+                figures.grownBytes = grown
                 figures.fullInSeconds = UInt64(
-                    min(1e12, self.now.instant.since(since).seconds * Double(free) / Double(before - free)))
+                    min(1e12, self.now.instant.since(outage.since).seconds * Double(free) / Double(grown)))
             }
             return figures
         }.sorted { $0.region < $1.region }
     }
 
-    private func share(of far: FarRegion) -> LinkShare {
-        let (now, end) = (self.now.wall.milliseconds, self.regions.log.extent.end)
+    private func share(of remote: RemoteRegion) -> LinkShare {
+        let now = self.now.wall.milliseconds
+        let end = self.changeLog.extent.end
         let left =
-            far.comparison.pass == nil
-            ? self.ring.share(of: self.me).owned : far.comparison.rest.count + far.comparison.active
+            remote.comparison.pass == nil
+            ? self.ring.share(of: self.me).owned : remote.comparison.rest.count + remote.comparison.active
         return LinkShare(
-            region: far.record.name, lag: now - min(now, far.oldest ?? now),
-            bytes: far.oldest == nil ? 0 : end - min(end, far.outbox.acknowledged),
-            uncompared: far.note.compared == self.ground ? 0 : UInt64(max(1, left)),
-            paced: UInt64(Set(far.outbox.postponed.filter(\.isPaced).map(\.name)).count),
-            fault: self.fault(of: far) ?? "")
+            region: remote.record.name, lag: now - min(now, remote.oldest ?? now),
+            bytes: remote.oldest == nil ? 0 : end - min(end, remote.outbox.acknowledged),
+            uncompared: remote.note.compared == self.comparisonEpoch ? 0 : UInt64(max(1, left)),
+            paced: UInt64(remote.outbox.pacedKeyCount),
+            fault: self.fault(of: remote) ?? "")
     }
 
-    private func fault(of far: FarRegion) -> String? {
-        let missing = far.members.first { far.connection(to: $0.node) == nil }
-        guard let address = missing?.address ?? (far.connections.isEmpty ? far.record.seeds.first : nil) else {
+    private func fault(of remote: RemoteRegion) -> String? {
+        let missing = remote.members.first { remote.connection(to: $0.node) == nil }
+        guard let address = missing?.address ?? (remote.connections.isEmpty ? remote.record.seeds.first : nil) else {
             return nil
         }
         return
@@ -51,11 +54,13 @@ extension Node {
     }
 
     mutating func noteOutages() {
-        for far in self.regions.far {
-            let fault = self.fault(of: far)
-            guard (fault == nil) != (far.outage == nil) else { continue }
-            far.outage = fault == nil ? nil : (self.now.instant, self.disk.room?.freeBytes ?? 0)
-            self.event(.region(far.record.region, fault.map { "is not fully connected: \($0)" } ?? "is connected"))
+        for remote in self.regions.remotes {
+            let fault = self.fault(of: remote)
+            guard (fault == nil) != (remote.outage == nil) else { continue }
+            remote.outage =
+                fault == nil
+                ? nil : RemoteRegion.Outage(since: self.now.instant, freeBytes: self.disk.room?.freeBytes ?? 0)
+            self.event(.region(remote.record.region, fault.map { "is not fully connected: \($0)" } ?? "is connected"))
         }
     }
 
@@ -64,7 +69,7 @@ extension Node {
         let beat = RegionBeat(
             table: self.regions.table.hash, watchedFor: UInt64(self.watchedFor.wholeMilliseconds),
             losses: self.regions.losses,
-            links: self.regions.far.map { self.share(of: $0) })
+            links: self.regions.remotes.map { self.share(of: $0) })
         for node in nodes where node != self.me {
             self.send(node, .region(.beat(beat)))
             // One that knows no regions says nothing.
@@ -73,10 +78,10 @@ extension Node {
     }
 }
 
-extension FarRegion {
+extension RemoteRegion {
     /// The time of the oldest change that it has not acknowledged, in milliseconds.
     var oldest: UInt64? {
-        [self.outbox.firstOpen?.time.milliseconds, self.outbox.readUpTo?.milliseconds, self.comparison.since]
+        [self.outbox.oldestOpenTime?.milliseconds, self.outbox.backlogTime?.milliseconds, self.comparison.since]
             .compactMap(\.self).min()
     }
 }

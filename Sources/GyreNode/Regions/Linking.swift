@@ -62,7 +62,8 @@ extension Node {
 
     mutating func continueInvitation() {
         guard let invitation = self.regions.invitation else { return }
-        let (seeds, faults) = (invitation.change.seeds, self.regions.faults)
+        let seeds = invitation.change.seeds
+        let faults = self.regions.faults
         guard self.now.instant >= invitation.deadline || seeds.allSatisfy({ faults[$0] != nil }) else { return }
         self.regions.invitation = nil
         let reasons = seeds.map { "\($0): \(faults[$0] ?? "no answer")" }.joined(separator: "; ")
@@ -82,7 +83,7 @@ extension Node {
                 seeds: members.prefix(RegionRecord.seedsMax).map(\.asFarMember.address))
     }
 
-    private func hello(over connection: FarConnection, invites: String = "") -> LinkHello {
+    private func hello(over connection: RemoteConnection, invites: String = "") -> LinkHello {
         let own = self.ownRecord
         let access = self.access.spread.table.linkAccess
         // An older program would accept a new link without looking at `--auth`.
@@ -93,10 +94,10 @@ extension Node {
             invites: invites, partitions: UInt64(self.options.partitionCount),
             format: UInt64(self.membership.me.format.rawValue),
             diskFormat: UInt64(needed.rawValue), access: access.text,
-            lives: self.regions.lives, lot: connection.lot)
+            lives: self.regions.lives, lot: connection.tieBreaker)
     }
 
-    mutating func greet(_ connection: FarConnection) {
+    mutating func greet(_ connection: RemoteConnection) {
         let change = self.regions.invitation?.change
         let isInvited = change?.seeds.contains { $0 == connection.dialled?.description } ?? false
         self.say(
@@ -104,7 +105,7 @@ extension Node {
             over: connection)
     }
 
-    mutating func onHello(_ hello: LinkHello, over connection: FarConnection) {
+    mutating func onHello(_ hello: LinkHello, over connection: RemoteConnection) {
         let state = self.regions
         guard hello.invites.isEmpty else { return self.onInvitation(hello, over: connection) }
         // The member that accepted the link may have ended before its disk had that.
@@ -114,20 +115,20 @@ extension Node {
         {
             self.learn(hello.table)
         }
-        guard self.admits(hello, over: connection), let far = state[hello.region] else { return }
+        guard self.admits(hello, over: connection), let remote = state[hello.region] else { return }
         if connection.dialled == nil { self.greet(connection) }
-        if let other = far.connection(to: hello.node), let known = other.hello {
+        if let other = remote.connection(to: hello.node), let known = other.hello {
             // Both ends choose the same.
-            if known.lives.last == hello.lives.last, known.lot ^ other.lot < hello.lot ^ connection.lot {
+            if known.lives.last == hello.lives.last, known.lot ^ other.tieBreaker < hello.lot ^ connection.tieBreaker {
                 return self.close(connection)
             }
             self.close(other)
         }
-        self.open(connection, hello, to: far)
+        self.open(connection, hello, to: remote)
     }
 
     /// Closes the connection unless the node at its other end may be listened to.
-    mutating func admits(_ hello: LinkHello, over connection: FarConnection) -> Bool {
+    mutating func admits(_ hello: LinkHello, over connection: RemoteConnection) -> Bool {
         let record = self.regions.table[hello.region]
         let known = self.regions[hello.region]?.note.nodes.first { $0.member.node == hello.node }
         var reason = self.hello(over: connection).difference(from: hello) ?? self.objection(toAccessOf: hello)
@@ -150,7 +151,7 @@ extension Node {
 
     /// The mode in force has changed: closes the connections to nodes whose `--auth` is now stricter than this node.
     mutating func checkAccessOfLinks() {
-        for connection in self.regions.far.flatMap(\.connections) {
+        for connection in self.regions.remotes.flatMap(\.connections) {
             guard let hello = connection.hello, let reason = self.objection(toAccessOf: hello) else { continue }
             self.refuse(connection, reason)
         }
@@ -170,16 +171,17 @@ extension Node {
             : own.objection(in: self.regions.name, to: theirs, in: region)
     }
 
-    private mutating func onInvitation(_ hello: LinkHello, over connection: FarConnection) {
-        let (state, own) = (self.regions, self.hello(over: connection, invites: hello.invites))
+    private mutating func onInvitation(_ hello: LinkHello, over connection: RemoteConnection) {
+        let state = self.regions
+        let own = self.hello(over: connection, invites: hello.invites)
         guard connection.dialled == nil else {
             self.close(connection)
             guard let invitation = state.invitation, invitation.change.region == hello.invites,
                 var record = hello.table.first(where: { $0.name == hello.region })
             else { return }
-            (record.seeds, record.seedsVersion, state.invitation) = (
-                invitation.change.seeds, record.seedsVersion &+ 1, nil
-            )
+            record.seeds = invitation.change.seeds
+            record.seedsVersion = record.seedsVersion &+ 1
+            state.invitation = nil
             self.learn(hello.table + [record])
             return self.answerWhenKept(invitation.target)
         }
@@ -200,7 +202,7 @@ extension Node {
         self.close(connection)
     }
 
-    private mutating func refuse(_ connection: FarConnection, _ reason: String, isRemoved: Bool = false) {
+    private mutating func refuse(_ connection: RemoteConnection, _ reason: String, isRemoved: Bool = false) {
         self.say(.region(.refused(reason: reason, by: isRemoved ? self.regions.own?.name : nil)), over: connection)
         self.close(connection, fault: reason)
     }

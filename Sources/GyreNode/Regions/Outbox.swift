@@ -1,91 +1,292 @@
-import GyreBase
+package import GyreBase
 import GyreCausality
-import GyreMessages
+package import GyreMessages
+package import GyreStorage
 import NIOCore
 
-/// Counts the shipments of one page of the log, or of one comparison, that are not acknowledged.
-final class Ticket {
-    /// Where the page begins, and the time of its first change; nil for a comparison.
-    let page: (position: UInt64, time: WallTime)?
-    var open = 0
-
-    init(page: (position: UInt64, time: WallTime)? = nil) { self.page = page }
-}
-
-/// A name whose present record has to reach another region. Each attempt reads it anew.
-final class Shipment {
-    let (name, far, ticket): (ObjectName, FarRegion, Ticket)
-    /// The owner that has the write once this node's hint is delivered; nil where the own disk has it.
-    let holder: NodeID?
-    /// Of a journal, only what lies behind this is read; nil for all.
-    var after: JournalMark?
-    /// Whether the other region has said that mark.
-    var isMarkSaid = false
-    var (failures, due, isPaced) = (0, Instant.start, false)
-
-    init(_ name: ObjectName, to far: FarRegion, _ ticket: Ticket, holder: NodeID? = nil) {
-        (self.name, self.far, self.ticket, self.holder) = (name, far, ticket, holder)
-        ticket.open += 1
-    }
-}
-
-/// The records of one message.
-struct Batch {
-    static let (countMax, bytesMax) = (256, 256 << 10)
-
-    var shipments: [Shipment] = []
-    var records: [NamedRecord] = []
-    var bytes = 0
-}
-
-/// What one node has to send to one region.
-struct Outbox {
-    /// So much is sent and not answered: at 100 ms, 160,000 records or 80 MiB a second.
-    static let (flyingMax, flyingBytesMax) = (16_384, 8 << 20)
-    /// With so many shipments that wait, the log is not read further.
-    static let (readyMax, postponedMax) = (1_024, 16_384)
-    static let (coveredMax, marksMax) = (750_000, 65_536)
-
-    /// Where the next page begins, and `LogState.updates` when the last one was asked for.
-    var (read, updates): (UInt64, UInt64) = (0, 0)
-    var (isPaging, pageAt) = (false, Instant.start)
-    /// The time of the last entry that was read, while there are more.
-    var readUpTo: WallTime?
-    /// Pages with open shipments, in their order.
-    var pages: [Ticket] = []
-    /// By token: a shipment covers all entries before this position. So a key that changed many times travels once.
-    var covered: [Token: UInt64] = [:]
-    var ready = CircularBuffer<Shipment>()
-    /// The names of the log among those. Their reads will see later changes too.
-    var unbegun: Set<ObjectName> = []
-    /// How many may still begin in this tick: reads from the cache would else keep the node's thread until all are done.
-    var allowance = 0
-    var postponed: [Shipment] = []
-    /// For names among those: the earliest page that waits for one.
-    var postponedFrom: [ObjectName: UInt64] = [:]
-    var lookAt = Instant.start
-    /// Reads under way, and about the longest of the last records.
-    var (reading, longest) = (0, 1 << 20)
-    var (flying, flyingBytes) = (0, 0)
-    /// By token: how far a journal was sent, and when a large collection may travel whole again.
-    var marks: [Token: JournalMark] = [:]
-    var pacedUntil: [Token: Instant] = [:]
-
-    var hasRoom: Bool { self.ready.count < Self.readyMax && self.postponed.count < Self.postponedMax }
-
-    var mayRead: Bool {
-        self.allowance > 0 && self.reading < 16 && self.flying < Self.flyingMax
-            && self.flyingBytes + self.reading * self.longest < Self.flyingBytesMax
+/// Counts the unfinished shipments of one page of the change log, or of one comparison.
+package final class Ticket {
+    /// The first log entry of a page that needed a shipment.
+    struct PageStart {
+        let position: UInt64
+        let time: WallTime
     }
 
-    var firstOpen: (position: UInt64, time: WallTime)? { self.pages.first { $0.open > 0 }?.page }
+    /// Nil for a comparison.
+    let page: PageStart?
+    package fileprivate(set) var openShipments = 0
 
-    /// The other region has all before this position.
-    var acknowledged: UInt64 { self.firstOpen?.position ?? self.read }
+    /// A ticket for a comparison.
+    package init() { self.page = nil }
 
-    /// Whether a postponed shipment will do the work of this one, and holds the place in the log until then.
-    func makesNeedless(_ shipment: Shipment) -> Bool {
-        guard !self.postponedFrom.isEmpty, shipment.holder == nil, let own = shipment.ticket.page else { return false }
-        return self.postponedFrom[shipment.name].map { $0 <= own.position } ?? false
+    fileprivate init(page: PageStart) { self.page = page }
+}
+
+/// What one node has to send to one region (docs/internals/regions.md).
+///
+/// Until `finish`, a shipment is in exactly one of four states: ready, postponed, being read, or in flight in a `Batch`.
+package struct Outbox {
+    private struct Postponed {
+        let shipment: Shipment
+        let due: Instant
+        /// Whether it waits because its key is a large collection that was sent whole recently.
+        let isPaced: Bool
+    }
+
+    /// The limits on unacknowledged records. With a round trip of 100 ms they allow 160,000 records or 80 MiB a second.
+    private static let inFlightRecordsMax = 16_384
+    private static let inFlightBytesMax = 8 << 20
+    private static let pendingReadsMax = 16
+    /// The log is not read further while this many shipments wait.
+    private static let readyMax = 1_024
+    private static let postponedMax = 16_384
+    private static let coveredMax = 750_000
+    private static let journalMarksMax = 65_536
+
+    /// The log position at which the next page begins.
+    package private(set) var nextPosition: UInt64
+    /// The time of the last log entry that was read; nil if that entry was the last in the log.
+    package private(set) var backlogTime: WallTime?
+    /// `ChangeLogState.updates` when the last page was requested.
+    private var updatesAtLastPage: UInt64 = 0
+    private var isReadingPage = false
+    private var nextPageAt = Instant.start
+    /// The pages that may have unfinished shipments, in log order.
+    private var pages: [Ticket] = []
+    private var openComparisonShipments = 0
+    /// By token, the position before which an existing shipment covers all entries. A key that changed many times is sent once.
+    private var covered: [Token: UInt64] = [:]
+
+    private var ready = CircularBuffer<Shipment>()
+    /// The names from the log among the ready shipments. Their reads will also see later changes.
+    private var readyNames: Set<ObjectName> = []
+    /// How many shipments may still begin in this tick. Cached reads would otherwise occupy the node's thread until all are done.
+    private var allowance = 0
+    private var postponed: [Postponed] = []
+    /// By name, the position of the earliest page that waits for a postponed shipment.
+    private var postponedFrom: [ObjectName: UInt64] = [:]
+    private var nextResumeAt = Instant.start
+
+    private var pendingReads = 0
+    /// A decaying maximum of recent record sizes, used to budget pending reads.
+    private var expectedRecordBytes = 1 << 20
+    private var inFlightRecords = 0
+    private var inFlightBytes = 0
+    /// By token, how much of a journal was sent.
+    private var journalMarks: [Token: JournalMark] = [:]
+    /// By token, when a large collection may be sent whole again.
+    private var pacedUntil: [Token: Instant] = [:]
+
+    /// An empty outbox for a region that has acknowledged the log up to `position`.
+    package init(position: UInt64) { self.nextPosition = position }
+
+    /// Whether more shipments may be added.
+    package var hasRoom: Bool { self.ready.count < Self.readyMax && self.postponed.count < Self.postponedMax }
+
+    /// The other region has every change before this log position.
+    package var acknowledged: UInt64 { self.firstOpenPage?.position ?? self.nextPosition }
+
+    /// The time of the oldest change that was read from the log and is not acknowledged.
+    package var oldestOpenTime: WallTime? { self.firstOpenPage?.time }
+
+    /// The number of keys that wait because they are large collections.
+    package var pacedKeyCount: Int { Set(self.postponed.filter(\.isPaced).map(\.shipment.name)).count }
+
+    var hasPendingReads: Bool { self.pendingReads > 0 }
+
+    private var firstOpenPage: Ticket.PageStart? { self.pages.first { $0.openShipments > 0 }?.page }
+
+    /// Renews the allowance, and makes the postponed shipments that are due ready again.
+    package mutating func tick(at now: Instant) {
+        self.allowance = Self.readyMax
+        self.pages.removeAll { $0.openShipments == 0 }
+        guard now >= self.nextResumeAt else { return }
+        self.nextResumeAt = now.advanced(by: .milliseconds(50))
+        for entry in self.postponed where now >= entry.due {
+            self.postponedFrom[entry.shipment.name] = nil
+            self.ready.append(entry.shipment)
+        }
+        self.postponed.removeAll { now >= $0.due }
+        self.pacedUntil = self.pacedUntil.filter { now < $0.value }
+    }
+
+    // MARK: - Following the log
+
+    /// Returns true if the log may have new entries, but at most every 25 ms: fewer and larger batches cost clients less.
+    mutating func pollsLog(_ log: ChangeLogState, at now: Instant) -> Bool {
+        let hasNews = self.updatesAtLastPage != log.updates || self.nextPosition < log.extent.end
+        guard hasNews, now >= self.nextPageAt else { return false }
+        self.nextPageAt = now.advanced(by: .milliseconds(25))
+        return true
+    }
+
+    /// Returns the position from which to read a page, if one may be read. The caller must then call `endPage`.
+    package mutating func beginPage(logUpdates: UInt64) -> UInt64? {
+        guard !self.isReadingPage, self.hasRoom else { return nil }
+        self.isReadingPage = true
+        self.updatesAtLastPage = logUpdates
+        return self.nextPosition
+    }
+
+    /// The disk has answered the request for a page.
+    package mutating func endPage() {
+        precondition(self.isReadingPage, "no page of the change log was requested")
+        self.isReadingPage = false
+    }
+
+    /// Adds a shipment for each name in `page` that needs one. The next page begins at `next`.
+    package mutating func add(_ page: LogPage, next: UInt64) {
+        var pageTicket: Ticket?
+        for entry in page.entries {
+            for logged in entry.names where logged.origin != .received {
+                let holder: NodeID? = if case .fallback(let owner) = logged.origin { owner } else { nil }
+                if holder == nil {
+                    if self.covered[logged.name.token] ?? 0 > entry.position { continue }
+                    if self.covered.count < Self.coveredMax { self.covered[logged.name.token] = page.extent.end }
+                    guard self.readyNames.insert(logged.name).inserted else { continue }
+                }
+                let ticket = pageTicket ?? Ticket(page: Ticket.PageStart(position: entry.position, time: entry.time))
+                pageTicket = ticket
+                self.add(Shipment(logged.name, ticket, holder: holder))
+            }
+        }
+        if let pageTicket { self.pages.append(pageTicket) }
+        self.nextPosition = next
+        self.backlogTime = next < page.extent.end ? page.entries.last?.time : nil
+        if next == page.extent.end { self.covered.removeAll(keepingCapacity: self.covered.capacity < 4_096) }
+    }
+
+    /// Continues at `position` without reading the entries before it. A comparison has to find their changes.
+    package mutating func skip(to position: UInt64) {
+        self.nextPosition = position
+        self.backlogTime = nil
+        self.covered = [:]
+    }
+
+    /// Adds a shipment for each name that a comparison found to differ.
+    package mutating func add(differing names: [ObjectName], _ ticket: Ticket) {
+        // Without the import of NIOCore this compiles too, as the generic `append` that copies the whole buffer.
+        for name in names { self.add(Shipment(name, ticket)) }
+    }
+
+    private mutating func add(_ shipment: Shipment) {
+        shipment.ticket.openShipments += 1
+        if shipment.ticket.page == nil { self.openComparisonShipments += 1 }
+        self.ready.append(shipment)
+    }
+
+    // MARK: - The states of a shipment
+
+    /// Removes and returns the next ready shipment, if the limits allow another read. The caller must move it to another state.
+    package mutating func takeReady() -> Shipment? {
+        while self.mayRead, let shipment = self.ready.popFirst() {
+            self.readyNames.remove(shipment.name)
+            self.allowance -= 1
+            guard self.isRedundant(shipment) else { return shipment }
+            self.finish(shipment)
+        }
+        return nil
+    }
+
+    private var mayRead: Bool {
+        self.allowance > 0 && self.pendingReads < Self.pendingReadsMax && self.inFlightRecords < Self.inFlightRecordsMax
+            && self.inFlightBytes + self.pendingReads * self.expectedRecordBytes < Self.inFlightBytesMax
+    }
+
+    /// Whether a postponed shipment will do the work of this one, and holds the position in the log until then.
+    private func isRedundant(_ shipment: Shipment) -> Bool {
+        guard !self.postponedFrom.isEmpty, shipment.holder == nil, let page = shipment.ticket.page else { return false }
+        return self.postponedFrom[shipment.name].map { $0 <= page.position } ?? false
+    }
+
+    /// The record of a shipment is being read, from the local disk or from its holder.
+    package mutating func beginRead() { self.pendingReads += 1 }
+
+    /// A read has ended. The caller must move its shipment to another state.
+    package mutating func endRead() {
+        precondition(self.pendingReads > 0, "no record was being read")
+        self.pendingReads -= 1
+    }
+
+    /// Adds the record of a shipment to a batch. It is in flight until `complete`.
+    package mutating func send(_ record: NamedRecord, for shipment: Shipment, in batch: inout Batch) {
+        batch.append(record, for: shipment)
+        self.inFlightRecords += 1
+        self.inFlightBytes += record.bytes
+    }
+
+    /// A batch was answered or lost. The caller must move each of its shipments to another state.
+    package mutating func complete(_ batch: Batch) {
+        precondition(self.inFlightRecords >= batch.shipments.count, "the batch was not in flight")
+        self.inFlightRecords -= batch.shipments.count
+        self.inFlightBytes -= batch.bytes
+    }
+
+    /// Makes a shipment ready again, to send the journal entries after the mark that the other region has reported.
+    mutating func resend(_ shipment: Shipment, after mark: JournalMark) {
+        shipment.after = mark
+        shipment.isMarkReported = true
+        self.ready.append(shipment)
+    }
+
+    /// Makes a shipment wait until `due`, unless another postponed shipment covers it.
+    package mutating func postpone(_ shipment: Shipment, until due: Instant, isPaced: Bool = false) {
+        if self.isRedundant(shipment) { return self.finish(shipment) }
+        shipment.isMarkReported = false
+        self.postponed.append(Postponed(shipment: shipment, due: due, isPaced: isPaced))
+        if shipment.holder == nil, let page = shipment.ticket.page { self.postponedFrom[shipment.name] = page.position }
+    }
+
+    /// The shipment was acknowledged, or is no longer needed.
+    package mutating func finish(_ shipment: Shipment) {
+        precondition(shipment.ticket.openShipments > 0, "a shipment was finished twice")
+        shipment.ticket.openShipments -= 1
+        if shipment.ticket.page == nil { self.openComparisonShipments -= 1 }
+    }
+
+    // MARK: - Record sizes and journals
+
+    /// A record of this size was read.
+    package mutating func noteRecord(bytes: Int) {
+        self.expectedRecordBytes = max(bytes, self.expectedRecordBytes - self.expectedRecordBytes / 16)
+    }
+
+    /// A record of this size is about to be read.
+    mutating func expectRecord(bytes: Int) { self.expectedRecordBytes = max(bytes, self.expectedRecordBytes) }
+
+    /// How much of a journal was sent, as far as the outbox remembers.
+    func journalMark(of token: Token) -> JournalMark { self.journalMarks[token] ?? .start }
+
+    mutating func noteSent(_ mark: JournalMark, of token: Token) {
+        if self.journalMarks.count >= Self.journalMarksMax { self.journalMarks = [:] }
+        self.journalMarks[token] = mark
+    }
+
+    /// How long a large collection must wait before it is sent whole again; nil if it need not wait.
+    func pacingDelay(of token: Token, at now: Instant) -> TimeSpan? {
+        self.pacedUntil.isEmpty ? nil : self.pacedUntil[token]?.since(now)
+    }
+
+    mutating func pace(_ token: Token, until deadline: Instant) { self.pacedUntil[token] = deadline }
+
+    // MARK: - Invariants
+
+    /// Recounts the totals from the reads and the unanswered batches, which the node holds.
+    package func checkInvariants(readsInFlight: Int, batches: [Batch]) throws(InvariantViolation) {
+        try requireTotal("reads for a region", self.pendingReads, recounted: readsInFlight)
+        try requireTotal(
+            "records in flight to a region", self.inFlightRecords,
+            recounted: batches.reduce(0) { $0 + $1.shipments.count })
+        try requireTotal(
+            "bytes in flight to a region", self.inFlightBytes, recounted: batches.reduce(0) { $0 + $1.bytes })
+        // A shipment that is in no state would stop the link. One that is finished too early would lose a change.
+        try requireTotal(
+            "unfinished shipments", self.pages.reduce(self.openComparisonShipments) { $0 + $1.openShipments },
+            recounted: self.ready.count + self.postponed.count + self.pendingReads + self.inFlightRecords)
+        try require(self.readyNames.count <= self.ready.count, "changes are skipped for a shipment that is not ready")
+        try require(
+            self.postponedFrom.count <= self.postponed.count, "changes are skipped for a shipment that is not postponed"
+        )
+        try require(self.acknowledged <= self.nextPosition, "a region has acknowledged changes that were not read")
     }
 }

@@ -4,96 +4,46 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// A batch of records from another region, until it is answered.
-final class Arrival {
-    let (tag, theirTag): (UInt64, UInt64)
-    let connection: FarConnection
-    let records: [NamedRecord]
-    let bytes: Int
-    /// How many were begun, and how many are not over.
-    var (begun, open): (Int, Int)
-    var unmerged: [Unmerged] = []
-    /// By place, what clients hear of once W disks have it.
-    var news: [Int: Change] = [:]
-
-    init(_ tag: UInt64, _ records: [NamedRecord], theirTag: UInt64, over connection: FarConnection) {
-        (self.tag, self.theirTag, self.connection, self.records) = (tag, theirTag, connection, records)
-        (self.begun, self.open, self.bytes) = (0, records.count, records.reduce(0) { $0 + $1.bytes + 128 })
-    }
-}
-
-/// What other regions have sent to this node.
-struct Inbox {
-    /// So many records are merged at a time, and with so many bytes waiting further batches are refused.
-    static let (mergingMax, bytesMax) = (128, 64 << 20)
-
-    /// The head of a long list, which waits for its segments.
-    struct Head {
-        let (arrival, place): (Arrival, Int)
-        var missing: [ObjectName]
-        let deadline: Instant
-    }
-
-    var arrivals: [UInt64: Arrival] = [:]
-    var line = CircularBuffer<Arrival>()
-    var (merging, bytes) = (0, 0)
-    var heads: [Head] = []
-    /// Segments that this region has or had, and by tag those that it is asked for.
-    var segments: Set<ObjectName> = []
-    var probes: [UInt64: ObjectName] = [:]
-    var probeAt = Instant.start
-}
-
 /// Merging records of another region: on the own disk first, then on those of the other owners as for a put. It takes no dot and no lock.
 extension Node {
-    mutating func receive(_ records: [NamedRecord], _ tag: UInt64, over connection: FarConnection) {
+    mutating func receive(_ records: [NamedRecord], _ tag: UInt64, over connection: RemoteConnection) {
         let state = self.regions
-        guard state.inbox.bytes < Inbox.bytesMax, !records.isEmpty else {
+        guard state.inbox.hasRoom, !records.isEmpty else {
             return self.say(
                 .region(.merged(tag: tag, but: records.indices.map { Unmerged(place: UInt64($0), behind: nil) })),
                 over: connection)
         }
-        let arrival = Arrival(state.nextTag(), records, theirTag: tag, over: connection)
-        state.inbox.arrivals[arrival.tag] = arrival
-        state.inbox.line.append(arrival)
-        state.inbox.bytes += arrival.bytes
+        state.inbox.add(Arrival(state.nextTag(), records, remoteTag: tag, connection: connection.number))
         state.hasWork = true
     }
 
     mutating func mergeArrivals() {
         let state = self.regions
-        while state.inbox.merging < Inbox.mergingMax, let arrival = state.inbox.line.first {
-            let (place, record) = (arrival.begun, arrival.records[arrival.begun].record)
-            arrival.begun += 1
-            if arrival.begun == arrival.records.count { state.inbox.line.removeFirst() }
+        while let item = state.inbox.takeQueued() {
+            let record = item.record.record
             // A tail names no new segment.
             let journals = (try? Siblings.peek(record))?.hasJournal ?? false ? try? Siblings(encoded: record) : nil
             let named = journals?.versions.filter { $0.bytesMissing == 0 && !$0.isEnded }.segments.map(\.name) ?? []
-            if named.allSatisfy(state.inbox.segments.contains) {
-                self.merge(arrival, place)
+            if state.inbox.hasSegments(named) {
+                self.merge(item)
             } else {
-                state.inbox.heads.append(
-                    .init(
-                        arrival: arrival, place: place, missing: named,
-                        deadline: self.now.instant.advanced(by: .seconds(5))))
+                state.inbox.hold(item, for: named, until: self.now.instant.advanced(by: .seconds(5)))
             }
         }
     }
 
-    private mutating func merge(_ arrival: Arrival, _ place: Int, mayBegin: Bool = true) {
-        let one = arrival.records[place]
-        self.regions.inbox.merging += 1
-        guard mayBegin, !self.isNoMember, !self.isForeign(one.name.token), self.hasRoom(for: one.record),
-            self.regions.connections[arrival.connection.number] != nil
-        else { return self.end(arrival, place, isMerged: false) }
-        self.observe(one.record)
-        self.regions.log.isUntouched = false
-        let tag = self.diskTag(.region(.merge(arrival, place: place)))
-        self.store(.merge(tag, one.name, record: one.record, receivedAt: self.now.wall))
+    private mutating func merge(_ item: Inbox.Item, hasSegments: Bool = true) {
+        let entry = item.record
+        self.regions.inbox.beginMerge()
+        guard hasSegments, !self.isNoMember, !self.isForeign(entry.name.token),
+            self.regions.connections[item.arrival.connection] != nil,
+            self.mergeRecord(entry.record, of: entry.name, from: .region(item.arrival, place: item.place)) == .accepted
+        else { return self.end(item.arrival, item.place, isMerged: false) }
     }
 
     mutating func onMerged(_ arrival: Arrival, _ place: Int, _ outcome: StorageOutcome) {
-        let (name, record) = (arrival.records[place].name, arrival.records[place].record)
+        let name = arrival.records[place].name
+        let record = arrival.records[place].record
         if case .refused(.behind(let mark)) = outcome { return self.end(arrival, place, isMerged: false, behind: mark) }
         let write = WriteRequest.delete(DeleteRequest(id: RequestID(client: 0, sequence: 0), name: name, seen: .blind))
         let isSloppy = !Siblings.isTail(record) && self.allowsFallbacks(in: name.bucket)
@@ -102,7 +52,7 @@ extension Node {
             let own = replicas.owners.slot(of: self.me), let needs = self.needed(by: write, in: self.quorums)
         else { return self.end(arrival, place, isMerged: false) }
         if change != nil, self.now.instant < self.notices.until || Siblings.latest(of: record)?.isCollection ?? false {
-            arrival.news[place] = Change(
+            arrival.changes[place] = Change(
                 received: (try? Siblings(encoded: record))?.versions.max { $0.time < $1.time }, of: name)
         }
         let tag = self.insertPut(
@@ -121,47 +71,29 @@ extension Node {
     /// The put of a record, or the get of a segment, has its answer.
     mutating func onInboxAnswer(_ tag: UInt64, _ place: Int, _ response: ClientResponse) {
         let hasFailed = if case .failed = response { true } else { false }
-        if let arrival = self.regions.inbox.arrivals[tag] { return self.end(arrival, place, isMerged: !hasFailed) }
-        guard let name = self.regions.inbox.probes.removeValue(forKey: tag), !hasFailed,
-            response != .notFound(context: VersionVector())
-        else { return }
-        self.regions.inbox.segments.insert(name)
+        if let arrival = self.regions.inbox.arrival(tag) { return self.end(arrival, place, isMerged: !hasFailed) }
+        self.regions.inbox.endProbe(tag, isFound: !hasFailed && response != .notFound(context: VersionVector()))
     }
 
     private mutating func end(_ arrival: Arrival, _ place: Int, isMerged: Bool, behind mark: JournalMark? = nil) {
-        self.regions.inbox.merging -= 1
+        let failure = isMerged ? nil : Unmerged(place: UInt64(place), behind: mark)
+        let isComplete = self.regions.inbox.endMerge(of: arrival, failure: failure)
         self.regions.hasWork = true
-        if !isMerged { arrival.unmerged.append(Unmerged(place: UInt64(place), behind: mark)) }
-        if let change = arrival.news[place] { self.event(.changed(change)) }
-        arrival.open -= 1
-        guard arrival.open == 0 else { return }
-        self.regions.log.updates += 1
-        self.regions.inbox.arrivals[arrival.tag] = nil
-        self.regions.inbox.bytes -= arrival.bytes
-        self.say(.region(.merged(tag: arrival.theirTag, but: arrival.unmerged)), over: arrival.connection)
+        if let change = arrival.changes[place] { self.event(.changed(change)) }
+        guard isComplete else { return }
+        self.changeLog.noteUpdate()
+        let answer = RegionMessage.merged(tag: arrival.remoteTag, but: arrival.unmerged)
+        self.effects.append(.link(.send(arrival.connection, .region(answer))))
     }
 
     /// Merges the heads whose segments have come, and looks for those of the others.
     mutating func continueInbox() {
         let state = self.regions
-        guard !state.inbox.heads.isEmpty, state.inbox.probes.isEmpty, self.now.instant >= state.inbox.probeAt else {
-            return
-        }
-        state.inbox.probeAt = self.now.instant.advanced(by: .milliseconds(30))
-        let heads = state.inbox.heads
-        state.inbox.heads = []
-        for var head in heads {
-            head.missing.removeAll(where: state.inbox.segments.contains)
-            if head.missing.isEmpty || self.now.instant >= head.deadline {
-                self.merge(head.arrival, head.place, mayBegin: head.missing.isEmpty)
-            } else {
-                state.inbox.heads.append(head)
-            }
-        }
-        if state.inbox.segments.count > 16_384 { state.inbox.segments = [] }
-        for name in Set(state.inbox.heads.flatMap { $0.missing.prefix(64) }).sorted() {
+        guard let heads = state.inbox.takeHeads(at: self.now.instant) else { return }
+        for head in heads { self.merge(head.item, hasSegments: head.missing.isEmpty) }
+        for name in state.inbox.missingSegments {
             let tag = state.nextTag()
-            state.inbox.probes[tag] = name
+            state.inbox.beginProbe(tag, for: name)
             self.onRequest(.get(GetRequest(name: name, headOnly: true)), .region(tag, place: 0), timeout: .seconds(1))
         }
     }

@@ -9,10 +9,12 @@ package struct RegionDocumentError: Error, CustomStringConvertible {
 }
 
 /// What a node remembers of a node of another region.
-struct FarNode: Field, Equatable {
+struct RemoteNode: Field, Equatable {
     var member: FarMember
     /// Its last life that was heard, the ceiling of its dots then, and what its program read; all 0 before that.
-    var (life, ceiling, format): (UInt64, UInt64, UInt64) = (0, 0, 0)
+    var life: UInt64 = 0
+    var ceiling: UInt64 = 0
+    var format: UInt64 = 0
 
     init(_ member: FarMember) { self.member = member }
 
@@ -28,7 +30,9 @@ struct FarNode: Field, Equatable {
 
     init(decoding reader: inout ByteReader) throws(DecodeError) {
         self.member = try reader.read()
-        (self.life, self.ceiling, self.format) = try (reader.read(), reader.read(), reader.read())
+        self.life = try reader.read()
+        self.ceiling = try reader.read()
+        self.format = try reader.read()
     }
 }
 
@@ -36,12 +40,13 @@ struct FarNode: Field, Equatable {
 struct RegionNote: Field, Equatable {
     let region: UInt64
     /// The other region has all names of the log before this place.
-    var (epoch, position): (UInt64, UInt64) = (0, 0)
-    /// The ground on which all partitions were last compared.
+    var epoch: UInt64 = 0
+    var position: UInt64 = 0
+    /// The comparison epoch in which all partitions were last compared.
     var compared: UInt64 = 0
     /// The time of the oldest change that it may lack, in milliseconds.
     var oldest: UInt64?
-    var nodes: [FarNode] = []
+    var nodes: [RemoteNode] = []
 
     init(region: UInt64) { self.region = region }
 
@@ -50,8 +55,12 @@ struct RegionNote: Field, Equatable {
     }
 
     init(decoding reader: inout ByteReader) throws(DecodeError) {
-        (self.region, self.epoch, self.position) = try (reader.read(), reader.read(), reader.read())
-        (self.compared, self.oldest, self.nodes) = try (reader.read(), UInt64?(decoding: &reader), reader.read())
+        self.region = try reader.read()
+        self.epoch = try reader.read()
+        self.position = try reader.read()
+        self.compared = try reader.read()
+        self.oldest = try UInt64?(decoding: &reader)
+        self.nodes = try reader.read()
     }
 }
 

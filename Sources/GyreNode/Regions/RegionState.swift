@@ -44,9 +44,11 @@ package enum LinkEffect: Sendable {
 }
 
 /// A connection to a node of another region.
-final class FarConnection {
-    let (number, dialled): (UInt64, PeerAddress?)
-    let lot: UInt64
+final class RemoteConnection {
+    let number: UInt64
+    let dialled: PeerAddress?
+    /// A random number. If two nodes have two connections, both keep the one whose numbers combine to the lower value.
+    let tieBreaker: UInt64
     var heardAt: Instant
     /// Once both have accepted each other.
     var hello: LinkHello?
@@ -57,37 +59,48 @@ final class FarConnection {
     var batch = Batch()
     var sent: [UInt64: Batch] = [:]
 
-    init(_ number: UInt64, dialled: PeerAddress?, lot: UInt64, at now: Instant) {
-        (self.number, self.dialled, self.lot, self.heardAt) = (number, dialled, lot, now)
+    init(_ number: UInt64, dialled: PeerAddress?, tieBreaker: UInt64, at now: Instant) {
+        self.number = number
+        self.dialled = dialled
+        self.tieBreaker = tieBreaker
+        self.heardAt = now
     }
 }
 
 /// Another region that is linked.
-final class FarRegion {
+final class RemoteRegion {
+    /// A period in which a node of the region cannot be reached.
+    struct Outage {
+        let since: Instant
+        /// The free space on the local disk when the outage began.
+        let freeBytes: UInt64
+    }
+
     var record: RegionRecord
     /// What the disk keeps of it.
     var note: RegionNote
     /// Sorted by node.
-    var connections: [FarConnection] = []
+    var connections: [RemoteConnection] = []
     var view: RegionView?
     var ring: Ring?
-    var outbox = Outbox()
+    var outbox: Outbox
     var comparison = RegionComparison()
     var figures: LinkFigures
     /// The earliest time that any connected node of the region reported, as an origin of `ClusterClock`. It is kept during an
     /// outage, and is nil until the region has answered once since this node started.
     private(set) var clockOrigin: Int64?
-    /// Since when a node of it cannot be reached, and what was free on the own disk then.
-    var outage: (since: Instant, freeBytes: UInt64)?
+    var outage: Outage?
 
     init(_ record: RegionRecord, _ note: RegionNote) {
-        (self.record, self.note, self.figures) = (record, note, LinkFigures(region: record.region))
-        self.outbox.read = note.position
+        self.record = record
+        self.note = note
+        self.figures = LinkFigures(region: record.region)
+        self.outbox = Outbox(position: note.position)
     }
 
     var members: [FarMember] { self.note.nodes.map(\.member) }
 
-    func connection(to node: NodeID) -> FarConnection? { self.connections.first { $0.hello?.node == node } }
+    func connection(to node: NodeID) -> RemoteConnection? { self.connections.first { $0.hello?.node == node } }
 
     /// Notes the time that a node of the region has reported.
     func noteClock(origin: Int64, of node: NodeID) {
@@ -96,7 +109,7 @@ final class FarRegion {
     }
 
     /// A connection to an owner of a token, preferably the one of that rank.
-    func route(_ token: Token, rank: Int) -> FarConnection? {
+    func route(_ token: Token, rank: Int) -> RemoteConnection? {
         guard let owners = self.ring.map({ $0.owners(of: $0.partition(of: token)) }) else { return nil }
         for step in 0..<owners.count {
             if let found = self.connection(to: owners.node(at: (rank + step) % owners.count)) { return found }
@@ -105,14 +118,23 @@ final class FarRegion {
     }
 }
 
-/// All that a node knows of regions and of its change log (docs/internals/regions.md).
+/// The record of a shipment is being fetched from the owner that holds it.
+struct ShipmentFetch {
+    let tag: UInt64
+    let shipment: Shipment
+    let remote: RemoteRegion
+    let deadline: Instant
+}
+
+/// All that a node knows of regions (docs/internals/regions.md).
 final class RegionState {
     /// Empty where nobody has said one.
     var name: String
     /// In force and on the disk, and what the disk will hold.
-    var (table, staged): (RecordTable<RegionRecord>, RecordTable<RegionRecord>)
+    var table: RecordTable<RegionRecord>
+    var staged: RecordTable<RegionRecord>
     /// Sorted as their records.
-    var far: [FarRegion] = []
+    var remotes: [RemoteRegion] = []
     var lives: [NodeLife]
     /// The document that the disk has; nil before the first of this life.
     var kept: RegionDocument?
@@ -122,35 +144,37 @@ final class RegionState {
     var operators: [ReplyTarget] = []
     var invitation: Invitation?
 
-    var connections: [UInt64: FarConnection] = [:]
+    var connections: [UInt64: RemoteConnection] = [:]
     var dialling: Set<PeerAddress> = []
     /// By address, why the last connection came to nothing.
     var faults: [String: String] = [:]
-    var (secondAt, toldView, toldTables) = (Instant.start, RegionView?.none, UInt64(0))
+    var secondAt = Instant.start
+    var toldView: RegionView?
+    var toldTables: UInt64 = 0
     /// What the other members have last said.
     var shares: [NodeID: [LinkShare]] = [:]
     var losses: UInt64
     /// Whether hints were here when a comparison became due: it cannot have found their writes.
     var comparesAfterHints = false
 
-    var log: LogState
-    var feeds: [FeedOperation] = []
     var inbox = Inbox()
-    var fetches: [(tag: UInt64, shipment: Shipment, deadline: Instant)] = []
+    var fetches: [ShipmentFetch] = []
     var barriers: [Barrier] = []
     var flushes: [Flush] = []
     /// Whether records can be read or merged at the end of this step.
     var hasWork = false
     private var lastTag: UInt64
 
-    init(_ document: RegionDocument, log: LogState, life: NodeLife) {
-        (self.name, self.losses, self.log, self.lastTag) = (document.name, document.losses, log, life.number)
+    init(_ document: RegionDocument, life: NodeLife) {
+        self.name = document.name
+        self.losses = document.losses
+        self.lastTag = life.number
         self.lives = document.lives.suffix(RegionDocument.livesMax - 1) + [life]
         self.table = RecordTable()
         _ = self.table.merge(sorted: document.table)
         self.staged = self.table
-        self.far = self.farRecords.map { record in
-            FarRegion(record, document.notes.first { $0.region == record.name } ?? RegionNote(region: record.name))
+        self.remotes = self.remoteRecords.map { record in
+            RemoteRegion(record, document.notes.first { $0.region == record.name } ?? RegionNote(region: record.name))
         }
     }
 
@@ -159,14 +183,16 @@ final class RegionState {
     var isRemoved: Bool { !self.staged.records.isEmpty && self.own == nil }
 
     /// None for a region that was removed.
-    var farRecords: [RegionRecord] {
+    var remoteRecords: [RegionRecord] {
         let linked = self.table.records.filter { !$0.isRemoved }
         return linked.contains { $0.region == self.name } ? linked.filter { $0.region != self.name } : []
     }
 
-    subscript(_ region: UInt64) -> FarRegion? { self.far.first { $0.record.name == region } }
+    subscript(_ region: UInt64) -> RemoteRegion? { self.remotes.first { $0.record.name == region } }
 
-    func connection(to node: NodeID) -> FarConnection? { self.far.lazy.compactMap { $0.connection(to: node) }.first }
+    func connection(to node: NodeID) -> RemoteConnection? {
+        self.remotes.lazy.compactMap { $0.connection(to: node) }.first
+    }
 
     func nextTag() -> UInt64 {
         self.lastTag &+= 1
@@ -182,8 +208,8 @@ enum RegionWork {
     case noted
     case flush(Flush)
     case feed(FeedQuestion, from: UInt64?)
-    case page(FarRegion, epoch: UInt64)
-    case read(Shipment)
+    case page(RemoteRegion, epoch: UInt64)
+    case read(Shipment, for: RemoteRegion)
     case merge(Arrival, place: Int)
 }
 

@@ -11,29 +11,30 @@ extension Node {
     package var regionName: String { self.regions.name }
 
     /// Whether there is another region.
-    package var isLinked: Bool { !self.regions.far.isEmpty }
+    package var isLinked: Bool { !self.regions.remotes.isEmpty }
 
     /// Says something to a node of any region.
     mutating func say(_ node: NodeID, _ message: PeerMessage) {
         guard let connection = self.regions.connection(to: node) else {
-            if !self.farNodes.contains(node) { self.send(node, message) }
+            if !self.remoteNodes.contains(node) { self.send(node, message) }
             return
         }
         self.say(message, over: connection)
     }
 
-    mutating func say(_ message: PeerMessage, over connection: FarConnection) {
+    mutating func say(_ message: PeerMessage, over connection: RemoteConnection) {
         self.effects.append(.link(.send(connection.number, message)))
     }
 
-    var farNodes: [NodeID] { self.regions.far.flatMap(\.members).map(\.node) }
+    var remoteNodes: [NodeID] { self.regions.remotes.flatMap(\.members).map(\.node) }
 
     /// `isReachable`, for a node of any region.
     func canTell(_ node: NodeID) -> Bool { self.isReachable(node) || self.regions.connection(to: node) != nil }
 
     /// Whether no node of another region is left that might not read a format.
     package func regionsRead(_ format: FormatVersion) -> Bool {
-        format <= .regions || self.regions.far.allSatisfy { $0.note.nodes.map(\.format).min() ?? 0 >= format.rawValue }
+        format <= .regions
+            || self.regions.remotes.allSatisfy { $0.note.nodes.map(\.format).min() ?? 0 >= format.rawValue }
     }
 
     /// Why nothing of this can be begun here, if so.
@@ -85,16 +86,17 @@ extension Node {
     }
 
     mutating func onRegionWork(_ work: RegionWork, _ outcome: StorageOutcome) {
-        if case .changes(let page) = outcome { self.regions.log.note(page.extent) }
+        if case .changes(let page) = outcome { self.changeLog.note(page.extent) }
         switch (work, outcome) {
         case (.kept(let document), _): self.onKept(document)
-        case (.read(let shipment), _): self.onRead(shipment, self.fetchOutcome(outcome, shipment.name))
+        case (.read(let shipment, let remote), _):
+            self.onRead(shipment, for: remote, self.fetchOutcome(outcome, shipment.name))
         case (.merge(let arrival, let place), _): self.onMerged(arrival, place, outcome)
         case (.turned, .changes(let page)): self.onLogTurned(page.extent)
-        case (.trimmed, _): self.regions.log.isTrimming = false
+        case (.trimmed, _): self.changeLog.endTrim()
         case (.flush(let flush), .changes(let page)): flush.end = page.extent.end
         case (.feed(let question, let start), .changes(let page)): self.answer(question, page, from: start)
-        case (.page(let far, let epoch), .changes(let page)): self.onPage(page, of: epoch, for: far)
+        case (.page(let remote, let epoch), .changes(let page)): self.onPage(page, of: epoch, for: remote)
         default: break
         }
     }
@@ -105,14 +107,15 @@ extension Node {
     mutating func continueRegions() {
         let state = self.regions
         guard
-            !state.staged.records.isEmpty || state.log.isInUse || !state.connections.isEmpty || state.invitation != nil
+            !state.staged.records.isEmpty || self.changeLog.isInUse || !state.connections.isEmpty
+                || state.invitation != nil
         else { return }
         self.continueLog()
         self.continueFeeds()
         self.continueInvitation()
-        for far in state.far {
-            self.continueComparison(with: far)
-            self.continueOutbox(of: far)
+        for remote in state.remotes {
+            self.continueComparison(with: remote)
+            self.continueOutbox(of: remote)
         }
         self.continueInbox()
         self.continueBarriers()
@@ -153,12 +156,15 @@ extension Node {
     /// Writes the document if it has changed.
     mutating func keepRegions() {
         let state = self.regions
-        guard state.keeping == nil, !state.staged.records.isEmpty || state.log.isInUse else { return }
-        for far in state.far { (far.note.position, far.note.oldest) = (far.outbox.acknowledged, far.oldest) }
+        guard state.keeping == nil, !state.staged.records.isEmpty || self.changeLog.isInUse else { return }
+        for remote in state.remotes {
+            remote.note.position = remote.outbox.acknowledged
+            remote.note.oldest = remote.oldest
+        }
         let document = RegionDocument(
             name: state.name, table: state.staged.records, lives: state.lives, losses: state.losses,
             watchedFor: self.watchedParts,
-            notes: state.far.map(\.note))
+            notes: state.remotes.map(\.note))
         guard document != state.kept else { return }
         self.withMembership { membership, _, out in membership.keep(.regions, into: &out) }
         let tag = self.diskTag(.region(.kept(document)))
@@ -170,7 +176,8 @@ extension Node {
         let state = self.regions
         let hasNews = state.table.merge(sorted: document.table)
         if hasNews || state.kept == nil { state.secondAt = self.now.instant }
-        (state.kept, state.keeping) = (document, nil)
+        state.kept = document
+        state.keeping = nil
         if hasNews { self.followTable() }
         guard state.table == state.staged else { return self.keepRegions() }
         for target in state.operators { self.answer(target, .inquired(ByteBuffer())) }
@@ -179,20 +186,20 @@ extension Node {
 
     private mutating func followTable() {
         let state = self.regions
-        for far in state.far {
-            far.record = state.table[far.record.name] ?? far.record
-            far.note.nodes.removeAll { far.record.banned.contains($0.member.node) }
-            for connection in far.connections {
+        for remote in state.remotes {
+            remote.record = state.table[remote.record.name] ?? remote.record
+            remote.note.nodes.removeAll { remote.record.banned.contains($0.member.node) }
+            for connection in remote.connections {
                 if let hello = connection.hello { _ = self.admits(hello, over: connection) }
             }
-            if far.record.isRemoved { self.event(.region(far.record.region, "is removed")) }
+            if remote.record.isRemoved { self.event(.region(remote.record.region, "is removed")) }
         }
-        if state.isRemoved, !state.far.isEmpty { self.event(.region(state.name, "was removed, and goes on alone")) }
-        for record in state.farRecords where state[record.name] == nil {
+        if state.isRemoved, !state.remotes.isEmpty { self.event(.region(state.name, "was removed, and goes on alone")) }
+        for record in state.remoteRecords where state[record.name] == nil {
             self.event(.region(record.region, "is linked"))
         }
-        state.far = state.farRecords.map { state[$0.name] ?? FarRegion($0, RegionNote(region: $0.name)) }
-        for node in self.peers.reachable + self.farNodes where node != self.me { self.tellTable(to: node) }
+        state.remotes = state.remoteRecords.map { state[$0.name] ?? RemoteRegion($0, RegionNote(region: $0.name)) }
+        for node in self.peers.reachable + self.remoteNodes where node != self.me { self.tellTable(to: node) }
     }
 
     mutating func tellTable(to node: NodeID) {

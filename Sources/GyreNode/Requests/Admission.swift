@@ -351,4 +351,21 @@ extension Node {
         }
         return nil
     }
+
+    /// Fails the requests that were forwarded to `node`. A read is tried once more at another owner.
+    mutating func failForwards(to node: NodeID) {
+        self.found.removeAll(keepingCapacity: true)
+        self.forwards.indices(into: &self.found) { $0.to == node }
+        for index in self.found {
+            let operation = self.forwards.remove(index)
+            if !operation.isWrite, !operation.isSecond, let name = operation.request.name {
+                self.forward(
+                    operation.request, operation.target,
+                    replicas: self.replicaSet(of: name.token, isSloppy: false, isRead: true), needed: operation.needed,
+                    deadline: operation.deadline, besides: node)
+                continue
+            }
+            self.answer(operation.target, .failed(operation.unanswered))
+        }
+    }
 }

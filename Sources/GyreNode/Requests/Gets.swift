@@ -56,7 +56,7 @@ extension Node {
             if self.locks.index(of: tag) != nil {
                 return self.onHeld(from: node, tag, outcome)
             }
-            if tag >> 60 == OperationKind.region.rawValue { return self.onShipmentFetched(tag, outcome) }
+            if OperationKind(tag: tag) == .region { return self.onShipmentFetched(tag, outcome) }
             return self.onHealFetched(from: node, tag, outcome)
         }
         guard let slot = self.gets[index].replicas.place(of: node), slot != self.gets[index].ownPlace else { return }
@@ -171,8 +171,7 @@ extension Node {
     /// Lets an owner merge what a read has found; nobody waits for it.
     mutating func repair(_ name: ObjectName, at owner: NodeID, with record: ByteBuffer) {
         guard owner == self.me else { return self.send(owner, .replicate(tag: 0, name: name, record: record)) }
-        let work = self.diskTag(.readRepair(name))
-        self.store(.merge(work, name, record: record))
+        self.mergeRecord(record, of: name, from: .readRepair)
     }
 
     /// What a client is shown of a record: live siblings that have not expired, or only the context.

@@ -12,26 +12,12 @@ extension Node {
     mutating func onReplicate(
         from node: NodeID, _ tag: UInt64, _ name: ObjectName, _ record: ByteBuffer, need: DiskNeed = .addition
     ) {
-        let hasRoom = self.hasRoom(for: record, need: need)
-        guard hasRoom, self.inFlight < self.options.inFlightMax, self.writes.recordBytes < self.options.recordBytesMax
-        else {
-            if hasRoom { self.counters.overloaded += 1 } else { self.counters.diskFull += 1 }
-            if tag != 0 { self.send(node, .replicated(tag: tag, .overloaded)) }
-            return
+        switch self.mergeRecord(record, of: name, from: .peer(node, tag: tag, need: need)) {
+        case .accepted: return
+        case .diskFull: self.counters.diskFull += 1
+        case .overloaded: self.counters.overloaded += 1
         }
-        self.writes.recordBytes += record.readableBytes
-        let work = self.diskTag(.merge(from: node, tag: tag, name: name, bytes: record.readableBytes))
-        self.store(.merge(work, name, record: record))
-    }
-
-    /// Whether a copy from another node fits on the disk.
-    func hasRoom(for record: ByteBuffer, need: DiskNeed = .addition) -> Bool {
-        self.disk.roomIfFull?.takes([record], need) ?? true
-    }
-
-    /// The same for records that are taken all or none.
-    func hasRoom(for records: [NamedRecord], need: DiskNeed = .addition) -> Bool {
-        self.disk.roomIfFull?.takes(records.map(\.record), need) ?? true
+        if tag != 0 { self.send(node, .replicated(tag: tag, .overloaded)) }
     }
 
     /// Reads for another node.
@@ -217,54 +203,19 @@ extension Node {
         let work = self.diskTag(.heal(heal.name))
         self.store(.heal(work, heal.name, record: record))
     }
-}
 
-/// Time and loss, for all operations in flight.
-extension Node {
-    /// Ends every operation that is past its deadline.
-    mutating func expireOperations() {
-        let now = self.now
-        self.expirePuts()
-        self.expireGets()
-        self.expireForwards()
-        self.expireLocks()
+    /// Ends the heals that are past their deadline.
+    mutating func expireHeals() {
+        let now = self.now.instant
         self.found.removeAll(keepingCapacity: true)
-        self.healing.heals.indices(into: &self.found) { now.instant >= $0.deadline }
+        self.healing.heals.indices(into: &self.found) { now >= $0.deadline }
         for index in self.found { _ = self.healing.heals.remove(index) }
-        self.expireDeliveries()
-        self.expireExchanges()
-        self.expireExplains()
-        self.expireLists()
-        self.expireClears()
     }
 
-    /// Ends or redirects every operation that waits for `node`.
-    mutating func giveUpOn(_ node: NodeID) {
-        self.peers.latencies.forget(node)
-        self.failPuts(at: node)
-        self.failGets(at: node)
-        self.failLists(at: node)
-        self.failClears(at: node)
-        self.failTransactions(at: node)
-        self.failLocks(at: node)
-        self.found.removeAll(keepingCapacity: true)
-        self.forwards.indices(into: &self.found) { $0.to == node }
-        for index in self.found {
-            let operation = self.forwards.remove(index)
-            if !operation.isWrite, !operation.isSecond, let name = operation.request.name {
-                // Another owner can answer as well.
-                self.forward(
-                    operation.request, operation.target,
-                    replicas: self.replicaSet(of: name.token, isSloppy: false, isRead: true), needed: operation.needed,
-                    deadline: operation.deadline, besides: node)
-                continue
-            }
-            self.answer(operation.target, .failed(operation.unanswered))
-        }
+    /// Ends the heals that need the record of `node`.
+    mutating func failHeals(at node: NodeID) {
         self.found.removeAll(keepingCapacity: true)
         self.healing.heals.indices(into: &self.found) { $0.owners.slot(of: node) != nil }
         for index in self.found { _ = self.healing.heals.remove(index) }
-        self.failDeliveries(to: node)
-        self.failExchanges(with: node)
     }
 }

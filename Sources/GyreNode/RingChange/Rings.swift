@@ -274,13 +274,7 @@ extension Node {
             let known = next.map { self.ringChange.whoActs(for: $0.node) }
             guard self.initialMembers.allSatisfy({ known.contains($0.node) }) else { return false }
         }
-        let generation = self.ringChange.generation
-        var older: [Int] = []
-        self.puts.indices(into: &older) { $0.generation < generation }
-        self.gets.indices(into: &older) { $0.generation < generation }
-        self.locks.indices(into: &older) { $0.generation < generation && !$0.owners.isEmpty && $0.transaction == nil }
-        self.handoff.deliveries.indices(into: &older) { $0.generation < generation }
-        return older.isEmpty && self.transactions.coordinated.values.allSatisfy { $0.generation == generation }
+        return !self.usesEarlierRing
     }
 
     // MARK: - Wishes

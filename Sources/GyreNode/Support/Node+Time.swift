@@ -22,7 +22,7 @@ extension Node {
     func removalTime(inCluster now: Now) -> WallTime {
         guard self.clocks.cluster.agreement == .confirmed else { return WallTime(milliseconds: 0) }
         var earliest = now.wall
-        for region in self.regions.far {
+        for region in self.regions.remotes {
             guard let origin = region.clockOrigin else { return WallTime(milliseconds: 0) }
             earliest = min(earliest, ClusterClock.wall(origin, at: now))
         }

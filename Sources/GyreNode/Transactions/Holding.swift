@@ -43,7 +43,10 @@ extension Node {
             !names.contains(where: { self.isRebuilding($0.token) || self.isForeign($0.token) })
         else { return self.refuse(part) }
         self.releaseLocks(of: part, from: keep)
-        (part.round, part.answer, part.wanted, part.mayWait) = (round, nil, names[...], waits)
+        part.round = round
+        part.answer = nil
+        part.wanted = names[...]
+        part.mayWait = waits
         self.takeLocks(part)
     }
 
@@ -77,7 +80,8 @@ extension Node {
     /// Goes on when the disk has done the writes of its keys that were begun.
     private mutating func awaitWrites(for part: Participation, includingMerges: Bool) {
         let grants = self.locks.grants
-        var (puts, merges) = ([Int](), [Int]())
+        var puts: [Int] = []
+        var merges: [Int] = []
         self.puts.indices(into: &puts) { $0.stored == nil && grants.holder(of: $0.name) === part }
         if includingMerges { self.diskWork.indices(into: &merges) { $0.changed.flatMap(grants.holder) === part } }
         for index in puts { self.wait(for: self.puts.tag(index), part) }
@@ -85,7 +89,8 @@ extension Node {
         self.proceed(part)
     }
 
-    private mutating func wait(for tag: UInt64, _ part: Participation) {
+    /// Makes a transaction wait for a request to the disk.
+    mutating func wait(for tag: UInt64, _ part: Participation) {
         part.pending += 1
         self.transactions.awaited[tag, default: []].append(part)
     }
@@ -118,15 +123,18 @@ extension Node {
         }
     }
 
-    /// Not through `store`, where these requests would wait for their own transaction.
+    /// Checks or merges the next piece of the records.
     private mutating func askDisk(_ part: Participation) {
-        let isCheck = part.phase == .checking
-        for one in part.rest.prefix(TransactionState.pieceMax) {
-            let tag = self.diskTag(.transaction(isCheck ? .check(part, one) : .merge(one.name)))
-            self.wait(for: tag.rawValue, part)
-            self.effects.append(
-                .store(isCheck ? .read(tag, one.name, .tail(after: .start)) : .merge(tag, one.name, record: one.record))
-            )
+        let piece = part.rest.prefix(TransactionState.pieceMax)
+        if part.phase == .checking {
+            for one in piece {
+                let tag = self.diskTag(.transaction(.check(part, one)))
+                self.wait(for: tag.rawValue, part)
+                // `store` would hold the request back until this very transaction has ended.
+                self.effects.append(.store(.read(tag, one.name, .tail(after: .start))))
+            }
+        } else {
+            self.mergeRecords(piece, from: .transaction(part))
         }
         part.rest = part.rest.dropFirst(TransactionState.pieceMax)
     }
@@ -145,7 +153,9 @@ extension Node {
             self.hasRoom(for: records, need: need), self.disk.fits(transaction: records),
             records.allSatisfy({ self.locks.grants.holder(of: $0.name) === part })
         else { return self.refuse(part) }
-        (part.phase, part.parties, part.since) = (.checking, parties, self.now.instant)
+        part.phase = .checking
+        part.parties = parties
+        part.since = self.now.instant
         self.keep(records, in: part)
         part.rest = records.filter { Siblings.isTail($0.record) }[...]
         if part.rest.isEmpty { self.proceed(part) } else { self.awaitWrites(for: part, includingMerges: true) }
@@ -179,8 +189,9 @@ extension Node {
     mutating func apply(_ outcome: TransactionOutcome, to part: Participation) {
         switch (part.phase, outcome) {
         case (.prepared, .commit):
-            (part.phase, part.rest, part.isBypassed) = (.merging, part.records[...], false)
-            for one in part.records { self.observe(one.record) }
+            part.phase = .merging
+            part.rest = part.records[...]
+            part.isBypassed = false
             self.proceed(part)
         case (.checking, .commit), (.merging, _): break
         case (.locking, _), (.unlocked, _), (_, .abort): self.unlock(part)
@@ -224,7 +235,11 @@ extension Node {
             self.transactions.recent.note(one.name, open: -1, at: self.now.instant)
         }
         if part.isInLine { part.names += part.wanted.prefix(1) }
-        (part.phase, part.records, part.rest, part.wanted, part.isInLine) = (.unlocked, [], [], [], false)
+        part.phase = .unlocked
+        part.records = []
+        part.rest = []
+        part.wanted = []
+        part.isInLine = false
         self.resumeDiskRequests(of: part)
         self.releaseLocks(of: part, from: 0)
         for node in part.askers { self.tellWhenDurable(node, part.id, .done) }

@@ -7,13 +7,13 @@ import GyreRing
 
 /// One connection to each node of each other region. Either end may open it.
 extension Node {
-    private static let farSilenceMost = TimeSpan.seconds(5)
+    private static let remoteSilenceMost = TimeSpan.seconds(5)
 
     mutating func onLink(_ input: LinkInput, random: inout SeededRandom) {
         let state = self.regions
         switch input {
         case .opened(let number, let dialled):
-            let connection = FarConnection(number, dialled: dialled, lot: random.next(), at: self.now.instant)
+            let connection = RemoteConnection(number, dialled: dialled, tieBreaker: random.next(), at: self.now.instant)
             state.connections[number] = connection
             guard let dialled else { return }
             state.dialling.remove(dialled)
@@ -21,7 +21,7 @@ extension Node {
         case .received(let number, let message):
             guard let connection = state.connections[number] else { return }
             connection.heardAt = self.now.instant
-            if let message { self.onFar(message, over: connection) }
+            if let message { self.onRemoteMessage(message, over: connection) }
         case .closed(let number):
             if let connection = state.connections[number] { self.close(connection, fault: "the connection was closed") }
         case .failed(let address, let reason):
@@ -40,8 +40,8 @@ extension Node {
     }
 
     /// One node of each region, and the same while connections last.
-    private var partners: [FarConnection] {
-        self.regions.far.map(\.connections).filter { !$0.isEmpty }.map {
+    private var partners: [RemoteConnection] {
+        self.regions.remotes.map(\.connections).filter { !$0.isEmpty }.map {
             $0[Int((self.me.rawValue >> 1) % UInt64($0.count))]
         }
     }
@@ -51,9 +51,10 @@ extension Node {
         self.effects.append(.link(.dial(address)))
     }
 
-    mutating func open(_ connection: FarConnection, _ hello: LinkHello, to far: FarRegion) {
+    mutating func open(_ connection: RemoteConnection, _ hello: LinkHello, to remote: RemoteRegion) {
         connection.hello = hello
-        far.connections.insert(connection, at: far.connections.count { $0.hello?.node ?? hello.node < hello.node })
+        remote.connections.insert(
+            connection, at: remote.connections.count { $0.hello?.node ?? hello.node < hello.node })
         // Before any record: who may read it, and how.
         self.greetWithAccess(hello.node)
         self.greetWithBuckets(hello.node)
@@ -63,22 +64,23 @@ extension Node {
     }
 
     /// Nothing that still comes over it is listened to.
-    mutating func close(_ connection: FarConnection, fault: String? = nil) {
+    mutating func close(_ connection: RemoteConnection, fault: String? = nil) {
         guard self.regions.connections.removeValue(forKey: connection.number) != nil else { return }
         self.effects.append(.link(.close(connection.number)))
         if let fault, let address = connection.dialled { self.noteFault(fault, at: address) }
-        guard let hello = connection.hello, let far = self.regions[hello.region] else { return }
-        far.connections.removeAll { $0 === connection }
-        self.failShipments(over: connection, to: far)
+        guard let hello = connection.hello, let remote = self.regions[hello.region] else { return }
+        remote.connections.removeAll { $0 === connection }
+        self.failShipments(over: connection, to: remote)
         self.failExchanges(with: hello.node)
         self.interruptTombstones(by: hello.node)
     }
 
     /// Wanted every second.
     mutating func continueConnections() {
-        let (state, view) = (self.regions, self.ownView)
+        let state = self.regions
+        let view = self.ownView
         for connection in state.connections.values.sorted(by: { $0.number < $1.number }) {
-            if self.now.instant.since(connection.heardAt) > Self.farSilenceMost {
+            if self.now.instant.since(connection.heardAt) > Self.remoteSilenceMost {
                 self.close(connection, fault: "no answer")
             } else if connection.hello != nil {
                 if let view, view != state.toldView { self.say(.region(.view(view)), over: connection) }
@@ -89,10 +91,10 @@ extension Node {
         self.tellTables()
         guard state.kept != nil, !self.draining, !self.isBanned else { return }
         let open = Set(state.connections.values.compactMap { $0.dialled?.description })
-        for far in state.far {
-            let missing = far.members.filter { far.connection(to: $0.node) == nil }.map(\.address)
-            let taken = far.members.filter { far.connection(to: $0.node) != nil }.map(\.address)
-            for address in missing + (far.connections.isEmpty ? far.record.seeds : [])
+        for remote in state.remotes {
+            let missing = remote.members.filter { remote.connection(to: $0.node) == nil }.map(\.address)
+            let taken = remote.members.filter { remote.connection(to: $0.node) != nil }.map(\.address)
+            for address in missing + (remote.connections.isEmpty ? remote.record.seeds : [])
             where !open.contains(address) && !taken.contains(address) {
                 self.dialRegion(at: address)
             }
@@ -119,7 +121,7 @@ extension Node {
             members: self.membership.members.filter { $0.state != .removed }.map(\.asFarMember))
     }
 
-    private mutating func ping(_ connection: FarConnection) {
+    private mutating func ping(_ connection: RemoteConnection) {
         let ping = RegionMessage.ping(
             sent: UInt64(clamping: self.now.instant.nanoseconds), date: self.clocks.cluster.latestDate.rawValue,
             ceiling: self.dots.ceiling,
@@ -129,20 +131,20 @@ extension Node {
 
     // MARK: - Messages
 
-    private mutating func onFar(_ message: PeerMessage, over connection: FarConnection) {
+    private mutating func onRemoteMessage(_ message: PeerMessage, over connection: RemoteConnection) {
         if case .region(.refused(let reason, let region)) = message {
             if region.flatMap({ self.regions[$0] }) != nil { self.onRemoved() }
             return self.close(connection, fault: reason)
         }
-        guard let hello = connection.hello, let far = self.regions[hello.region] else {
+        guard let hello = connection.hello, let remote = self.regions[hello.region] else {
             guard case .region(.hello(let hello)) = message else { return self.close(connection) }
             return self.onHello(hello, over: connection)
         }
         switch message {
-        case .region(let message): self.onFar(message, from: hello, of: far, over: connection)
+        case .region(let message): self.onRemoteMessage(message, from: hello, of: remote, over: connection)
         case .tombstones(let message): self.onTombstones(from: hello.node, message)
         case .exchange(let tag, let step, let partition, let question):
-            self.onFarQuestion(question, of: Int(partition), from: hello.node, tag, step)
+            self.onRemoteQuestion(question, of: Int(partition), from: hello.node, tag, step)
         case .exchanged(let tag, let step, let answer): self.onExchanged(from: hello.node, tag, step, answer)
         case .published(let channel, let message): self.event(.published(channel: channel, message: message))
         case .buckets(let message):
@@ -165,12 +167,12 @@ extension Node {
         for node in self.peers.reachable where node != self.me { self.send(node, message) }
     }
 
-    private mutating func onFar(
-        _ message: RegionMessage, from hello: LinkHello, of far: FarRegion, over connection: FarConnection
+    private mutating func onRemoteMessage(
+        _ message: RegionMessage, from hello: LinkHello, of remote: RemoteRegion, over connection: RemoteConnection
     ) {
         switch message {
         case .records(let tag, let records): self.receive(records, tag, over: connection)
-        case .merged(let tag, let rest): self.onAcknowledged(tag, but: rest, over: connection, by: far)
+        case .merged(let tag, let rest): self.onAcknowledged(tag, but: rest, over: connection, by: remote)
         case .flush, .flushed: self.onRegion(from: hello.node, message)
         case .table(_, let records):
             guard let own = self.regions.own?.name else { return }
@@ -181,44 +183,44 @@ extension Node {
             }
         case .view(let view):
             connection.view = view
-            self.chooseView(of: far)
+            self.chooseView(of: remote)
         case .ping(let sent, let date, let ceiling, let table):
-            self.chooseView(of: far)
+            self.chooseView(of: remote)
             self.clocks.cluster.observe(HybridTime(rawValue: date), at: self.now)
-            if let index = far.note.nodes.firstIndex(where: { $0.member.node == hello.node }) {
-                far.note.nodes[index].ceiling = max(far.note.nodes[index].ceiling, ceiling)
-                (far.note.nodes[index].life, far.note.nodes[index].format) = (
-                    hello.lives.last?.number ?? 0, hello.format
-                )
+            if let index = remote.note.nodes.firstIndex(where: { $0.member.node == hello.node }) {
+                remote.note.nodes[index].ceiling = max(remote.note.nodes[index].ceiling, ceiling)
+                remote.note.nodes[index].life = hello.lives.last?.number ?? 0
+                remote.note.nodes[index].format = hello.format
             }
             self.tell(hello.node, .pong(sent: sent, wall: self.now.wall.milliseconds))
             if table != self.regions.table.hash { self.tellTable(to: hello.node) }
         case .pong(let sent, let wall):
-            far.noteClock(origin: ClusterClock.origin(of: WallTime(milliseconds: wall), at: self.now), of: hello.node)
+            remote.noteClock(
+                origin: ClusterClock.origin(of: WallTime(milliseconds: wall), at: self.now), of: hello.node)
             let trip = max(0, self.now.instant.nanoseconds - Int64(clamping: sent)) / 1_000_000
             let ahead = Int64(min(wall, HybridTime.millisecondsMax)) - Int64(clamping: self.now.wall.milliseconds)
             // The other clock was read at some moment of the trip.
-            (far.figures.roundTripMilliseconds, far.figures.clockAheadMilliseconds) = (
-                trip, ahead > 0 ? ahead : min(0, ahead + trip)
-            )
+            remote.figures.roundTripMilliseconds = trip
+            remote.figures.clockAheadMilliseconds = ahead > 0 ? ahead : min(0, ahead + trip)
         case .hello, .refused, .beat, .readLog, .logRead: self.counters.malformedMessages += 1
         }
     }
 
-    private mutating func chooseView(of far: FarRegion) {
-        let views = far.connections.compactMap(\.view)
+    private mutating func chooseView(of remote: RemoteRegion) {
+        let views = remote.connections.compactMap(\.view)
         guard let view = views.max(by: { ($0.ring.version, $0.members.count) < ($1.ring.version, $1.members.count) }),
-            view != far.view
+            view != remote.view
         else { return }
-        if view.ring != far.view?.ring {
-            far.ring = try? Ring(
+        if view.ring != remote.view?.ring {
+            remote.ring = try? Ring(
                 members: view.ring.base,
                 options: RingOptions(partitionCount: self.options.partitionCount, replicas: view.ring.replicas ?? 1))
         }
-        far.view = view
-        far.note.nodes = view.members.prefix(Ring.membersMax).filter { !far.record.banned.contains($0.node) }.map {
+        remote.view = view
+        remote.note.nodes = view.members.prefix(Ring.membersMax).filter { !remote.record.banned.contains($0.node) }.map
+        {
             member in
-            var known = far.note.nodes.first { $0.member.node == member.node } ?? FarNode(member)
+            var known = remote.note.nodes.first { $0.member.node == member.node } ?? RemoteNode(member)
             known.member = member
             return known
         }

@@ -1,10 +1,3 @@
-/// Which table an operation's tag belongs to.
-enum OperationKind: UInt64 {
-    case put = 1
-    case get, forward, replica, heal, delivery, exchange, served, inspection, explain, list, lock, clear, transaction
-    case region
-}
-
 /// Operations in flight, found by tag without hashing; a tag is never used twice while it could still be answered.
 ///
 /// A tag is kind (4 bits), generation (28 bits) and index (32 bits). A slot's generation moves on when it is freed, so
@@ -112,6 +105,11 @@ struct SlotTable<Operation>: ~Copyable {
         for index in self.states.indices where self.isInUse(index) && matches(&self.operations[index]) {
             found.append(index)
         }
+    }
+
+    /// Whether any operation matches. As in `indices`, `matches` must not change the operation.
+    func contains(where matches: (inout Operation) -> Bool) -> Bool {
+        self.states.indices.contains { self.isInUse($0) && matches(&self.operations[$0]) }
     }
 
     /// The tags of all operations, in the order of their places.

@@ -1,0 +1,171 @@
+package import GyreBase
+package import GyreMessages
+package import GyreStorage
+
+/// One member's part of a request to the change feed.
+package struct FeedQuestion {
+    /// The node that the reader asked, and the tag of the request there.
+    package let asker: NodeID
+    package let tag: UInt64
+    let request: FeedRequest
+    /// Whether the log had its last entry before it was read.
+    var isFinal = false
+
+    /// A question that has just arrived.
+    package init(asker: NodeID, tag: UInt64, request: FeedRequest) {
+        self.asker = asker
+        self.tag = tag
+        self.request = request
+    }
+}
+
+/// What a node knows of its change log (docs/internals/regions.md). The storage engine writes the entries; see `ChangeLog`. Pure value.
+package struct ChangeLogState {
+    /// The change that the disk has to make to the log.
+    package enum Turn {
+        case off
+        /// The log starts before the node's first write, so it is complete.
+        case onFromFirstWrite
+        /// The log starts with a new epoch, because writes may be missing from it.
+        case onWithNewEpoch
+    }
+
+    /// The epoch of a log that began before its node's first write.
+    static let firstEpoch: UInt64 = 1
+    /// The most questions that wait for the log to be turned on.
+    package static let questionsMax = 256
+    /// The size of the smallest trim, and the amount of unneeded log that causes a trim between the periodic ones.
+    private static let trimBytes: UInt64 = 2_048
+
+    /// The part of the log that is known to be on the disk.
+    package private(set) var extent: LogExtent
+    /// Counts the completed writes that may have added entries.
+    package private(set) var updates: UInt64 = 0
+    /// When the node, which is leaving, made its last entry.
+    package private(set) var finalAt: Instant?
+    /// Whether the log may lack the last writes before a restart, so that it needs a new epoch.
+    private var isBroken: Bool
+    /// Whether this disk has never had a write that belongs in the log.
+    private var isUntouched: Bool
+    private var isTurning = false
+    private var isTrimming = false
+    private var updatesAtLastTrim: UInt64 = 0
+    /// The log is kept for readers of the feed until then.
+    private var watchedUntil: Instant?
+    private var waitingQuestions: [FeedQuestion] = []
+
+    /// The state at the start of a node.
+    package init(extent: LogExtent, mayLackWrites: Bool, isUntouched: Bool, watchedUntil: Instant?) {
+        self.extent = extent
+        self.isBroken = mayLackWrites && extent.epoch != 0
+        self.isUntouched = isUntouched
+        self.watchedUntil = watchedUntil
+    }
+
+    /// Whether every write is being logged under the present epoch.
+    package var isOn: Bool { self.extent.epoch != 0 && !self.isBroken && !self.isTurning }
+
+    /// Whether the log runs, has entries or has readers.
+    package var isInUse: Bool {
+        self.extent.epoch != 0 || self.extent.start < self.extent.end || self.watchedUntil != nil
+    }
+
+    // MARK: - Writes
+
+    /// A write that belongs in the log is about to reach the disk.
+    package mutating func noteWrite() { self.isUntouched = false }
+
+    /// A write that may have added an entry is complete.
+    package mutating func noteUpdate() { self.updates &+= 1 }
+
+    /// Takes in the extent from a reply of the disk. Replies can arrive out of order, so the extent only moves forward.
+    package mutating func note(_ extent: LogExtent) {
+        self.extent.start = max(self.extent.start, extent.start)
+        self.extent.end = max(self.extent.end, extent.end)
+    }
+
+    /// The node is leaving and adds no more entries.
+    package mutating func finish(at now: Instant) {
+        if self.finalAt == nil { self.finalAt = now }
+    }
+
+    // MARK: - Readers
+
+    /// How much longer the log is kept for readers of the feed.
+    package func watchedFor(at now: Instant) -> TimeSpan { max(.zero, self.watchedUntil?.since(now) ?? .zero) }
+
+    /// Keeps the log for readers until `deadline`. Returns true if it had no readers.
+    package mutating func watch(until deadline: Instant) -> Bool {
+        let isNew = self.watchedUntil == nil
+        self.watchedUntil = deadline
+        return isNew
+    }
+
+    /// The time for readers has run out, and the disk has recorded that.
+    package mutating func endWatch() { self.watchedUntil = nil }
+
+    /// Keeps a question until the log is on. A question beyond `questionsMax` is dropped, and its reader times out.
+    package mutating func hold(_ question: FeedQuestion) {
+        if self.waitingQuestions.count < Self.questionsMax { self.waitingQuestions.append(question) }
+    }
+
+    // MARK: - Turning on and off
+
+    /// Returns the change that the disk has to make, if any. The caller must then call `endTurn` with the disk's reply.
+    package mutating func beginTurn(isWanted: Bool, hasPutsInFlight: Bool) -> Turn? {
+        guard !self.isTurning, self.isBroken || isWanted != (self.extent.epoch != 0) else { return nil }
+        let isComplete = self.isUntouched && self.updates == 0 && !hasPutsInFlight
+        self.isTurning = true
+        self.isUntouched = false
+        guard isWanted else { return .off }
+        return isComplete ? .onFromFirstWrite : .onWithNewEpoch
+    }
+
+    /// The disk has set the epoch. Returns the questions that waited for it.
+    package mutating func endTurn(epoch: UInt64) -> [FeedQuestion] {
+        precondition(self.isTurning, "the change log was not being turned on or off")
+        let questions = self.waitingQuestions
+        self.extent.epoch = epoch
+        self.isTurning = false
+        self.isBroken = false
+        self.waitingQuestions = []
+        return questions
+    }
+
+    // MARK: - Trimming
+
+    /// Returns the position before which the disk has to remove entries, if a trim is due. The caller must then call `endTrim`.
+    ///
+    /// - Parameters:
+    ///   - needed: the first position that a region or a reader still needs.
+    ///   - bytesMax: beyond this size the oldest entries are removed even if they are needed.
+    ///   - isPeriodic: true once a second. Such a trim is also due after any write, because its reply reports the new end.
+    package mutating func beginTrim(needed: UInt64, bytesMax: UInt64, isPeriodic: Bool) -> UInt64? {
+        let oldestAllowed = self.extent.end - min(self.extent.end, bytesMax)
+        let start = min(self.extent.end, max(needed, oldestAllowed))
+        let excess = start - min(start, self.extent.start)
+        let hasGrown = self.updates != self.updatesAtLastTrim
+        let isDue = isPeriodic ? hasGrown || excess > 0 : excess > Self.trimBytes
+        guard isDue, !self.isTrimming else { return nil }
+        self.isTrimming = true
+        self.updatesAtLastTrim = self.updates
+        // The log is trimmed in pieces, because the writes of the same commit wait for the trim.
+        return min(start, self.extent.start + Self.trimBytes + excess / 32)
+    }
+
+    /// The disk has answered the trim.
+    package mutating func endTrim() {
+        precondition(self.isTrimming, "the change log was not being trimmed")
+        self.isTrimming = false
+    }
+
+    /// Compares the state with the requests that the disk has not answered.
+    package func checkInvariants(turnsInFlight: Int, trimsInFlight: Int) throws(InvariantViolation) {
+        try requireTotal("requests to turn the change log", self.isTurning ? 1 : 0, recounted: turnsInFlight)
+        try requireTotal("requests to trim the change log", self.isTrimming ? 1 : 0, recounted: trimsInFlight)
+        try require(self.extent.start <= self.extent.end, "the change log starts after its end")
+        try require(
+            self.waitingQuestions.isEmpty || self.isTurning, "readers wait for a change log that is not being turned on"
+        )
+    }
+}

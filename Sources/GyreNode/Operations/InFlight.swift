@@ -1,0 +1,305 @@
+import GyreBase
+import GyreMessages
+import GyreStorage
+
+/// The kinds of operations that a node has in flight. The kind is the top four bits of an operation's tag.
+///
+/// Every question about all operations is an exhaustive `switch` in this file, so a new kind does not compile until each
+/// question is answered for it. Do not add a `default`: a missing kind can bring deleted data back.
+enum OperationKind: UInt64, CaseIterable {
+    /// A write that this node coordinates.
+    case put = 1
+    /// A read that this node coordinates.
+    case get
+    /// A request that was passed to another node.
+    case forward
+    /// A request to the local disk that has no other kind; see `DiskWork`.
+    case diskWork
+    /// The replacement of a corrupt record.
+    case heal
+    /// The delivery of a hint.
+    case delivery
+    /// A Merkle exchange that this node leads.
+    case exchange
+    /// Reads or merges for an exchange that another node leads.
+    case served
+    /// The local part of `gyre explain`.
+    case inspection
+    /// A `gyre explain` that this node coordinates.
+    case explain
+    /// A page of a listing.
+    case list
+    /// A lock that this node acquires or holds for a client.
+    case lock
+    /// A page of a bucket that is being cleared.
+    case clear
+    /// A transaction that this node coordinates or takes part in.
+    case transaction
+    /// Work for other regions and for the change feed.
+    case region
+
+    /// The kind of the operation that has `tag`; nil for tag 0.
+    init?(tag: UInt64) { self.init(rawValue: tag >> 60) }
+
+    // The order of effects is part of a simulated run, so recorded seeds depend on these two orders. A kind that is not named
+    // comes last.
+    fileprivate static let expiryOrder = Self.all(startingWith: [
+        .put, .get, .forward, .lock, .heal, .delivery, .exchange, .explain, .list, .clear,
+    ])
+    fileprivate static let failureOrder = Self.all(startingWith: [
+        .put, .get, .list, .clear, .transaction, .lock, .forward, .heal, .delivery, .exchange,
+    ])
+
+    private static func all(startingWith first: [Self]) -> [Self] {
+        first + Self.allCases.filter { !first.contains($0) }
+    }
+}
+
+extension Node {
+    // MARK: - Which operations exist
+
+    /// Whether the operation that has `tag` is still in flight.
+    func isInFlight(_ tag: UInt64) -> Bool {
+        switch OperationKind(tag: tag) {
+        case .put: self.puts.index(of: tag) != nil
+        case .get: self.gets.index(of: tag) != nil
+        case .forward: self.forwards.index(of: tag) != nil
+        case .diskWork: self.diskWork.index(of: tag) != nil
+        case .heal: self.healing.heals.index(of: tag) != nil
+        case .delivery: self.handoff.deliveries.index(of: tag) != nil
+        case .exchange: self.healing.exchanges.index(of: tag) != nil
+        case .served: self.healing.served.index(of: tag) != nil
+        case .inspection: self.inspections.index(of: tag) != nil
+        case .explain: self.explains.index(of: tag) != nil
+        case .list: self.lists.index(of: tag) != nil
+        case .lock: self.locks.index(of: tag) != nil
+        case .clear: self.clears.index(of: tag) != nil
+        case .transaction: self.transactions.underWay.contains(tag)
+        case .region: self.regions.inbox.arrival(tag) != nil || self.regions.fetches.contains { $0.tag == tag }
+        case nil: false
+        }
+    }
+
+    /// Whether the operation that has `tag` is in flight and passes its trace on to its effects.
+    func keepsTrace(_ tag: UInt64) -> Bool {
+        switch OperationKind(tag: tag) {
+        case .put, .get, .forward: self.isInFlight(tag)
+        // A lock stores its own trace, and the other kinds are not traced.
+        case .diskWork, .heal, .delivery, .exchange, .served, .inspection, .explain, .list, .lock, .clear, .transaction,
+            .region, nil:
+            false
+        }
+    }
+
+    // MARK: - Load and shutdown
+
+    /// The operations that count toward `NodeOptions.inFlightMax`.
+    package var inFlight: Int {
+        var total = self.early.count
+        for kind in OperationKind.allCases { total += self.load(of: kind) }
+        return total
+    }
+
+    @inline(__always)
+    private func load(of kind: OperationKind) -> Int {
+        switch kind {
+        // An answered write counts only until the local disk has it.
+        case .put: self.puts.count - self.writes.answered + self.writes.silent
+        case .get: self.gets.count
+        case .forward: self.forwards.count
+        case .diskWork: self.diskWork.count
+        case .heal: self.healing.heals.count
+        case .list: self.lists.count
+        case .lock: self.locks.count
+        case .transaction: self.transactions.count
+        // These count through the disk requests and the puts that they start.
+        case .delivery, .exchange, .served, .inspection, .explain, .clear, .region: 0
+        }
+    }
+
+    /// Whether a client still waits for an answer. A node that stops is drained when this is false.
+    var hasWaitingClients: Bool {
+        !self.early.isEmpty || OperationKind.allCases.contains { self.hasWaitingClients(for: $0) }
+    }
+
+    private func hasWaitingClients(for kind: OperationKind) -> Bool {
+        switch kind {
+        case .put: self.puts.count > self.writes.answered
+        case .get: self.gets.count > 0
+        case .forward: self.forwards.count > 0
+        case .list: self.lists.count > 0
+        case .lock: self.locks.count > 0
+        case .clear: self.clears.count > 0
+        case .transaction: self.transactions.count > 0
+        // The shell waits for the disk before it closes connections.
+        case .diskWork: false
+        case .heal, .delivery, .exchange, .served, .inspection, .explain, .region: false
+        }
+    }
+
+    // MARK: - Tombstone collection
+
+    /// The tags of the operations that may still send or store a record that was read or received before now.
+    ///
+    /// A tombstone round waits for all of them before this node sends its marker (docs/internals/deletion.md).
+    var tagsHoldingRecords: [UInt64] { OperationKind.allCases.flatMap { self.tagsHoldingRecords(of: $0) } }
+
+    private func tagsHoldingRecords(of kind: OperationKind) -> [UInt64] {
+        switch kind {
+        case .put: return self.puts.tags
+        case .get: return self.gets.tags
+        case .diskWork: return self.diskWork.tags
+        case .heal: return self.healing.heals.tags
+        case .delivery: return self.handoff.deliveries.tags
+        case .exchange:
+            // An exchange with another region compares only names.
+            var local: [Int] = []
+            self.healing.exchanges.indices(into: &local) { $0.purpose.region == nil }
+            return local.map { self.healing.exchanges.tag($0) }
+        case .served: return self.healing.served.tags
+        case .lock: return self.locks.allTags
+        case .transaction: return self.transactions.underWay.sorted()
+        // Received batches are awaited after the markers. Only the result of their merge is passed on.
+        case .region: return self.regions.fetches.map(\.tag)
+        // These carry requests or answers for clients. None of them writes back a record that it has read.
+        case .forward, .inspection, .explain, .list, .clear: return []
+        }
+    }
+
+    /// The tags of the operations that hold a received record which the local disk may not have yet.
+    ///
+    /// A tombstone round waits for all of them after it has received every marker.
+    var tagsHoldingReceivedRecords: [UInt64] {
+        OperationKind.allCases.flatMap { kind -> [UInt64] in
+            switch kind {
+            case .diskWork: self.diskWork.tags
+            case .region: self.regions.inbox.tags
+            // These pass a received record to the disk at once, or began after this node's own marker.
+            case .put, .get, .forward, .heal, .delivery, .exchange, .served, .inspection, .explain, .list, .lock,
+                .clear,
+                .transaction:
+                []
+            }
+        }
+    }
+
+    // MARK: - Ring changes
+
+    /// Whether an operation still relies on owners that it chose under an earlier state of the ring.
+    ///
+    /// This node takes no step of a ring change until this is false (docs/internals/ring-changes.md).
+    var usesEarlierRing: Bool { OperationKind.allCases.contains { self.usesEarlierRing($0) } }
+
+    private func usesEarlierRing(_ kind: OperationKind) -> Bool {
+        let generation = self.ringChange.generation
+        switch kind {
+        case .put: return self.puts.contains { $0.generation < generation }
+        case .get: return self.gets.contains { $0.generation < generation }
+        case .delivery: return self.handoff.deliveries.contains { $0.generation < generation }
+        // A read within a transaction is covered by its transaction.
+        case .lock:
+            return self.locks.contains { $0.generation < generation && !$0.owners.isEmpty && $0.transaction == nil }
+        case .transaction: return self.transactions.coordinated.values.contains { $0.generation != generation }
+        // These write through a put, which chooses its owners when it begins.
+        case .forward, .clear, .region: return false
+        // These copy existing records between replicas, and acknowledge no write to a client.
+        case .diskWork, .heal, .exchange, .served: return false
+        // These write nothing.
+        case .inspection, .explain, .list: return false
+        }
+    }
+
+    // MARK: - The change log
+
+    /// The tags of the client writes that may still add an entry to the change log. A barrier waits for all of them.
+    var tagsOfUnloggedWrites: [UInt64] {
+        OperationKind.allCases.flatMap { kind -> [UInt64] in
+            switch kind {
+            case .put: self.puts.tags
+            case .transaction: self.transactions.underWay.sorted()
+            // These write through a put, which checks the home of its bucket when it begins.
+            case .forward, .lock, .clear: []
+            // What another region has sent is not sent on.
+            case .region: []
+            case .get, .diskWork, .heal, .delivery, .exchange, .served, .inspection, .explain, .list: []
+            }
+        }
+    }
+
+    /// Whether an operation may still add an entry to the change log. The log of a leaving node is final only after that.
+    var mayAppendToChangeLog: Bool {
+        OperationKind.allCases.contains { kind in
+            switch kind {
+            case .put: self.puts.count > 0
+            case .transaction: !self.transactions.underWay.isEmpty
+            case .region: !self.regions.inbox.isEmpty
+            // These write through a put, and a node that owns nothing forwards it to an owner.
+            case .forward, .lock, .clear: false
+            case .get, .diskWork, .heal, .delivery, .exchange, .served, .inspection, .explain, .list: false
+            }
+        }
+    }
+
+    // MARK: - Disk replies, deadlines and lost peers
+
+    /// Passes a reply of the disk to the operation that asked for it.
+    mutating func dispatchStorageReply(_ tag: UInt64, _ outcome: StorageOutcome) {
+        switch OperationKind(tag: tag) {
+        case .put:
+            self.changeLog.noteUpdate()
+            self.onOwnWrite(tag, outcome)
+        case .get: self.onOwnRead(tag, outcome)
+        case .diskWork: self.onDiskWork(tag, outcome)
+        case .lock: self.onLockedRead(tag, outcome)
+        // These reach the disk only through `DiskWork`.
+        case .forward, .heal, .delivery, .exchange, .served, .inspection, .explain, .list, .clear, .transaction,
+            .region, nil:
+            break
+        }
+    }
+
+    /// Ends every operation that is past its deadline.
+    mutating func expireOperations() {
+        for kind in OperationKind.expiryOrder {
+            switch kind {
+            case .put: self.expirePuts()
+            case .get: self.expireGets()
+            case .forward: self.expireForwards()
+            case .lock: self.expireLocks()
+            case .heal: self.expireHeals()
+            case .delivery: self.expireDeliveries()
+            case .exchange: self.expireExchanges()
+            case .explain: self.expireExplains()
+            case .list: self.expireLists()
+            case .clear: self.expireClears()
+            // `continueTransactions` and `continueRegions` handle these later in the same tick.
+            case .transaction, .region: break
+            // These wait only for the local disk, which answers every request.
+            case .diskWork, .served, .inspection: break
+            }
+        }
+    }
+
+    /// Ends or redirects every operation that waits for `node`.
+    mutating func giveUpOn(_ node: NodeID) {
+        self.peers.latencies.forget(node)
+        for kind in OperationKind.failureOrder {
+            switch kind {
+            case .put: self.failPuts(at: node)
+            case .get: self.failGets(at: node)
+            case .list: self.failLists(at: node)
+            case .clear: self.failClears(at: node)
+            case .transaction: self.failTransactions(at: node)
+            case .lock: self.failLocks(at: node)
+            case .forward: self.failForwards(to: node)
+            case .heal: self.failHeals(at: node)
+            case .delivery: self.failDeliveries(to: node)
+            case .exchange: self.failExchanges(with: node)
+            // These continue without the node at their deadline.
+            case .explain, .region: break
+            // These wait only for the local disk.
+            case .diskWork, .served, .inspection: break
+            }
+        }
+    }
+}

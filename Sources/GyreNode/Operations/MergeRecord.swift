@@ -1,0 +1,152 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// Where a record that is merged into the local disk came from, and who waits for the result.
+enum MergeSource {
+    /// Another node replicates a write, repairs a read or delivers a hint. Tag 0 wants no answer.
+    case peer(NodeID, tag: UInt64, need: DiskNeed)
+    /// A read that this node coordinated found the local copy stale.
+    case readRepair
+    /// This node stored a hint for a key that it now owns.
+    case localHint(delivery: UInt64)
+    /// An exchange that this node leads has fetched the record.
+    case exchange(UInt64, isRingChange: Bool)
+    /// An exchange that another node leads has sent the record.
+    case servedExchange(UInt64)
+    /// A prepared transaction has committed.
+    case transaction(Participation)
+    /// Another region has sent the record.
+    case region(Arrival, place: Int)
+}
+
+/// Whether `Node.mergeRecords` passed the records to the disk.
+enum MergeAdmission {
+    case accepted
+    case diskFull
+    case overloaded
+}
+
+extension MergeSource {
+    fileprivate enum ClockUpdate {
+        /// The hybrid clock advances to the record's timestamp even if the record is refused.
+        case always
+        case ifAccepted
+        case never
+    }
+
+    /// How much of a full disk's reserve the merge may use; nil if a full disk never refuses it.
+    fileprivate var diskNeed: DiskNeed? {
+        switch self {
+        case .peer(_, _, let need): need
+        // A ring change may use the reserve, because adding a node is a way out of a full disk.
+        case .exchange(_, let isRingChange): isRingChange ? .update : .addition
+        case .servedExchange, .region: .addition
+        // The space was checked when the transaction was prepared, and a commit cannot be refused.
+        case .transaction: nil
+        // A locked write builds on the repaired record, and a delivered hint frees as much space as it takes.
+        case .readRepair, .localHint: nil
+        }
+    }
+
+    fileprivate var clockUpdate: ClockUpdate {
+        switch self {
+        case .peer: .always
+        case .transaction, .region: .ifAccepted
+        // The clock advanced when the record was fetched, or when the hint was stored.
+        case .readRepair, .localHint: .never
+        // Exchanges copy old records in bulk. Nodes learn recent timestamps from each other's clock reports.
+        case .exchange, .servedExchange: .never
+        }
+    }
+
+    /// Whether the disk serves the requests of clients first.
+    fileprivate var isBackground: Bool {
+        switch self {
+        case .exchange, .servedExchange: true
+        case .peer, .readRepair, .localHint, .transaction, .region: false
+        }
+    }
+
+    /// Whether the node's limits on operations and bytes in flight apply. The other sources limit themselves.
+    fileprivate var countsTowardLoad: Bool {
+        switch self {
+        case .peer: true
+        case .readRepair, .localHint, .exchange, .servedExchange, .transaction, .region: false
+        }
+    }
+
+    /// What happens when the disk has answered.
+    fileprivate func work(for entry: NamedRecord, at me: NodeID) -> DiskWork {
+        switch self {
+        case .peer(let node, let tag, _):
+            .merge(from: node, tag: tag, name: entry.name, bytes: entry.record.readableBytes)
+        case .readRepair: .readRepair(entry.name)
+        case .localHint(let delivery): .merge(from: me, tag: delivery, name: entry.name, bytes: 0)
+        case .exchange(let tag, _):
+            .exchange(.merge(tag, entry.name, sent: RecordDigest(of: entry.record, name: entry.name)))
+        case .servedExchange(let tag): .served(.merge(tag, entry.name))
+        case .transaction: .transaction(.merge(entry.name))
+        case .region(let arrival, let place): .region(.merge(arrival, place: place))
+        }
+    }
+}
+
+/// The only path by which a received record is merged into the local disk.
+extension Node {
+    /// Asks the disk to merge all of `records`, or none of them. `source` decides the disk reserve, the clock update and the priority.
+    @discardableResult
+    mutating func mergeRecords(_ records: some Swift.Collection<NamedRecord>, from source: MergeSource)
+        -> MergeAdmission
+    {
+        let admission = self.admission(of: records, from: source)
+        if source.clockUpdate == .always || source.clockUpdate == .ifAccepted && admission == .accepted {
+            for entry in records { self.observe(entry.record) }
+        }
+        guard admission == .accepted else { return admission }
+        for entry in records {
+            if source.countsTowardLoad { self.writes.recordBytes += entry.record.readableBytes }
+            let tag = self.diskTag(source.work(for: entry, at: self.me))
+            switch source {
+            case .peer, .readRepair, .localHint, .exchange, .servedExchange:
+                self.store(.merge(tag, entry.name, record: entry.record, isPatient: source.isBackground))
+            case .region:
+                // The disk adds the name to the change log in the same commit.
+                self.changeLog.noteWrite()
+                self.store(
+                    .merge(
+                        tag, entry.name, record: entry.record, isPatient: source.isBackground,
+                        receivedAt: self.now.wall))
+            case .transaction(let part):
+                // `store` would hold the request back until this very transaction has ended.
+                self.wait(for: tag.rawValue, part)
+                self.effects.append(
+                    .store(.merge(tag, entry.name, record: entry.record, isPatient: source.isBackground)))
+            }
+        }
+        return .accepted
+    }
+
+    /// `mergeRecords` for one record.
+    @discardableResult
+    mutating func mergeRecord(_ record: ByteBuffer, of name: ObjectName, from source: MergeSource) -> MergeAdmission {
+        self.mergeRecords(CollectionOfOne(NamedRecord(name: name, record: record)), from: source)
+    }
+
+    private mutating func admission(
+        of records: some Swift.Collection<NamedRecord>, from source: MergeSource
+    ) -> MergeAdmission {
+        if let need = source.diskNeed, !self.hasRoom(for: records, need: need) { return .diskFull }
+        guard source.countsTowardLoad else { return .accepted }
+        let isWithinLimits =
+            self.inFlight < self.options.inFlightMax && self.writes.recordBytes < self.options.recordBytesMax
+        return isWithinLimits ? .accepted : .overloaded
+    }
+
+    /// Whether copies of all these records fit on the disk.
+    func hasRoom(for records: some Swift.Collection<NamedRecord>, need: DiskNeed) -> Bool {
+        self.disk.roomIfFull?.takes(records.map(\.record), need) ?? true
+    }
+}

@@ -1,0 +1,52 @@
+package import GyreBase
+import GyreCausality
+import GyreMessages
+import NIOCore
+
+/// A name whose present record has to reach another region. Each attempt reads the record again.
+package final class Shipment {
+    package let name: ObjectName
+    /// The owner that has the write once this node's hint is delivered; nil if the local disk has it.
+    package let holder: NodeID?
+    let ticket: Ticket
+    /// Only the journal entries after this mark are read; nil for the whole record.
+    var after: JournalMark?
+    /// Whether the other region has reported that mark.
+    var isMarkReported = false
+    /// The number of failed attempts, which selects the remote owner and the delay of the next one.
+    var failures = 0
+
+    init(_ name: ObjectName, _ ticket: Ticket, holder: NodeID? = nil) {
+        self.name = name
+        self.ticket = ticket
+        self.holder = holder
+    }
+}
+
+/// The records of one message to another region.
+package struct Batch {
+    private static let countMax = 256
+    private static let bytesMax = 256 << 10
+
+    package private(set) var shipments: [Shipment] = []
+    package private(set) var bytes = 0
+    /// Empty once the batch has been sent.
+    private var records: [NamedRecord] = []
+
+    /// An empty batch.
+    package init() {}
+
+    var isFull: Bool { self.shipments.count >= Self.countMax || self.bytes >= Self.bytesMax }
+
+    mutating func append(_ record: NamedRecord, for shipment: Shipment) {
+        self.shipments.append(shipment)
+        self.records.append(record)
+        self.bytes += record.bytes
+    }
+
+    /// Returns the records for sending. They are not kept, because a retry reads them again.
+    mutating func takeRecords() -> [NamedRecord] {
+        defer { self.records = [] }
+        return self.records
+    }
+}
