@@ -147,7 +147,7 @@ struct SimulationPlan: Sendable {
         self.collects = options.plantedBug?.isOfCollection ?? true
         self.deletion.restInterval = .seconds(1)
         self.deletion.retryInterval = .milliseconds(300)
-        self.deletion.patience = .seconds(10)
+        self.deletion.roundTimeout = .seconds(10)
         self.deletion.countLeast = 3
         self.deletion.countMax = 3
         if options.plantedBug == .readBeforeSync { self.sharpen() }

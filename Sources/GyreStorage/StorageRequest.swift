@@ -52,17 +52,17 @@ package enum ReadDepth: Hashable, Sendable {
 
 /// One thing the node asks of its disk. Every request gets exactly one reply, unless the process dies first.
 ///
-/// Writes take effect in the order of their replies, which is the order in which they were asked for, except that patient ones
-/// (`isPatient`) and large ones (`largeBytes`) are overtaken by others, where those are not to the same object. A reply to a write means that it is durable in the sense of the node's `durability`
+/// Writes take effect in the order of their replies, which is the order in which they were asked for, except that background ones
+/// (`isBackground`) and large ones (`largeBytes`) are overtaken by others, where those are not to the same object. A reply to a write means that it is durable in the sense of the node's `durability`
 /// setting: with `always`, that the bytes were synced.
 package enum StorageRequest: Sendable {
     /// Looks an object up. Replies: `record`, `digest`, `absent`, `refused(.corrupt)`.
     case read(StorageTag, ObjectName, ReadDepth)
     /// Reads, applies the update, writes, as one step. Replies: `updated`, `refused`.
     indirect case update(StorageTag, ObjectName, Update)
-    /// Reads, merges canonical `Siblings` bytes from a replica, writes, as one step; patient where no client waits for it.
+    /// Reads, merges canonical `Siblings` bytes from a replica, writes, as one step; a background request where no client waits for it.
     /// A record of another region has `receivedAt`, and goes into the change log. Replies: `merged`, `refused`.
-    case merge(StorageTag, ObjectName, record: ByteBuffer, isPatient: Bool = false, receivedAt: WallTime? = nil)
+    case merge(StorageTag, ObjectName, record: ByteBuffer, isBackground: Bool = false, receivedAt: WallTime? = nil)
     /// As `merge`, but over a record that is corrupt: the old bytes are replaced. Replies: `merged`, `refused`.
     case heal(StorageTag, ObjectName, record: ByteBuffer)
     /// Makes sure that after any crash the dot counter restarts at `ceiling` or above.
@@ -145,9 +145,9 @@ package enum StorageRequest: Sendable {
 
     /// Whether the request is of work that comes by the hundred and that no client waits for: requests of clients overtake it,
     /// and it is done in pieces of `pieceMax`.
-    package var isPatient: Bool {
+    package var isBackground: Bool {
         switch self {
-        case .merge(_, _, _, let isPatient, _): isPatient
+        case .merge(_, _, _, let isBackground, _): isBackground
         case .list(_, let range): range.isOrdered || range.shape != .heads
         case .remove, .collect, .endings: true
         case .read, .update, .heal, .lease, .keep, .figures, .checkpoint, .hint, .transactions, .changes: false
@@ -202,7 +202,7 @@ package enum StorageRequest: Sendable {
     /// So many bytes of large writes together, or a single one, go to the disk at once.
     package static let largePieceBytes = 1 << 20
 
-    /// Patient requests of this weight together, or a single one, are done between two looks at what clients want: some three
+    /// Background requests of this weight together, or a single one, are done between two looks at what clients want: some three
     /// milliseconds on one processor.
     package static let pieceMax = 192
 }
@@ -214,7 +214,7 @@ extension [StorageRequest] {
 
     /// Whether all are reads, or none is, and none may be overtaken.
     package func arePlain(reads: Bool) -> Bool {
-        self.allSatisfy { $0.isRead == reads && !$0.isPatient && $0.writtenBytes < StorageRequest.largeBytes }
+        self.allSatisfy { $0.isRead == reads && !$0.isBackground && $0.writtenBytes < StorageRequest.largeBytes }
     }
 
     /// The tokens of what those in `range` write.

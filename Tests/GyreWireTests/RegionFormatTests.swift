@@ -33,11 +33,11 @@ struct RegionFormatTests {
         let table = "01 07 026575 00 01 03683a31 02 01 \(Self.nodeBytes)"
         let hello = LinkHello(
             node: Self.node, region: 7, table: [region], invites: "us", partitions: 64, format: 17, diskFormat: 16,
-            access: "on", lives: [NodeLife(number: 3, floor: 4)], lot: 5)
+            access: "on", lives: [NodeLife(number: 3, floor: 4)], tieBreaker: 5)
         let owner = RingMember(node: Self.node, place: Self.node, weight: 1, zone: "z")
         let view = RegionView(
             hash: 6, ring: RingState(version: 5, base: [owner], next: nil, replicas: 3),
-            members: [FarMember(node: Self.node, name: "n", address: "h:1")])
+            members: [RemoteMember(node: Self.node, name: "n", address: "h:1")])
         let ring = "02 0303 05 01 \(Self.nodeBytes) \(Self.nodeBytes) 01 017a 00"
         let mark = try JournalMark(fieldBytes: ByteBuffer(bytes: 1...20))
         let rest = [Unmerged(place: 2, behind: nil), Unmerged(place: 3, behind: mark)]

@@ -5,16 +5,17 @@ import Testing
 
 @testable import GyreLevelDB
 
-/// Small writes overtake large ones and patient requests, and nothing overtakes a write to the same object.
+/// Small writes overtake large ones and background requests, and nothing overtakes a write to the same object.
 struct LaneTests {
     private let mailbox = Mailbox()
 
-    private func write(_ tag: UInt64, _ key: String, bytes: Int = 100, isPatient: Bool = false) throws -> StorageRequest
+    private func write(_ tag: UInt64, _ key: String, bytes: Int = 100, isBackground: Bool = false) throws
+        -> StorageRequest
     {
         .merge(
             StorageTag(rawValue: tag), try ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: key)),
             record: ByteBuffer(repeating: 7, count: bytes),
-            isPatient: isPatient)
+            isBackground: isBackground)
     }
 
     /// What the writer gets, with the next piece of large writes or while that is still being prepared.
@@ -44,7 +45,7 @@ struct LaneTests {
         _ = try self.mailbox.append([self.write(1, "a", bytes: StorageRequest.largeBytes)], reads: false)
         let piece = try #require(self.mailbox.takeLarge())
         _ = try self.mailbox.append([self.write(2, "a"), self.write(3, "b")], reads: false)
-        _ = try self.mailbox.append([self.write(4, "c", isPatient: true)], reads: false)
+        _ = try self.mailbox.append([self.write(4, "c", isBackground: true)], reads: false)
         self.mailbox.close()
         #expect(self.take(withLarge: false) == [3])
         var none: [StorageRequest] = []
@@ -71,11 +72,12 @@ struct LaneTests {
         #expect(self.take() == [1, 2, 3, 4])
     }
 
-    @Test func aPatientRequestComesAfterAllThatWasThereBeforeIt() throws {
+    @Test func aBackgroundRequestComesAfterAllThatWasThereBeforeIt() throws {
         let large = CommitWriter.commitBytesMax
         _ = try self.mailbox.append(
             [
-                self.write(1, "a", bytes: large), self.write(2, "b", bytes: large), self.write(3, "c", isPatient: true),
+                self.write(1, "a", bytes: large), self.write(2, "b", bytes: large),
+                self.write(3, "c", isBackground: true),
                 self.write(4, "d"), self.write(5, "e", bytes: large),
             ], reads: false)
         #expect(self.take() == [4, 1])
@@ -101,7 +103,7 @@ struct LaneTests {
         var record = ByteBuffer(repeating: 7, count: StorageRequest.largePieceBytes)
         let name = try ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "k"))
         var lane = Lane()
-        lane.append(.merge(StorageTag(rawValue: 1), name, record: record, isPatient: false))
+        lane.append(.merge(StorageTag(rawValue: 1), name, record: record, isBackground: false))
         for tag in UInt64(2)...9 { lane.append(try self.write(tag, "other")) }
         var requests: [StorageRequest] = []
         lane.movePiece(into: &requests, weightMax: 1) { _ in 1 }

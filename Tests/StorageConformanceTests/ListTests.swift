@@ -205,12 +205,12 @@ struct ListTests {
         #expect(try store.read(try Sample.name("k5")).isAbsent)
     }
 
-    @Test func ofClientsAreNotPatient() {
+    @Test func ofClientsAreNotBackgroundRequests() {
         var range = ObjectRange(first: Token(rawValue: 0), last: Token(rawValue: .max))
-        #expect(StorageRequest.list(StorageTag(rawValue: 1), range).isPatient)
+        #expect(StorageRequest.list(StorageTag(rawValue: 1), range).isBackground)
         range.shape = .heads
-        #expect(!StorageRequest.list(StorageTag(rawValue: 1), range).isPatient)
+        #expect(!StorageRequest.list(StorageTag(rawValue: 1), range).isBackground)
         range.isOrdered = true
-        #expect(StorageRequest.list(StorageTag(rawValue: 1), range).isPatient)
+        #expect(StorageRequest.list(StorageTag(rawValue: 1), range).isBackground)
     }
 }

@@ -63,7 +63,7 @@ struct RecordWalkTests {
                     counter += 1
                     let version = Sample.version(counter, "merged \(counter)", node: Sample.b)
                     let record = Sample.record(version)
-                    requests.append(.merge(StorageTag(rawValue: counter), name, record: record, isPatient: true))
+                    requests.append(.merge(StorageTag(rawValue: counter), name, record: record, isBackground: true))
                 }
             }
             let expected = try memory.commit(requests)
@@ -87,7 +87,7 @@ struct RecordWalkTests {
         let open = { try LevelDBEngine(path: store, owner: Store.owner, options: LevelDBOptions()) }
         func merges(_ counter: UInt64, _ names: [ObjectName]) -> [StorageRequest] {
             let record = Sample.record(Sample.version(counter, String(repeating: "v", count: 100)))
-            return names.map { .merge(StorageTag(rawValue: 1), $0, record: record, isPatient: true) }
+            return names.map { .merge(StorageTag(rawValue: 1), $0, record: record, isBackground: true) }
         }
         do {
             let engine = try open()

@@ -111,11 +111,11 @@ struct StorageThreadsTests {
     private func fills(_ range: ClosedRange<UInt64>) throws -> [StorageRequest] {
         try range.map {
             let record = Sample.record(Sample.version($0, "\($0)", node: Sample.b))
-            return .merge(StorageTag(rawValue: $0), try Sample.name("\($0)"), record: record, isPatient: true)
+            return .merge(StorageTag(rawValue: $0), try Sample.name("\($0)"), record: record, isBackground: true)
         }
     }
 
-    @Test func patientRequestsAreOvertakenAndKeepTheirOrder() throws {
+    @Test func backgroundRequestsAreOvertakenAndKeepTheirOrder() throws {
         let inbox = Inbox()
         let threads = try StorageThreads(
             try self.open(), onReplies: { inbox.receive($0) }, onFailure: { inbox.fail($0) })
@@ -127,7 +127,7 @@ struct StorageThreadsTests {
         #expect(threads.engine.figures.commits == UInt64(pieces))
     }
 
-    @Test func aCloseAnswersPatientRequestsAsWell() throws {
+    @Test func aCloseAnswersBackgroundRequestsAsWell() throws {
         let inbox = Inbox()
         let threads = try StorageThreads(
             try self.open(), onReplies: { inbox.receive($0) }, onFailure: { inbox.fail($0) })

@@ -4,9 +4,9 @@ import GyreStorage
 
 /// Requests on their way to a storage thread: a queue with one lock.
 ///
-/// Two kinds wait apart and come in pieces, behind all that else is queued. Patient requests: a comparison brings hundreds of records at
+/// Two kinds wait apart and come in pieces, behind all that else is queued. Background requests: a comparison brings hundreds of records at
 /// once, and a client's write should wait for three milliseconds of them and not for twenty. And large writes: another thread
-/// takes them first, and hands them back prepared. What is written to one object keeps its order, and a patient request comes after all writes that were
+/// takes them first, and hands them back prepared. What is written to one object keeps its order, and a background request comes after all writes that were
 /// there before it.
 ///
 /// `@unchecked Sendable`: everything below the pointers is touched only with the mutex held.
@@ -26,7 +26,7 @@ final class Mailbox: @unchecked Sendable {
     /// What the thread for large writes waits on.
     private let largeCondition = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
     private var waiting: [StorageRequest] = []
-    private var patient = Lane()
+    private var background = Lane()
     private var large = Lane()
     /// The objects that large writes go to until `take` has them, each with how often.
     private var largeNames: [ObjectName: Int] = [:]
@@ -87,9 +87,9 @@ final class Mailbox: @unchecked Sendable {
         return true
     }
 
-    /// Moves everything queued into `requests`, which must be empty, of the patient ones a piece; waits for it until `deadline`
+    /// Moves everything queued into `requests`, which must be empty, of the background ones a piece; waits for it until `deadline`
     /// (monotonic nanoseconds), or for ever. What is there before `earliest` waits for what else comes: until then, or until `enough`
-    /// are there, patient ones counted as one. `onPrepared` gets what was prepared, by places in `requests`.
+    /// are there, background ones counted as one. `onPrepared` gets what was prepared, by places in `requests`.
     func take(
         into requests: inout [StorageRequest], notBefore earliest: Int64 = 0, unless enough: Int = .max,
         until deadline: Int64?, onPrepared: ([Int: PreparedWrite]) -> Void = { _ in }
@@ -120,17 +120,17 @@ final class Mailbox: @unchecked Sendable {
             onPrepared(Dictionary(uniqueKeysWithValues: self.prepared.map { (first + $0, $1) }))
             self.movePiece(into: &requests)
         }
-        if !self.patient.isEmpty {
-            self.patient.movePiece(into: &requests, weightMax: StorageRequest.pieceMax, passed: self.largePassed) {
+        if !self.background.isEmpty {
+            self.background.movePiece(into: &requests, weightMax: StorageRequest.pieceMax, passed: self.largePassed) {
                 $0.weight
             }
         }
         return .requests
     }
 
-    /// What can be taken; patient requests count as one, of which the next `take` takes a piece. With the mutex held.
+    /// What can be taken; background requests count as one, of which the next `take` takes a piece. With the mutex held.
     private var count: Int {
-        self.waiting.count + self.piece.count + (self.patient.hasPiece(passed: self.largePassed) ? 1 : 0)
+        self.waiting.count + self.piece.count + (self.background.hasPiece(passed: self.largePassed) ? 1 : 0)
     }
 
     // MARK: - Large writes
@@ -169,7 +169,7 @@ final class Mailbox: @unchecked Sendable {
     }
 
     private func sort(_ request: StorageRequest) {
-        if request.isPatient { return self.patient.append(request, after: self.large.appended) }
+        if request.isBackground { return self.background.append(request, after: self.large.appended) }
         let name = request.written
         let isLarge = request.writtenBytes >= StorageRequest.largeBytes
         guard let name, isLarge || self.largeNames[name] != nil else { return self.waiting.append(request) }

@@ -202,8 +202,8 @@ package struct CommitWriter: ~Copyable {
             return try self.engine.read(name, depth)
         case .update(_, let name, let update):
             return try self.change(RecordPlace(name)) { RecordRules.update($0, update, name: name) }
-        case .merge(_, let name, let record, let isPatient, _):
-            if isPatient { self.mayWalk = true }
+        case .merge(_, let name, let record, let isBackground, _):
+            if isBackground { self.mayWalk = true }
             return try self.change(RecordPlace(name)) { RecordRules.merge($0, record, name: name, heals: false) }
         case .heal(_, let name, let record):
             if self.runsChanged.contains(name) { return nil }

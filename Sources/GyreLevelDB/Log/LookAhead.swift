@@ -14,7 +14,7 @@ extension CommitWriter {
     /// Asks the disk at once for what clients' writes replace. LevelDB does not change meanwhile: this is its only writer.
     mutating func lookUpTogether(_ requests: ArraySlice<StorageRequest>) {
         var names: [ObjectName] = []
-        for request in requests where !request.isPatient && request.writtenBytes < StorageRequest.largeBytes {
+        for request in requests where !request.isBackground && request.writtenBytes < StorageRequest.largeBytes {
             if case .hint = request { continue }
             guard let name = request.written, self.ahead[name] == nil, self.engine.cache.record(name) == nil else {
                 continue
@@ -41,7 +41,7 @@ extension CommitWriter {
             case .update(_, let name, .delete): names.append(name)
             case .update(_, let name, .put(let version, _, _, _, _, _, _, _)) where version.metadata.isEnding:
                 names.append(name)
-            case .merge(_, let name, let record, isPatient: false, _)
+            case .merge(_, let name, let record, isBackground: false, _)
             where record.readableBytes <= Self.tombstoneBytesMost && Siblings.isEnded(record):
                 names.append(name)
             default: break

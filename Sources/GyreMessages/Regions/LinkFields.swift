@@ -37,34 +37,34 @@ package struct LinkHello: Field, Hashable, Sendable {
     /// The last ones, this one at the end.
     package var lives: [NodeLife]
     /// Decides which of two connections between the same nodes stays.
-    package var lot: UInt64
+    package var tieBreaker: UInt64
 
     /// Joins the parts.
     package init(
         node: NodeID, region: UInt64, table: [RegionRecord], invites: String, partitions: UInt64, format: UInt64,
-        diskFormat: UInt64, access: String, lives: [NodeLife], lot: UInt64
+        diskFormat: UInt64, access: String, lives: [NodeLife], tieBreaker: UInt64
     ) {
         (self.node, self.region, self.table, self.invites) = (node, region, table, invites)
         (self.partitions, self.format, self.diskFormat, self.access) = (partitions, format, diskFormat, access)
-        (self.lives, self.lot) = (lives, lot)
+        (self.lives, self.tieBreaker) = (lives, tieBreaker)
     }
 
     package func encode(into writer: inout ByteWriter) {
         writer.write(
             self.node, self.region, self.table, self.invites, self.partitions, self.format, self.diskFormat,
-            self.access, self.lives, self.lot)
+            self.access, self.lives, self.tieBreaker)
     }
 
     package init(decoding reader: inout ByteReader) throws(DecodeError) {
         try self.init(
             node: reader.read(), region: reader.read(), table: reader.read(), invites: reader.read(),
             partitions: reader.read(), format: reader.read(), diskFormat: reader.read(), access: reader.read(),
-            lives: reader.read(), lot: reader.read())
+            lives: reader.read(), tieBreaker: reader.read())
     }
 }
 
 /// A node as other regions reach it.
-package struct FarMember: Field, Hashable, Sendable {
+package struct RemoteMember: Field, Hashable, Sendable {
     package var node: NodeID
     package var name: String
     package var address: String
@@ -87,10 +87,10 @@ package struct RegionView: Field, Hashable, Sendable {
     package var hash: UInt64
     /// The owners that reads go to.
     package var ring: RingState
-    package var members: [FarMember]
+    package var members: [RemoteMember]
 
     /// Joins the parts.
-    package init(hash: UInt64, ring: RingState, members: [FarMember]) {
+    package init(hash: UInt64, ring: RingState, members: [RemoteMember]) {
         (self.hash, self.ring, self.members) = (hash, ring, members)
     }
 

@@ -12,7 +12,7 @@ extension Node {
     mutating func leadTombstones() {
         guard self.now.instant >= self.tombstones.nextAt else { return }
         if let round = self.tombstones.round {
-            guard self.now.instant.since(round.began) >= self.options.deletion.patience else { return }
+            guard self.now.instant.since(round.began) >= self.options.deletion.roundTimeout else { return }
             return self.endTombstoneRound(after: self.options.deletion.retryInterval)
         }
         self.tombstones.nextAt = self.now.instant.advanced(by: self.options.deletion.retryInterval)

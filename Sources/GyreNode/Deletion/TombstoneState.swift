@@ -9,7 +9,7 @@ package struct DeletionOptions: Sendable {
     /// How long it waits after one that failed, or found what not all owners have yet.
     package var retryInterval = TimeSpan.seconds(1)
     /// When a round is given up. What is under way ends by the longest deadline of a client.
-    package var patience = TimeSpan.seconds(120)
+    package var roundTimeout = TimeSpan.seconds(120)
     /// The tombstones that one owner names in a round: so many while there are no more, and up to the latter when they grow.
     package var countLeast = 4_096
     package var countMax = 32_768

@@ -111,19 +111,19 @@ extension Node {
             let tag = self.diskTag(source.work(for: entry, at: self.me))
             switch source {
             case .peer, .readRepair, .localHint, .exchange, .servedExchange:
-                self.store(.merge(tag, entry.name, record: entry.record, isPatient: source.isBackground))
+                self.store(.merge(tag, entry.name, record: entry.record, isBackground: source.isBackground))
             case .region:
                 // The disk adds the name to the change log in the same commit.
                 self.changeLog.noteWrite()
                 self.store(
                     .merge(
-                        tag, entry.name, record: entry.record, isPatient: source.isBackground,
+                        tag, entry.name, record: entry.record, isBackground: source.isBackground,
                         receivedAt: self.now.wall))
             case .transaction(let part):
                 // `store` would hold the request back until this very transaction has ended.
                 self.wait(for: tag.rawValue, part)
                 self.effects.append(
-                    .store(.merge(tag, entry.name, record: entry.record, isPatient: source.isBackground)))
+                    .store(.merge(tag, entry.name, record: entry.record, isBackground: source.isBackground)))
             }
         }
         return .accepted

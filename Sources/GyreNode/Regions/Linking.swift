@@ -80,7 +80,7 @@ extension Node {
             ?? RegionRecord(
                 name: self.ringChange.state.base.reduce(0) { StableHash.xxh3($1.node.rawValue, seed: $0) },
                 region: self.regions.name,
-                seeds: members.prefix(RegionRecord.seedsMax).map(\.asFarMember.address))
+                seeds: members.prefix(RegionRecord.seedsMax).map(\.asRemoteMember.address))
     }
 
     private func hello(over connection: RemoteConnection, invites: String = "") -> LinkHello {
@@ -94,7 +94,7 @@ extension Node {
             invites: invites, partitions: UInt64(self.options.partitionCount),
             format: UInt64(self.membership.me.format.rawValue),
             diskFormat: UInt64(needed.rawValue), access: access.text,
-            lives: self.regions.lives, lot: connection.tieBreaker)
+            lives: self.regions.lives, tieBreaker: connection.tieBreaker)
     }
 
     mutating func greet(_ connection: RemoteConnection) {
@@ -119,7 +119,9 @@ extension Node {
         if connection.dialled == nil { self.greet(connection) }
         if let other = remote.connection(to: hello.node), let known = other.hello {
             // Both ends choose the same.
-            if known.lives.last == hello.lives.last, known.lot ^ other.tieBreaker < hello.lot ^ connection.tieBreaker {
+            if known.lives.last == hello.lives.last,
+                known.tieBreaker ^ other.tieBreaker < hello.tieBreaker ^ connection.tieBreaker
+            {
                 return self.close(connection)
             }
             self.close(other)

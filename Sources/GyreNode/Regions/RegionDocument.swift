@@ -10,13 +10,13 @@ package struct RegionDocumentError: Error, CustomStringConvertible {
 
 /// What a node remembers of a node of another region.
 struct RemoteNode: Field, Equatable {
-    var member: FarMember
+    var member: RemoteMember
     /// Its last life that was heard, the ceiling of its dots then, and what its program read; all 0 before that.
     var life: UInt64 = 0
     var ceiling: UInt64 = 0
     var format: UInt64 = 0
 
-    init(_ member: FarMember) { self.member = member }
+    init(_ member: RemoteMember) { self.member = member }
 
     /// Whether a disk with that past lacks what this node has heard of it.
     func isAhead(of lives: [NodeLife]) -> Bool {

@@ -98,7 +98,7 @@ final class RemoteRegion {
         self.outbox = Outbox(position: note.position)
     }
 
-    var members: [FarMember] { self.note.nodes.map(\.member) }
+    var members: [RemoteMember] { self.note.nodes.map(\.member) }
 
     func connection(to node: NodeID) -> RemoteConnection? { self.connections.first { $0.hello?.node == node } }
 
@@ -217,8 +217,8 @@ extension MemberRecord {
     /// The name of the label with the address at which other regions reach the node, where that is not `address`.
     package static let regionAddressLabel = "far"
 
-    var asFarMember: FarMember {
+    var asRemoteMember: RemoteMember {
         let address = self.labels.first { $0.name == Self.regionAddressLabel }?.value
-        return FarMember(node: self.node, name: self.name, address: address ?? self.address.description)
+        return RemoteMember(node: self.node, name: self.name, address: address ?? self.address.description)
     }
 }

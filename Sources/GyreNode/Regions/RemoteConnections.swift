@@ -118,7 +118,7 @@ extension Node {
             replicas: self.ring.options.replicas)
         return RegionView(
             hash: self.regionView, ring: ring,
-            members: self.membership.members.filter { $0.state != .removed }.map(\.asFarMember))
+            members: self.membership.members.filter { $0.state != .removed }.map(\.asRemoteMember))
     }
 
     private mutating func ping(_ connection: RemoteConnection) {

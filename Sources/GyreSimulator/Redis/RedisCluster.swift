@@ -30,7 +30,7 @@ package final class RedisCluster {
         plan.speaksRedis = true
         if collects {
             plan.collect(every: .milliseconds(100))
-            (plan.deletion.expiryDelay, plan.deletion.patience) = (.seconds(2), .seconds(10))
+            (plan.deletion.expiryDelay, plan.deletion.roundTimeout) = (.seconds(2), .seconds(10))
         }
         return plan
     }

@@ -13,7 +13,7 @@ struct SimDisk: Sendable {
     private(set) var engine: MemoryEngine
     /// Writes that wait for their turn, and those that let the others overtake them.
     private var queue: [StorageRequest] = []
-    private var patient: [StorageRequest] = []
+    private var background: [StorageRequest] = []
     /// Whether a batch is being written or synced.
     private(set) var isBusy = false
     /// Replies that wait for the sync under way.
@@ -32,7 +32,7 @@ struct SimDisk: Sendable {
 
     /// The most writes of one group commit.
     static let batchMax = 64
-    /// How many of them may be patient ones; few, so that they are overtaken often.
+    /// How many of them may be background ones; few, so that they are overtaken often.
     static let pieceMax = 8
 
     init(bug: PlantedBug?, syncMost: TimeSpan, hintBytesMax: UInt64, random: SeededRandom) {
@@ -119,7 +119,7 @@ struct SimDisk: Sendable {
 
     /// Queues a write; true when the disk was idle and must now be driven.
     mutating func enqueue(_ request: StorageRequest) -> Bool {
-        if request.isPatient { self.patient.append(request) } else { self.queue.append(request) }
+        if request.isBackground { self.background.append(request) } else { self.queue.append(request) }
         if self.isBusy { return false }
         self.isBusy = true
         return true
@@ -149,9 +149,9 @@ struct SimDisk: Sendable {
     /// Writes what is queued, each request for itself, so that a power cut can keep any prefix. Returns what was written.
     mutating func writeQueue() -> [(request: StorageRequest, outcome: StorageOutcome, batch: Int)] {
         let taken = Array(self.queue.prefix(Self.batchMax))
-        let piece = Array(self.patient.prefix(Self.pieceMax))
+        let piece = Array(self.background.prefix(Self.pieceMax))
         self.queue.removeFirst(taken.count)
-        self.patient.removeFirst(piece.count)
+        self.background.removeFirst(piece.count)
         return (taken + piece).map { request in
             let (asked, planted) = self.planted(request)
             var replies: [StorageReply] = []
@@ -184,7 +184,7 @@ struct SimDisk: Sendable {
         self.engine.sync()
         self.written.removeAll()
         if self.bug == .removeTombstoneEarly { self.removeTombstones() }
-        self.isBusy = !self.queue.isEmpty || !self.patient.isEmpty
+        self.isBusy = !self.queue.isEmpty || !self.background.isEmpty
         defer { self.due.removeAll() }
         return self.due
     }
@@ -196,7 +196,7 @@ struct SimDisk: Sendable {
         let kept = losingPower ? Int(self.random.below(UInt64(written) + 1)) : written
         self.engine.crash(keepingBatches: kept)
         self.queue.removeAll()
-        self.patient.removeAll()
+        self.background.removeAll()
         self.due.removeAll()
         self.written.removeAll()
         self.isBusy = false
