@@ -117,7 +117,7 @@ extension Node {
         }
     }
 
-    /// Whether a client still waits for an answer. A node that stops is drained when this is false.
+    /// Whether a client still waits for an answer. A node finishes a stop, or leaves its cluster, only when this is false.
     var hasWaitingClients: Bool {
         !self.early.isEmpty || OperationKind.allCases.contains { self.hasWaitingClients(for: $0) }
     }
@@ -131,9 +131,14 @@ extension Node {
         case .lock: self.locks.count > 0
         case .clear: self.clears.count > 0
         case .transaction: self.transactions.count > 0
-        // The shell waits for the disk before it closes connections.
-        case .diskWork: false
-        case .heal, .delivery, .exchange, .served, .inspection, .explain, .region: false
+        case .explain: self.explains.count > 0
+        // A barrier that moves the homes of buckets has no client.
+        case .region:
+            !self.feeds.isEmpty || self.regions.invitation != nil
+                || self.regions.barriers.contains(where: \.homes.isEmpty)
+        // These wait only for the local disk, and the shell waits for the disk before it closes connections.
+        case .diskWork, .served, .inspection: false
+        case .heal, .delivery, .exchange: false
         }
     }
 
@@ -295,8 +300,9 @@ extension Node {
             case .heal: self.failHeals(at: node)
             case .delivery: self.failDeliveries(to: node)
             case .exchange: self.failExchanges(with: node)
-            // These continue without the node at their deadline.
-            case .explain, .region: break
+            case .explain: self.failExplains(at: node)
+            // A feed notices the loss at the next tick, and a fetch is retried at its deadline.
+            case .region: break
             // These wait only for the local disk.
             case .diskWork, .served, .inspection: break
             }

@@ -49,11 +49,11 @@ extension Node {
             readers: readers.prefix(reads).map { replicas.node(at: $0) })
         let waiting = nodes.filter { self.isReachable($0) }
         // A little is left of the client's time, so that an answer without the slow ones still arrives.
-        let patience = min(timeout, self.options.timeoutMost) / 4 * 3
+        let span = min(timeout, self.options.timeoutMost) / 4 * 3
         let tag = self.explains.insert(
             ExplainOperation(
                 target: target, name: name, waiting: waiting, report: report,
-                deadline: self.now.instant.advanced(by: patience)))
+                deadline: self.now.instant.advanced(by: span)))
         for node in waiting where node != self.me { self.send(node, .inspect(tag: tag, name: name)) }
         if waiting.contains(self.me) {
             self.inspect(name, for: self.me, tag)
@@ -127,6 +127,16 @@ extension Node {
         // Of nodes that are no owners only those that keep something for one are of interest.
         operation.report.entries.removeAll { $0.place == nil && ($0.inspection?.hintsFor.isEmpty ?? true) }
         self.answer(operation.target, .explained(operation.report))
+    }
+
+    /// `node` can no longer be reached, so explanations stop waiting for it.
+    mutating func failExplains(at node: NodeID) {
+        var waiting: [Int] = []
+        self.explains.indices(into: &waiting) { $0.waiting.contains(node) }
+        for index in waiting {
+            self.explains[index].waiting.removeAll { $0 == node }
+            if self.explains[index].waiting.isEmpty { self.endExplain(index) }
+        }
     }
 
     /// Answers explanations whose time is up with what is known.

@@ -268,7 +268,7 @@ extension Node {
         guard !self.ringChange.waitsForClients else { return }
         // Whom the others have banned gets no more answers from them, so what clients asked must be over before that.
         self.ringChange.isClosed = true
-        guard self.inFlight == 0, self.transactions.parts.isEmpty else { return }
+        guard self.inFlight == 0, !self.hasWaitingClients, self.transactions.parts.isEmpty else { return }
         guard self.now.instant >= self.ringChange.farewellAt, !self.peers.connected.isEmpty else { return }
         self.ringChange.farewellAt = self.now.instant.advanced(by: .milliseconds(200))
         // Whoever's disk is slow still asks this node for its part of a write, and would take the ban for a loss.
