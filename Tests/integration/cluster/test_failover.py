@@ -38,8 +38,10 @@ class ClientProgram:
         self.name = name
         self.times = []
         self.log = cluster.directory / f"{name}.txt"
+        # Loading the system's authorities takes a client 0.1 s of processor time for each TLS connection, which would count as a pause.
+        env = os.environ | {"SSL_CERT_FILE": os.devnull}
         with self.log.open("w") as log:
-            self.process = subprocess.Popen([*DIE_WITH_PARENT, *map(str, command)], stdout=subprocess.PIPE, stderr=log)
+            self.process = subprocess.Popen([*DIE_WITH_PARENT, *map(str, command)], stdout=subprocess.PIPE, stderr=log, env=env)
         cluster.cleanup.callback(self.stop)
         threading.Thread(target=self.read, daemon=True).start()
 
