@@ -94,10 +94,15 @@ private func deadAddress() async throws -> PeerAddress {
         }
     }
 
-    @Test func anIncrementThatIsStoredIsNotReportedAsFailed() async throws {
+    @Test(arguments: [FormatVersion.safeguards, .keyOperations])
+    func anIncrementThatIsStoredIsNotReportedAsFailed(_ format: FormatVersion) async throws {
         let isStored = NIOLockedValueBox(false)
-        let node = try await FakeNode(node: 1) { request in
+        let node = try await FakeNode(node: 1, version: format.rawValue) { request in
             isStored.withLockedValue { isStored in
+                if request.keyOperation != nil {
+                    isStored = true
+                    return .response(.operated(.incremented(sum: 5)))
+                }
                 guard case .write = request else {
                     return .response(isStored ? .failed(.corrupt) : .notFound(context: VersionVector()))
                 }

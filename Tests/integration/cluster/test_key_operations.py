@@ -220,7 +220,7 @@ def test_with_an_older_protocol_the_client_changes_the_key_itself_by_the_cluster
 
 
 @pytest.mark.long
-@pytest.mark.skipif("GYRE_OLD_BINARY" not in os.environ, reason="GYRE_OLD_BINARY must name the program of 0.11.0")
+@pytest.mark.skipif("GYRE_OLD_BINARY" not in os.environ, reason="needs 0.11.0 as GYRE_OLD_BINARY; run by Tests/long/50-rolling-upgrade")
 def test_values_and_expiries_are_kept_at_each_step_of_an_upgrade(cluster):
     old = os.path.abspath(os.environ["GYRE_OLD_BINARY"])
     ahead = cluster.clock_offset(TEN_MINUTES)
