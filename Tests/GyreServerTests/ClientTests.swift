@@ -125,7 +125,8 @@ private func deadAddress() async throws -> PeerAddress {
             put.skipsClientLimits = true
             _ = try await client.call(.put(put))
         }
-        #expect(node.requests.map(\.skipsClientLimits) == [skips])
+        guard case .write(.put(let received)) = node.requests.last else { throw Missing.put }
+        #expect(node.requests.count == 1 && received.skipsClientLimits == skips)
     }
 
     @Test func aContextOfAnotherKeyIsRefusedBeforeAnythingIsSent() async throws {
