@@ -15,7 +15,7 @@ import pytest
 
 @pytest.fixture(scope="module")
 def nodes(module_cluster):
-    return module_cluster(3)
+    return module_cluster(3, partitions=64)
 
 
 @pytest.fixture
