@@ -157,5 +157,5 @@ def test_rolling_upgrade_and_rollback_lose_no_write(cluster):
                 except Wrong as error:
                     client.problems.append(f"at the end: {error}")
         print(f"{client.name}: {', '.join(f'{count} {what}' for what, count in sorted(client.figures.items()))}")
-    problems = [problem for client in clients for problem in client.problems]
-    assert not problems, "\n".join(problems[:40])
+    problems = [problem for client in clients for problem in client.problems[:10]]
+    assert not problems, "\n".join(problems)
