@@ -52,6 +52,11 @@ func module(_ name: String, _ needs: [Target.Dependency], resources: [Resource] 
     .target(name: name, dependencies: needs, resources: resources, swiftSettings: settings)
 }
 
+/// A library that tests and tools share.
+func support(_ name: String, _ needs: [Target.Dependency]) -> Target {
+    .target(name: name, dependencies: needs, path: "Tests/Support/\(name)", swiftSettings: settings)
+}
+
 /// The tests of one module.
 func tests(_ name: String, _ needs: [Target.Dependency], data: [String] = []) -> Target {
     .testTarget(name: name, dependencies: needs, exclude: data, swiftSettings: settings)
@@ -237,9 +242,7 @@ let package = Package(
             ["GyreBase", "GyreRing", "GyreMembership", "GyreMessages", "GyreWire", "SwimWorld", nioCore]
         ),
         // Memberships alone on a virtual network, for the tests above and for runs that are too long for them. Never installed.
-        .target(
-            name: "SwimWorld", dependencies: ["GyreBase", "GyreMembership"], path: "Tests/Support/SwimWorld",
-            swiftSettings: settings),
+        support("SwimWorld", ["GyreBase", "GyreMembership"]),
         .executableTarget(
             name: "gyre-swim", dependencies: ["GyreBase", "GyreRing", "GyreMembership", "SwimWorld"],
             path: "Tests/Tools/Swim", swiftSettings: settings),
@@ -259,12 +262,11 @@ let package = Package(
             ]
         ),
         // What must hold for any bytes, for the tests above and for the fuzzer. Never installed.
-        .target(
-            name: "WireChecks",
-            dependencies: [
+        support(
+            "WireChecks",
+            [
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreWire", "GyreRedis", nioCore,
-            ],
-            path: "Tests/Support/WireChecks", swiftSettings: settings),
+            ]),
         tests(
             "StorageConformanceTests",
             [
@@ -280,11 +282,17 @@ let package = Package(
             swiftSettings: settings
         ),
         // A plain socket for the tests of the listeners. Never installed.
-        .target(name: "TestSocket", path: "Tests/Support/TestSocket", swiftSettings: settings),
+        support("TestSocket", []),
+        // The Redis client of all Swift tests.
+        support("TestRedis", ["GyreRedis", "TestSocket", nioCore]),
+        // Starts `gyre` processes and keeps their logs.
+        support("TestProcess", []),
+        // Starts a node inside the test process.
+        support("TestServer", ["GyreMembership", "GyreServer", logging]),
         tests(
             "GyreServerTests",
             [
-                "TestSocket",
+                "TestRedis", "TestServer", "TestSocket",
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreWire", "GyreServer", "GyreClient",
                 "GyreRedis", "GyreSecurity", "GyreSockets", "GyreTLS", "GyreInquiries", "GyreReports", nioCore,
                 nioPosix, nioEmbedded, logging,
@@ -310,7 +318,7 @@ let package = Package(
             name: "gyre-torture",
             dependencies: [
                 "CLevelDB", "GyreBase", "GyreCausality", "GyreClient", "GyreLevelDB", "GyreMembership", "GyreMessages",
-                "GyreRing", "GyreStorage", "TestSocket", nioCore, nioPosix,
+                "GyreRing", "GyreRedis", "GyreStorage", "TestProcess", "TestRedis", nioCore, nioPosix,
             ],
             path: "Tests/Tools/Torture",
             swiftSettings: settings
@@ -321,7 +329,7 @@ let package = Package(
         tests(
             "GyreHTTPTests",
             [
-                "TestSocket",
+                "TestServer", "TestSocket",
                 "GyreBase", "GyreCausality", "GyreClient", "GyreMembership", "GyreMessages", "GyreServer",
                 "GyreReports", "GyreMetrics", "GyreHTTP", "GyreInquiries", nioCore, httpTypes, coreMetrics, lifecycle,
                 logging, "GyreRing",
@@ -332,7 +340,7 @@ let package = Package(
         tests("GyreTracingTests", ["GyreBase", "GyreTracing", tracing]),
         tests("GyreSecurityTests", ["GyreBase", "GyreMessages", "GyreSecurity", "GyreSystem", nioCore]),
         tests("GyreSystemTests", ["GyreBase", "GyreSystem"]),
-        tests("CommandTests", []),
+        tests("CommandTests", ["GyreRedis", "TestProcess", "TestRedis", "TestSocket"]),
         tests("TidyTests", []),
     ]
 )

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("Words on the command line", .serialized)
+@Suite("Words on the command line", .serialized, .showsNodeLogs)
 struct ArgumentTests {
     @Test("a value that is alone behind its key is stored, whatever it begins with")
     func plainValues() async throws {

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("gyre bench", .serialized, .timeLimit(.minutes(2)))
+@Suite("gyre bench", .serialized, .timeLimit(.minutes(2)), .showsNodeLogs)
 struct BenchCommandTests {
     /// Runs until the live line has counted an operation, then sends `signal`.
     private func interrupted(_ arguments: [String], by signal: Int32 = SIGINT) async throws -> (

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("gyre bucket", .serialized)
+@Suite("gyre bucket", .serialized, .showsNodeLogs)
 struct BucketCommandTests {
     @Test("set, show and list print what is in force, and only list what is set")
     func setShowList() async throws {

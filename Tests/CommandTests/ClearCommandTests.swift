@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("Commands that delete many keys", .serialized, .timeLimit(.minutes(2)))
+@Suite("Commands that delete many keys", .serialized, .timeLimit(.minutes(2)), .showsNodeLogs)
 struct ClearCommandTests {
     @Test("clear a bucket or a prefix, and say how much that was")
     func clear() async throws {

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("Words for commands", .serialized)
+@Suite("Words for commands", .serialized, .showsNodeLogs)
 struct CommandWordTests {
     @Test(
         "a mistyped command or option is answered with the one that was meant",

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("On the command line", .serialized)
+@Suite("On the command line", .serialized, .showsNodeLogs)
 struct DataCommandTests {
     @Test("a put is printed with its context, a get prints the value, a delete removes it")
     func putGetDelete() async throws {

@@ -1,7 +1,9 @@
 import Foundation
+import GyreRedis
+import TestRedis
 import Testing
 
-@Suite("gyre get of a collection", .serialized)
+@Suite("gyre get of a collection", .serialized, .showsNodeLogs)
 struct GetCollectionTests {
     @Test(
         "prints its members into a pipe, on a terminal and in JSON, and its bytes with --raw",
@@ -36,7 +38,7 @@ struct GetCollectionTests {
     @Test("points to XRANGE for a stream", arguments: ["get", "collection"])
     func stream(_ command: String) async throws {
         let node = try await ServedNode.start(["--resp", "127.0.0.1:0"])
-        #expect(LineSocket(port: node.port("resp"))?.ask("XADD s 1-1 f v") == "$3")
+        #expect(try RedisSocket(port: node.port("resp")).ask("XADD", "s", "1-1", "f", "v") == .text("1-1"))
         let refused = try await node.gyre([command, "s", "--bucket", "redis"])
         #expect(refused.code == 64 && refused.out.isEmpty && refused.error.contains("XRANGE"), "\(refused)")
     }

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("Healing on the command line", .serialized, .timeLimit(.minutes(3)))
+@Suite("Healing on the command line", .serialized, .timeLimit(.minutes(3)), .showsNodeLogs)
 struct HealingCommandTests {
     @Test(
         "refuses",

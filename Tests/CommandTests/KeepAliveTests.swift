@@ -1,7 +1,8 @@
 import Foundation
+import TestSocket
 import Testing
 
-@Suite("TCP keepalive", .serialized)
+@Suite("TCP keepalive", .serialized, .showsNodeLogs)
 struct KeepAliveTests {
     /// Seconds to the first probe of each established connection with `port` at the given end, from proc_net(5).
     private static func timers(_ port: UInt16, isLocal: Bool) throws -> [Int] {
@@ -22,7 +23,7 @@ struct KeepAliveTests {
         let node = try await ServedNode.start(["--resp", "127.0.0.1:0", "--http", "127.0.0.1:0"])
         let port = node.port(kind == "peer" ? "listen" : kind)
         let peer = kind == "peer" ? try await ServedNode.start(["--name", "n2", "--seed", node.address]) : nil
-        let client = kind == "peer" ? nil : LineSocket(port: port)
+        let client = kind == "peer" ? nil : try TestSocket(port: port, waitSeconds: 20)
         var timers: [Int] = []
         // While bytes are on their way, the table shows another timer.
         for _ in 0..<100 where timers.isEmpty {

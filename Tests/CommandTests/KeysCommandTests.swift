@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("gyre keys and the Redis listener", .serialized)
+@Suite("gyre keys and the Redis listener", .serialized, .showsNodeLogs)
 struct KeysCommandTests {
     @Test("keys are listed by bucket and prefix, in pages that a cursor joins")
     func keys() async throws {

@@ -1,15 +1,17 @@
 import Foundation
+import GyreRedis
+import TestRedis
 import Testing
 
-@Suite("Redis clients of a node that leaves", .serialized, .timeLimit(.minutes(2)))
+@Suite("Redis clients of a node that leaves", .serialized, .timeLimit(.minutes(2)), .showsNodeLogs)
 struct LeaveClientTests {
     /// Increments a key, on a new connection whenever one ends, until nobody listens: how many were acknowledged, and all other replies.
     private static func count(_ key: String, _ port: UInt16) async throws -> (count: Int, others: Set<String>) {
         try await Command.waiting {
             var (count, others) = (0, Set<String>())
-            while let socket = LineSocket(port: port) {
-                while let reply = socket.ask("INCR \(key)") {
-                    if reply.hasPrefix(":") { count += 1 } else { others.insert(reply) }
+            while let socket = try? RedisSocket(port: port) {
+                while let reply = try? socket.ask("INCR", key) {
+                    if case .integer = reply { count += 1 } else { others.insert("\(reply)") }
                 }
                 usleep(5_000)
             }
@@ -27,13 +29,15 @@ struct LeaveClientTests {
         let port = second.port("resp")
         async let a = Self.count("a", port)
         async let b = Self.count("b", port)
-        try await Task.sleep(for: .milliseconds(300))
+        // The leave begins once both clients have been served.
+        let observer = try RedisSocket(port: first.port("resp"))
+        while try observer.ask("EXISTS", "a", "b") != .integer(2) { try await Task.sleep(for: .milliseconds(10)) }
         #expect(try await first.gyre(["leave", "n2", "--wait"]).code == 0)
         #expect(try await second.ended() == 0)
         for (key, client) in try await [("a", a), ("b", b)] {
             #expect(client.count > 0 && client.others.isEmpty, "\(client)")
             // What was done was answered.
-            #expect(LineSocket(port: first.port("resp"))?.ask("INCRBY \(key) 0") == ":\(client.count)")
+            #expect(try RedisSocket(port: first.port("resp")).ask("INCRBY", key, "0") == .count(client.count))
         }
         #expect(try await first.stop() == 0)
     }

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("gyre status about nodes that do not reach each other", .serialized, .timeLimit(.minutes(5)))
+@Suite("gyre status about nodes that do not reach each other", .serialized, .timeLimit(.minutes(5)), .showsNodeLogs)
 struct LinkCommandTests {
     /// Runs `body` with a directory that has the CAs `a` and `b`, and certificates of 24 hours from them.
     private func withCertificates(_ body: (String) async throws -> Void) async throws {

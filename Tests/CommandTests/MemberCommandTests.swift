@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("gyre join, leave", .serialized)
+@Suite("gyre join, leave", .serialized, .showsNodeLogs)
 struct MemberCommandTests {
     @Test("a node that waits is let in, says so a second time, and leaves with a good end")
     func joinAndLeave() async throws {

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 /// One node of a cluster with N = 3 can reach one replica of each key, as when the two others are down.
-@Suite("Writes while no quorum can be reached", .serialized, .timeLimit(.minutes(2)))
+@Suite("Writes while no quorum can be reached", .serialized, .timeLimit(.minutes(2)), .showsNodeLogs)
 struct QuorumCommandTests {
     @Test("with --w 1 the read before the write falls back to one replica, and says so")
     func fallback() async throws {

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("N and Q of a data directory", .serialized)
+@Suite("N and Q of a data directory", .serialized, .showsNodeLogs)
 struct RingNumbersTests {
     /// Why a start on the directory of `node` is refused. One that is not is ended after a while.
     private func refusal(_ node: ServedNode, _ flags: String) async throws -> String {

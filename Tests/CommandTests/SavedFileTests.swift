@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("Files as people save them", .serialized)
+@Suite("Files as people save them", .serialized, .showsNodeLogs)
 struct SavedFileTests {
     private static func check(_ lines: String) async throws -> Command.Outcome {
         try await Command.run(

@@ -16,7 +16,7 @@ struct RefusedCase: Sendable, CustomTestStringConvertible {
     }
 }
 
-@Suite("gyre", .serialized)
+@Suite("gyre", .serialized, .showsNodeLogs)
 struct ServeCommandTests {
     @Test(
         "refuses",

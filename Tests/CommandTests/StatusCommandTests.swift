@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("gyre status", .serialized, .timeLimit(.minutes(3)))
+@Suite("gyre status", .serialized, .timeLimit(.minutes(3)), .showsNodeLogs)
 struct StatusCommandTests {
     @Test(
         "fits a terminal of 80 columns with hints, and shows every column where there is room; --check ends with 0, 1 or 69"

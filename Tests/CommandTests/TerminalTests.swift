@@ -14,7 +14,7 @@ private func isActive(_ text: String) -> Bool {
     }
 }
 
-@Suite("On a terminal", .serialized, .timeLimit(.minutes(5)))
+@Suite("On a terminal", .serialized, .timeLimit(.minutes(5)), .showsNodeLogs)
 struct TerminalTests {
     @Test("no command lets names, keys, values or errors through that a terminal would act on")
     func escapes() async throws {
@@ -120,7 +120,7 @@ struct TerminalTests {
     }
 }
 
-@Suite("Standard streams", .serialized)
+@Suite("Standard streams", .serialized, .showsNodeLogs)
 struct StreamTests {
     @Test("whether anybody reads the error changes nothing about the exit code")
     func unreadErrors() async throws {

@@ -52,7 +52,7 @@ private struct Span {
     }
 }
 
-@Suite("Traces of a cluster", .serialized)
+@Suite("Traces of a cluster", .serialized, .showsNodeLogs)
 struct TraceTests {
     private static let trace = "4bf92f3577b34da6a3ce929d0e0e4736"
     private static let client = "00f067aa0ba902b7"

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("Versions on the command line", .serialized)
+@Suite("Versions on the command line", .serialized, .showsNodeLogs)
 struct VersionTests {
     @Test("a new cluster says nothing of going back, and its JSON names the oldest version that opens its disk")
     func newCluster() async throws {

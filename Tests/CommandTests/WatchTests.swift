@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("gyre status --watch")
+@Suite("gyre status --watch", .showsNodeLogs)
 struct WatchTests {
     /// Starts a watch, reads until `enough` says so, then ends it with `signal` or by closing the pipe; the exit code and the text.
     private func watch(

@@ -5,36 +5,32 @@ import GyreMembership
 import GyreMetrics
 import GyreServer
 import Logging
+import TestServer
 import Testing
 
 /// A node in this process with an HTTP listener, both on free ports; N = R = W = 1 unless told.
 struct ListenerFixture {
-    let server: GyreServer
+    private let node: TestServer
     let listener: HTTPListener
-    let directory: String
 
+    var server: GyreServer { self.node.server }
+    var directory: String { self.node.directory }
     var port: UInt16 { self.listener.address.port }
 
     /// Runs `body` against a fresh node, then stops it and removes its data, whatever happened.
     static func with(
         limits: HTTPLimits = HTTPLimits(), hosts: HostNames = HostNames(allowed: ["t", "test"]),
-        log: Logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
+        log: Logger = TestServer.silentLog,
         _ change: (inout ServerOptions) -> Void = { _ in }, _ body: (ListenerFixture) async throws -> Void
     ) async throws {
-        let directory = NSTemporaryDirectory() + "gyre-http-test-\(UInt64.random(in: 0 ... .max))"
-        var options = ServerOptions(name: "test", dataDirectory: directory)
-        options.listen = PeerAddress(host: "127.0.0.1", port: 0)
-        options.partitionCount = 8
-        (options.replicas, options.reads, options.writes) = (1, 1, 1)
-        change(&options)
         var limits = limits
         // A busy disk takes more than the usual second for a large value, or for many writes of one key.
         limits.requestTimeout = .seconds(30)
-        let server = try await GyreServer.start(options, log: log)
+        let node = try await TestServer.start(log: log, change)
         let listener = try await HTTPListener.start(
-            server, on: PeerAddress(host: "127.0.0.1", port: 0), limits: limits,
+            node.server, on: PeerAddress(host: "127.0.0.1", port: 0), limits: limits,
             hosts: hosts, exporter: SharedExporter.exporter, log: log)
-        let fixture = ListenerFixture(server: server, listener: listener, directory: directory)
+        let fixture = ListenerFixture(node: node, listener: listener)
         do { try await body(fixture) } catch {
             try await fixture.stop()
             throw error
@@ -43,23 +39,17 @@ struct ListenerFixture {
     }
 
     private func stop() async throws {
-        try await self.server.stop()
+        try await self.node.stop()
         await self.listener.stop()
-        try? FileManager.default.removeItem(atPath: self.directory)
     }
 
     /// Gives the cluster a member that owns nothing and is away: no tombstone is collected without it.
     func keepTombstones() async throws {
-        let directory = self.directory + "-absent"
-        defer { try? FileManager.default.removeItem(atPath: directory) }
-        var options = ServerOptions(name: "absent", dataDirectory: directory)
-        options.listen = PeerAddress(host: "127.0.0.1", port: 0)
-        options.partitionCount = 8
-        (options.replicas, options.reads, options.writes) = (1, 1, 1)
-        options.seeds = [self.server.listen]
-        options.isHeld = true
-        let log = Logger(label: "absent") { _ in SwiftLogNoOpLogHandler() }
-        let absent = try await GyreServer.start(options, log: log)
+        let absent = try await TestServer.start { options in
+            options.name = "absent"
+            options.seeds = [self.server.listen]
+            options.isHeld = true
+        }
         let deadline = ContinuousClock.now + .seconds(60)
         var isKnown = false
         while !isKnown, ContinuousClock.now < deadline {

@@ -5,6 +5,7 @@ import GyreMembership
 import GyreServer
 import Logging
 import ServiceLifecycle
+import TestServer
 import Testing
 
 @Suite("A process that is asked to stop", .timeLimit(.minutes(1)))
@@ -26,19 +27,16 @@ struct ServiceStopTests {
 
     @Test("answers HTTP requests by its node until no more are taken")
     func listenersCloseFirst() async throws {
-        let directory = NSTemporaryDirectory() + "gyre-http-test-\(UInt64.random(in: 0 ... .max))"
-        defer { try? FileManager.default.removeItem(atPath: directory) }
-        var options = ServerOptions(name: "test", dataDirectory: directory)
-        options.listen = PeerAddress(host: "127.0.0.1", port: 0)
-        options.partitionCount = 8
-        (options.replicas, options.reads, options.writes) = (1, 1, 1)
-        let log = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-        let server = try await GyreServer.start(options, log: log)
+        let node = try await TestServer.start()
+        defer { try? FileManager.default.removeItem(atPath: node.directory) }
+        let server = node.server
+        let log = TestServer.silentLog
         var limits = HTTPLimits()
         // A put that a busy disk makes late would be refused for another reason than the stop.
         limits.requestTimeout = .seconds(30)
         let listener = try await HTTPListener.start(
-            server, on: options.listen, limits: limits, hosts: HostNames(allowed: ["test"]), exporter: nil, log: log)
+            server, on: PeerAddress(host: "127.0.0.1", port: 0), limits: limits, hosts: HostNames(allowed: ["test"]),
+            exporter: nil, log: log)
         let group = ServiceGroup(
             configuration: ServiceGroupConfiguration(services: server.services(listeners: [listener]), logger: log))
         async let running: Void = group.run()

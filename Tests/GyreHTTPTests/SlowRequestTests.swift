@@ -7,6 +7,7 @@ import GyreServer
 import Logging
 import NIOCore
 import Synchronization
+import TestServer
 import Testing
 
 /// Keeps what is logged.
@@ -39,22 +40,18 @@ private struct KeepingHandler: LogHandler {
 @Suite("The log of slow requests", .serialized)
 struct SlowRequestTests {
     private func ask(threshold: TimeSpan?, replicas: Int) async throws -> [Logger.Metadata] {
-        let directory = NSTemporaryDirectory() + "gyre-slow-test-\(UInt64.random(in: 0 ... .max))"
-        defer { try? FileManager.default.removeItem(atPath: directory) }
-        var options = ServerOptions(name: "test", dataDirectory: directory)
-        options.listen = PeerAddress(host: "127.0.0.1", port: 0)
-        options.partitionCount = 8
-        (options.replicas, options.reads, options.writes) = (replicas, 1, 1)
-        options.slowThreshold = threshold
         let kept = KeptLines()
-        let server = try await GyreServer.start(options, log: Logger(label: "t") { _ in KeepingHandler(kept: kept) })
-        let local = try await server.makeLocalClient()
+        let node = try await TestServer.start(log: Logger(label: "t") { _ in KeepingHandler(kept: kept) }) { options in
+            options.replicas = replicas
+            options.slowThreshold = threshold
+        }
+        let local = try await node.server.makeLocalClient()
         let name = try ObjectName(bucket: ByteBuffer(string: "a b"), key: ByteBuffer(string: "secret"))
         let put = PutRequest(id: local.makeRequestID(), name: name, seen: .blind, value: ByteBuffer(string: "v"))
         for request in [ClientRequest.put(put), .get(GetRequest(name: name))] {
             _ = try await local.submit(request, timeout: .seconds(5)).get()
         }
-        try await server.stop()
+        try await node.stop()
         let lines = kept.metadata(of: "slow request")
         for line in lines { #expect(!"\(line)".contains("secret") && line["token"] == "\(name.token)") }
         return lines

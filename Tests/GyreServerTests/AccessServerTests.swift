@@ -6,6 +6,8 @@ import GyreRedis
 import GyreSecurity
 import GyreWire
 import NIOCore
+import TestRedis
+import TestServer
 import Testing
 
 @testable import GyreServer

@@ -6,6 +6,7 @@ import GyreMembership
 import GyreMessages
 import GyreReports
 import GyreServer
+import TestServer
 import Testing
 
 /// `Tests/integration/cluster/test_activity.py` tries the commands on three nodes.

@@ -6,6 +6,7 @@ import GyreRedis
 import GyreServer
 import GyreWire
 import NIOCore
+import TestServer
 import Testing
 
 /// Bytes that no honest program would send.

@@ -3,6 +3,7 @@ import GyreMembership
 import GyreMessages
 import GyreServer
 import NIOCore
+import TestServer
 import Testing
 
 /// Bucket properties over three real nodes and their disks.

@@ -4,6 +4,7 @@ import GyreMembership
 import GyreMessages
 import GyreServer
 import NIOCore
+import TestServer
 import Testing
 
 @Suite("The change feed of the client, from real nodes", .timeLimit(.minutes(1)))

@@ -5,6 +5,8 @@ import GyreMessages
 import GyreRedis
 import GyreServer
 import NIOCore
+import TestRedis
+import TestServer
 import Testing
 
 /// The client against real nodes in this process.

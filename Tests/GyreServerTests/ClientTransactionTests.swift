@@ -3,6 +3,7 @@ import GyreMembership
 import GyreMessages
 import GyreSecurity
 import NIOCore
+import TestServer
 import Testing
 
 @testable import GyreServer

@@ -2,6 +2,7 @@ import GyreClient
 import GyreMessages
 import GyreServer
 import NIOCore
+import TestServer
 import Testing
 
 private struct Cart: Codable, Hashable {

@@ -5,6 +5,7 @@ import GyreMessages
 import GyreSecurity
 import GyreServer
 import GyreTLS
+import TestServer
 import Testing
 
 /// A CA with certificates for nodes `test` to `test3` and the user `ada`, and one of a stranger; in a directory of its own.

@@ -5,6 +5,7 @@ import GyreMessages
 import GyreRedis
 import GyreServer
 import GyreWire
+import TestServer
 import Testing
 
 /// Nodes of a program that does not exist yet, whose records older programs cannot read.

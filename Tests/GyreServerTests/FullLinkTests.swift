@@ -1,5 +1,7 @@
 import GyreRedis
 import GyreWire
+import TestRedis
+import TestServer
 import Testing
 
 @testable import GyreServer

@@ -6,6 +6,7 @@ import GyreRedis
 import GyreServer
 import GyreWire
 import NIOCore
+import TestServer
 import TestSocket
 import Testing
 

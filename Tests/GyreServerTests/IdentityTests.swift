@@ -6,6 +6,7 @@ import GyreMessages
 import GyreServer
 import GyreWire
 import NIOCore
+import TestServer
 import Testing
 
 /// Who may be whom: one identity is one process with one disk, at whatever address.

@@ -2,6 +2,8 @@ import GyreClient
 import GyreInquiries
 import GyreRedis
 import GyreReports
+import TestRedis
+import TestServer
 import Testing
 
 @Suite("The largest keys")

@@ -7,6 +7,7 @@ import GyreMessages
 import GyreServer
 import GyreWire
 import NIOCore
+import TestServer
 import Testing
 
 /// Settings that no node can start with, and what the message must name.

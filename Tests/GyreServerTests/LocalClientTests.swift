@@ -3,6 +3,7 @@ import GyreCausality
 import GyreMessages
 import GyreServer
 import NIOCore
+import TestServer
 import Testing
 
 private func put(_ local: LocalClient, _ key: String, _ value: ByteBuffer) throws -> ClientRequest {

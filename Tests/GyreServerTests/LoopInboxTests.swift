@@ -3,6 +3,7 @@ import GyreRedis
 import NIOCore
 import NIOPosix
 import Synchronization
+import TestRedis
 import Testing
 
 @testable import GyreServer

@@ -2,6 +2,8 @@ import GyreMembership
 import GyreRedis
 import GyreWire
 import NIOCore
+import TestRedis
+import TestServer
 import Testing
 
 @testable import GyreServer

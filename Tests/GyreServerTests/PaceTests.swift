@@ -5,6 +5,8 @@ import GyreRedis
 import GyreServer
 import GyreWire
 import NIOCore
+import TestRedis
+import TestServer
 import Testing
 
 /// Whoever reads what it asked for is served, however much that is; whoever does not is closed after a while.

@@ -5,6 +5,8 @@ import GyreMessages
 import GyreRedis
 import GyreServer
 import NIOCore
+import TestRedis
+import TestServer
 import Testing
 
 /// Lines of a conversation: what is asked, and the answer.

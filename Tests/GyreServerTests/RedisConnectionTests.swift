@@ -4,6 +4,8 @@ import GyreMembership
 import GyreRedis
 import GyreServer
 import NIOCore
+import TestRedis
+import TestServer
 import Testing
 
 @Suite("A Redis connection", .serialized, .timeLimit(.minutes(2)))

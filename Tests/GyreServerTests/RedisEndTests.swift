@@ -2,6 +2,8 @@ import GyreBase
 import GyreRedis
 import GyreServer
 import NIOCore
+import TestRedis
+import TestServer
 import Testing
 
 @Suite("The end of a Redis connection", .serialized, .timeLimit(.minutes(2)))

@@ -1,6 +1,8 @@
 import GyreClient
 import GyreRedis
 import NIOCore
+import TestRedis
+import TestServer
 import Testing
 
 @Suite("FLUSHDB and FLUSHALL")

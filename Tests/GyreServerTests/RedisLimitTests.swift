@@ -1,6 +1,8 @@
 import GyreRedis
 import GyreServer
 import NIOCore
+import TestRedis
+import TestServer
 import Testing
 
 @Suite("A Redis client that asks for much", .serialized, .timeLimit(.minutes(2)))

@@ -1,5 +1,7 @@
 import GyreRedis
 import NIOCore
+import TestRedis
+import TestServer
 import Testing
 
 @testable import GyreServer

@@ -3,6 +3,8 @@ import GyreRedis
 import GyreServer
 import NIOCore
 import Synchronization
+import TestRedis
+import TestServer
 import Testing
 
 @Suite("Messages between Redis clients", .serialized, .timeLimit(.minutes(2)))

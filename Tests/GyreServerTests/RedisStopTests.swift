@@ -3,6 +3,8 @@ import GyreBase
 import GyreMembership
 import GyreRedis
 import GyreServer
+import TestRedis
+import TestServer
 import Testing
 
 @Suite("A Redis client of a node that stops", .serialized, .timeLimit(.minutes(1)))

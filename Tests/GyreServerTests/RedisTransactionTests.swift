@@ -2,6 +2,8 @@ import GyreMessages
 import GyreRedis
 import GyreServer
 import NIOCore
+import TestRedis
+import TestServer
 import Testing
 
 /// What stands between `MULTI` and `EXEC`; `Tests/integration/redis/test_same_replies.py` compares the answers with those of redis-server.

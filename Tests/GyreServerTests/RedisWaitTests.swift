@@ -1,5 +1,7 @@
 import GyreRedis
 import NIOCore
+import TestRedis
+import TestServer
 import Testing
 
 @Suite("Redis clients that wait for an element", .serialized, .timeLimit(.minutes(2)))

@@ -4,6 +4,7 @@ import GyreMessages
 import GyreRing
 import GyreServer
 import GyreWire
+import TestServer
 import Testing
 
 @Suite("A node whose N was changed")

@@ -1,6 +1,8 @@
 import GyreBase
 import GyreRedis
 import GyreWire
+import TestRedis
+import TestServer
 import Testing
 
 @testable import GyreServer

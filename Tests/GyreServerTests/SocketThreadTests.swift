@@ -3,6 +3,8 @@ import GyreRedis
 import GyreServer
 import GyreWire
 import NIOCore
+import TestRedis
+import TestServer
 import Testing
 
 @Suite("Threads for sockets", .serialized, .timeLimit(.minutes(2)))

@@ -38,6 +38,13 @@ import Testing
         #expect(readers.map(\.path) == ["Sources/GyreSystem/WallClock.swift"], "use WallTime.current")
     }
 
+    @Test func testsThatStartNodesShowTheirLogs() {
+        for file in Project.tests where file.code.contains(where: { $0.contains("ServedNode.start") }) {
+            let hasTrait = file.code.contains { $0.contains(".showsNodeLogs") }
+            #expect(hasTrait, "\(file.path): add the trait .showsNodeLogs to the suite")
+        }
+    }
+
     @Test func pureRoomsAreAllowedNothingImpure() {
         let impure = Arrows.platform.union(["NIOPosix", "NIOConcurrencyHelpers", "Logging", "Metrics"])
         for room in Arrows.pure { #expect(Arrows.allowed[room]?.isDisjoint(with: impure) == true, "\(room)") }

@@ -51,11 +51,14 @@ package final class TestSocket: Sendable {
 
     /// What has come, at most `bytesMax`; nothing when the other side has closed or reset the connection.
     package func receive(_ bytesMax: Int = 64 << 10) throws -> ArraySlice<UInt8> {
-        var chunk = [UInt8](repeating: 0, count: bytesMax)
-        let count = chunk.withUnsafeMutableBytes { recv(self.descriptor, $0.baseAddress, $0.count, 0) }
-        if count < 0, errno == ECONNRESET { return [] }
-        guard count >= 0 else { throw Failure.silence }
-        return chunk[..<count]
+        var failure: Int32 = 0
+        let chunk = [UInt8](unsafeUninitializedCapacity: bytesMax) { buffer, count in
+            let received = recv(self.descriptor, buffer.baseAddress, bytesMax, 0)
+            if received < 0 { failure = errno }
+            count = max(0, received)
+        }
+        guard failure == 0 || failure == ECONNRESET else { throw Failure.silence }
+        return chunk[...]
     }
 
     /// Says nothing more; reading goes on.

@@ -2,11 +2,10 @@ import Foundation
 import Glibc
 import GyreClient
 import NIOCore
+import TestProcess
 
 /// Three nodes or more on loopback, N=3 R=2 W=2, each with all of them as its seeds. Used by one task.
 final class TestCluster {
-    /// The executable under test.
-    let binary: String
     /// Data, output and logs of all nodes.
     let directory: String
     /// Where each node listens.
@@ -15,7 +14,7 @@ final class TestCluster {
     private(set) var redisPorts: [UInt16]
     /// Further words for `gyre serve`, from the next start on.
     var options: [String] = []
-    private var processes: [ChildProcess?]
+    private var nodes: [NodeProcess?]
     private var commands = 0
     /// Where one more node can listen.
     private let spare: (address: String, redisPort: UInt16)
@@ -23,8 +22,6 @@ final class TestCluster {
     private let isApart: Bool
 
     init(name: String, count: Int = 3, speaksRedis: Bool = false, isApart: Bool = false) throws {
-        let own = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().deletingLastPathComponent()
-        self.binary = ProcessInfo.processInfo.environment["GYRE_BINARY"] ?? own.appendingPathComponent("gyre").path
         self.directory = NSTemporaryDirectory() + "gyre-torture-\(name)-\(getpid())"
         try FileManager.default.createDirectory(atPath: self.directory, withIntermediateDirectories: true)
         // In a network of its own nobody listens yet, and loopback is still down.
@@ -35,10 +32,10 @@ final class TestCluster {
         self.redisPorts = speaksRedis ? Array(ports.suffix(count)) : []
         self.spare = (addresses[count], ports[count + 1])
         self.isApart = isApart
-        self.processes = Array(repeating: nil, count: count)
+        self.nodes = Array(repeating: nil, count: count)
         guard isApart else { return }
         // The users of the nodes may not be let into the folder of the binary.
-        let original = URL(fileURLWithPath: self.binary).resolvingSymlinksInPath().path
+        let original = URL(fileURLWithPath: GyreProgram.path).resolvingSymlinksInPath().path
         try FileManager.default.copyItem(atPath: original, toPath: self.directory + "/gyre")
         chmod(self.directory, 0o1777)
     }
@@ -48,7 +45,7 @@ final class TestCluster {
         precondition(!self.addresses.contains(self.spare.address), "there is one spare node")
         self.addresses.append(self.spare.address)
         if !self.redisPorts.isEmpty { self.redisPorts.append(self.spare.redisPort) }
-        self.processes.append(nil)
+        self.nodes.append(nil)
         return self.addresses.count - 1
     }
 
@@ -60,28 +57,21 @@ final class TestCluster {
 
     /// Starts a node and does not wait for it.
     func start(_ index: Int, seeds: [Int]? = nil) throws {
-        var arguments = ["serve", "--name", self.name(index), "--data", self.data(index)]
+        var arguments = ["--name", self.name(index), "--data", self.data(index)]
         arguments += ["--listen", self.addresses[index], "--durability", "always"] + self.options
         for seed in seeds ?? Array(self.addresses.indices) { arguments += ["--seed", self.addresses[seed]] }
         if !self.redisPorts.isEmpty { arguments += ["--resp", "127.0.0.1:\(self.redisPorts[index])"] }
-        if self.isApart { arguments = ["--reuid", "\(Network.user(index))", self.directory + "/gyre"] + arguments }
-        self.processes[index] = try ChildProcess(
-            self.isApart ? "/usr/bin/setpriv" : self.binary, arguments, out: self.data(index) + ".out",
-            error: self.data(index) + ".log")
+        let asOwnUser = ["/usr/bin/setpriv", "--reuid", "\(Network.user(index))", self.directory + "/gyre"]
+        self.nodes[index] = try NodeProcess(
+            arguments, files: self.data(index), command: self.isApart ? asOwnUser : [GyreProgram.path])
     }
 
     /// Waits for the node's `ready` line; says how long after its start that came.
     @discardableResult
     func ready(_ index: Int, within limit: Duration = .seconds(15)) async throws -> Duration {
-        guard let process = self.processes[index] else { throw Broken("\(self.name(index)) was not started") }
-        while true {
-            let out = try? String(contentsOfFile: self.data(index) + ".out", encoding: .utf8)
-            if let out, out.hasPrefix("ready "), out.hasSuffix("\n") { return .now - process.startedAt }
-            try demand(process.isRunning, "\(self.name(index)) ended before it was ready")
-            let passed = ContinuousClock.now - process.startedAt
-            try demand(passed < limit, "\(self.name(index)) was not ready within \(milliseconds(limit)) ms")
-            try await Task.sleep(for: .milliseconds(2))
-        }
+        guard let node = self.nodes[index] else { throw Broken("\(self.name(index)) was not started") }
+        try await node.ready(within: limit)
+        return .now - node.process.startedAt
     }
 
     /// Starts all nodes and waits until each of them says that all are normal.
@@ -92,35 +82,35 @@ final class TestCluster {
     }
 
     /// Whether the node was started and not ended by this program since.
-    func isStarted(_ index: Int) -> Bool { self.processes[index] != nil }
+    func isStarted(_ index: Int) -> Bool { self.nodes[index] != nil }
 
     /// Sends the node a signal that does not end it.
-    func signal(_ index: Int, _ signal: Int32) { self.processes[index]?.send(signal) }
+    func signal(_ index: Int, _ signal: Int32) { self.nodes[index]?.process.send(signal) }
 
     /// Ends the node with a signal and waits for its end: the exit code, or the negative signal.
     @discardableResult
     func stop(_ index: Int, _ signal: Int32) async throws -> Int32 {
-        guard let process = self.processes[index] else { return 0 }
+        guard let process = self.nodes[index]?.process else { return 0 }
         if signal != SIGKILL {
             try demand(process.isRunning, "\(self.name(index)) had ended by itself")
         }
         process.send(signal)
         let code = try await process.ended()
-        self.processes[index] = nil
+        self.nodes[index] = nil
         return code
     }
 
     /// Waits for the end of a node that ends by itself; the exit code, or the negative signal.
     func waitForEnd(_ index: Int) async throws -> Int32 {
-        guard let process = self.processes[index] else { return 0 }
+        guard let process = self.nodes[index]?.process else { return 0 }
         let code = try await process.ended()
-        self.processes[index] = nil
+        self.nodes[index] = nil
         return code
     }
 
     /// Kills the nodes at the same moment, as far as one process can.
     func killTogether(_ indices: [Int]) async throws {
-        for index in indices { self.processes[index]?.send(SIGKILL) }
+        for index in indices { self.nodes[index]?.process.send(SIGKILL) }
         for index in indices { try await self.stop(index, SIGKILL) }
     }
 
@@ -134,8 +124,8 @@ final class TestCluster {
 
     /// Throws when a node that nobody ended is gone.
     func expectRunning() throws {
-        for (index, process) in self.processes.enumerated() {
-            if let process { try demand(process.isRunning, "\(self.name(index)) ended by itself") }
+        for (index, node) in self.nodes.enumerated() {
+            if let node { try demand(node.process.isRunning, "\(self.name(index)) ended by itself") }
         }
     }
 
@@ -184,7 +174,7 @@ final class TestCluster {
         self.commands += 1
         let file = "\(self.directory)/command-\(self.commands)"
         return Command(
-            process: try ChildProcess(self.binary, words, out: file + ".out", error: file + ".err"), file: file)
+            process: try ChildProcess(GyreProgram.path, words, out: file + ".out", error: file + ".err"), file: file)
     }
 
     /// Waits for a command's end.
@@ -216,11 +206,7 @@ final class TestCluster {
 
     /// The last lines of each log.
     func printLogs() {
-        for index in self.addresses.indices {
-            guard let log = try? String(contentsOfFile: self.data(index) + ".log", encoding: .utf8) else { continue }
-            say("--- the end of \(self.data(index)).log")
-            for line in log.split(separator: "\n").suffix(12) { say(String(line)) }
-        }
+        for index in self.addresses.indices { say(NodeLog(files: self.data(index)).tail()) }
     }
 
     /// Ends every node and, unless `keeping`, removes what they left.

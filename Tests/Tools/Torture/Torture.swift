@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import TestProcess
 
 /// Breaks real nodes in real ways and checks what they promised. One subcommand a promise; see `Torture.usage`.
 ///

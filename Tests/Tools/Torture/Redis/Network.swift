@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import TestProcess
 
 /// Cuts between nodes that leave connections open, as in Benchmarks/cut.py. Needs root, and a network of this program's own.
 ///

@@ -1,7 +1,8 @@
-import Glibc
-import TestSocket
+import GyreRedis
+import NIOCore
+import TestRedis
 
-/// An answer in RESP2. It is parsed here, so that a fault in the product's own parser cannot hide one in a node.
+/// The outcome of a command as a history records it.
 enum Reply: Equatable {
     case null
     case number(Int)
@@ -10,6 +11,18 @@ enum Reply: Equatable {
     case list([Reply])
     /// The connection has ended, or was silent for too long.
     case lost
+
+    init(_ reply: GyreRedis.Reply) {
+        switch reply {
+        case .null, .nullArray: self = .null
+        case .integer(let number): self = .number(Int(number))
+        case .simple(let text): self = .text(text.description)
+        case .bulk(let bytes): self = .text(String(buffer: bytes))
+        case .error(let line): self = .error(line)
+        case .array(let elements): self = .list(elements.map(Reply.init))
+        default: self = .error("unexpected reply: \(reply)")
+        }
+    }
 
     var text: String? { if case .text(let text) = self { text } else { nil } }
     var list: [Reply] { if case .list(let list) = self { list } else { [] } }
@@ -32,12 +45,11 @@ enum Reply: Equatable {
     }
 }
 
-/// A blocking connection to one node. Used by one thread.
+/// A `RedisSocket` that can be opened again, and that reports a lost connection as a reply. Used by one thread.
 final class RedisLink {
     private let port: UInt16
     private let waitSeconds: Int
-    private var socket: TestSocket?
-    private var received: ArraySlice<UInt8> = []
+    private var socket: RedisSocket?
 
     init(port: UInt16, waitSeconds: Int = 20) {
         self.port = port
@@ -48,23 +60,16 @@ final class RedisLink {
 
     /// Connects unless it is connected. Nothing else does, so that no `EXEC` gets to a connection without its `WATCH`.
     func open() -> Bool {
-        if self.socket == nil { self.socket = try? TestSocket(port: self.port, waitSeconds: self.waitSeconds) }
+        if self.socket == nil { self.socket = try? RedisSocket(port: self.port, waitSeconds: self.waitSeconds) }
         return self.isOpen
     }
 
-    func close() {
-        self.socket = nil
-        self.received = []
-    }
+    func close() { self.socket = nil }
 
     /// Sends the commands at once, and waits for nothing.
     func send(_ commands: [[String]]) {
-        var text = ""
-        for words in commands {
-            text += "*\(words.count)\r\n"
-            for word in words { text += "$\(word.utf8.count)\r\n\(word)\r\n" }
-        }
-        if (try? self.socket?.send(text.utf8)) != true { self.close() }
+        let bytes = commands.flatMap { RedisSocket.command($0.map { Array($0.utf8) }) }
+        do { try self.socket?.send(bytes) } catch { self.close() }
     }
 
     /// One answer for each command.
@@ -75,46 +80,11 @@ final class RedisLink {
 
     /// The next answer.
     func receive() -> Reply {
-        if let reply = self.parse() { return reply }
-        self.close()
-        return .lost
-    }
-
-    private func parse() -> Reply? {
-        guard let line = self.line() else { return nil }
-        let rest = String(line.dropFirst())
-        switch (line.first, Int(rest)) {
-        case ("+", _): return .text(rest)
-        case ("-", _): return .error(rest)
-        case (":", let number?): return .number(number)
-        case ("$", -1), ("*", -1): return .null
-        // No value of these workloads has a line break.
-        case ("$", let count?): return self.line().map { $0.utf8.count == count ? .text($0) : .error("length: \($0)") }
-        case ("*", let count?) where count >= 0:
-            var list: [Reply] = []
-            while list.count < count {
-                guard let element = self.parse() else { return nil }
-                list.append(element)
-            }
-            return .list(list)
-        default: return .error("no Redis protocol: \(line)")
+        guard let socket = self.socket else { return .lost }
+        do { return Reply(try socket.receive()) } catch {
+            self.close()
+            guard case RedisSocket.Failure.malformed(let what) = error else { return .lost }
+            return .error("not the Redis protocol: \(what)")
         }
-    }
-
-    private func line() -> String? {
-        while true {
-            if let end = self.received.withUnsafeBytes(Self.endOfLine) {
-                defer { self.received = self.received.dropFirst(end + 1) }
-                return String(decoding: self.received.prefix(max(0, end - 1)), as: UTF8.self)
-            }
-            guard let more = try? self.socket?.receive(2_048), !more.isEmpty else { return nil }
-            self.received = ArraySlice(Array(self.received) + more)
-        }
-    }
-
-    /// A loop over a collection would take most of the clients' time in a debug build.
-    private static func endOfLine(_ bytes: UnsafeRawBufferPointer) -> Int? {
-        guard let start = bytes.baseAddress, let end = memchr(start, 10, bytes.count) else { return nil }
-        return UnsafeRawPointer(end) - start
     }
 }

@@ -1,30 +1,34 @@
-import GyreRedis
+import Glibc
+package import GyreRedis
 import NIOCore
 import TestSocket
 
-/// A blocking Redis client that says exactly the bytes it is told, with a limit of a minute on every wait.
-final class RedisSocket {
+/// A blocking Redis client for RESP2 and RESP3 that can also send arbitrary bytes. Used by one thread.
+///
+/// It parses replies itself, so that a bug in the product's parser cannot hide one in a node.
+package final class RedisSocket {
     private let socket: TestSocket
     private var buffer: [UInt8] = []
     private var place = 0
 
-    enum Failure: Error {
+    package enum Failure: Error {
         case closed
-        case unreadable(UInt8)
+        /// The server sent something that is not RESP.
+        case malformed(String)
     }
 
     /// Connects to a port of 127.0.0.1; `receiveBytes` bounds what the system takes in for a client that does not read.
-    init(port: UInt16, receiveBytes: Int32? = nil) throws {
-        self.socket = try TestSocket(port: port, waitSeconds: 60, receiveBytes: receiveBytes)
+    package init(port: UInt16, waitSeconds: Int = 60, receiveBytes: Int32? = nil) throws {
+        self.socket = try TestSocket(port: port, waitSeconds: waitSeconds, receiveBytes: receiveBytes)
     }
 
     /// Sends all bytes.
-    func send(_ bytes: some Sequence<UInt8>) throws {
+    package func send(_ bytes: some Sequence<UInt8>) throws {
         guard try self.socket.send(bytes) else { throw Failure.closed }
     }
 
     /// A command as clients write it.
-    static func command(_ arguments: [[UInt8]]) -> [UInt8] {
+    package static func command(_ arguments: [[UInt8]]) -> [UInt8] {
         var bytes = Array("*\(arguments.count)\r\n".utf8)
         for argument in arguments {
             bytes += Array("$\(argument.count)\r\n".utf8)
@@ -35,22 +39,22 @@ final class RedisSocket {
     }
 
     /// Sends one command.
-    func send(_ arguments: String...) throws { try self.send(Self.command(arguments.map { Array($0.utf8) })) }
+    package func send(_ arguments: String...) throws { try self.send(Self.command(arguments.map { Array($0.utf8) })) }
 
     /// Sends one command and waits for the answer.
-    func ask(_ arguments: String...) throws -> Reply {
+    package func ask(_ arguments: String...) throws -> Reply {
         try self.send(Self.command(arguments.map { Array($0.utf8) }))
         return try self.receive()
     }
 
     /// Says nothing more; reading goes on.
-    func finishSending() { self.socket.finishSending() }
+    package func finishSending() { self.socket.finishSending() }
 
     /// The next answer's first line, as it was sent.
-    func receiveLine() throws -> String { try self.line() }
+    package func receiveLine() throws -> String { try self.line() }
 
     /// The next answer, of either version.
-    func receive() throws -> Reply {
+    package func receive() throws -> Reply {
         let kind = try self.byte()
         switch kind {
         case UInt8(ascii: "+"):
@@ -61,6 +65,7 @@ final class RedisSocket {
             case "QUEUED": return .simple("QUEUED")
             case "string": return .simple("string")
             case "none": return .simple("none")
+            // `Reply.simple` only holds literals.
             case let text: return .raw(ByteBuffer(string: "+\(text)\r\n"))
             }
         case UInt8(ascii: "-"): return .error(try self.line())
@@ -72,19 +77,21 @@ final class RedisSocket {
             let count = try self.number()
             guard count >= 0 else { return .null }
             let bytes = try self.bytes(Int(count))
-            _ = try self.bytes(2)
+            guard try self.bytes(2).elementsEqual([13, 10]) else {
+                throw Failure.malformed("a string longer than \(count) bytes")
+            }
             return .bulk(ByteBuffer(bytes: bytes))
         case UInt8(ascii: "*"):
             let count = try self.number()
             return count < 0 ? .nullArray : .array(try (0..<count).map { _ in try self.receive() })
         case UInt8(ascii: "%"):
             return .map(try (0..<(try self.number())).map { _ in (try self.receive(), try self.receive()) })
-        default: throw Failure.unreadable(kind)
+        default: throw Failure.malformed("a reply that begins with the byte \(kind)")
         }
     }
 
     /// Whether the other side has closed or reset the connection, once all it sent is read.
-    func isClosed() throws -> Bool {
+    package func isClosed() throws -> Bool {
         do {
             while true { _ = try self.byte() }
         } catch Failure.closed { return true }
@@ -97,17 +104,27 @@ final class RedisSocket {
     }
 
     private func line() throws -> String {
-        var line: [UInt8] = []
         while true {
-            let byte = try self.byte()
-            if byte == 13 { break }
-            line.append(byte)
+            if let length = self.buffer[self.place...].withUnsafeBytes(Self.lineLength) {
+                let line = try self.bytes(length)
+                guard line.dropLast().last == 13 else { throw Failure.malformed("a line that ends without CR") }
+                return String(decoding: line.dropLast(2), as: UTF8.self)
+            }
+            try self.fill(self.buffer.count - self.place + 1)
         }
-        _ = try self.byte()
-        return String(decoding: line, as: UTF8.self)
     }
 
-    private func number() throws -> Int64 { Int64(try self.line()) ?? 0 }
+    /// The number of bytes up to and including the first LF. A loop over a collection would be slow in a debug build.
+    private static func lineLength(_ bytes: UnsafeRawBufferPointer) -> Int? {
+        guard let start = bytes.baseAddress, let end = memchr(start, 10, bytes.count) else { return nil }
+        return UnsafeRawPointer(end) - start + 1
+    }
+
+    private func number() throws -> Int64 {
+        let line = try self.line()
+        guard let number = Int64(line) else { throw Failure.malformed("'\(line)' instead of a number") }
+        return number
+    }
 
     private func bytes(_ count: Int) throws -> ArraySlice<UInt8> {
         try self.fill(count)
@@ -116,7 +133,7 @@ final class RedisSocket {
     }
 
     /// Takes what has come, at most `count` bytes, and forgets it.
-    func drop(_ count: Int) throws -> Int {
+    package func drop(_ count: Int) throws -> Int {
         let chunk = try self.socket.receive(count)
         if chunk.isEmpty { throw Failure.closed }
         return chunk.count
@@ -129,7 +146,7 @@ final class RedisSocket {
                 self.buffer.removeFirst(self.place)
                 self.place = 0
             }
-            let chunk = try self.socket.receive(256 << 10)
+            let chunk = try self.socket.receive()
             if chunk.isEmpty { throw Failure.closed }
             self.buffer += chunk
         }
