@@ -287,12 +287,14 @@ let package = Package(
         support("TestRedis", ["GyreRedis", "TestSocket", nioCore]),
         // Starts `gyre` processes and keeps their logs.
         support("TestProcess", []),
+        // Chooses between short and long versions of a test.
+        support("TestSize", []),
         // Starts a node inside the test process.
         support("TestServer", ["GyreMembership", "GyreServer", logging]),
         tests(
             "GyreServerTests",
             [
-                "TestRedis", "TestServer", "TestSocket",
+                "TestRedis", "TestServer", "TestSize", "TestSocket",
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreWire", "GyreServer", "GyreClient",
                 "GyreRedis", "GyreSecurity", "GyreSockets", "GyreTLS", "GyreInquiries", "GyreReports", nioCore,
                 nioPosix, nioEmbedded, logging,

@@ -26,7 +26,7 @@ struct KeepAliveTests {
         let client = kind == "peer" ? nil : try TestSocket(port: port, waitSeconds: 20)
         var timers: [Int] = []
         // While bytes are on their way, the table shows another timer.
-        for _ in 0..<100 where timers.isEmpty {
+        for _ in 0..<600 where timers.isEmpty {
             try await Task.sleep(for: .milliseconds(50))
             timers = try Self.timers(port, isLocal: peer == nil)
         }

@@ -39,7 +39,7 @@ struct MemberCommandTests {
         let began = ContinuousClock.now
         let left = try await Command.run(
             ["leave", "n2", "--wait", "--timeout", "5s", "--node", second.directory + "/admin.sock"])
-        // A busy machine may take any longer.
+        // The lower bound is the promise: the plan predicts the duration. A busy machine may take any time longer.
         #expect(planned > 3 && ContinuousClock.now - began > .seconds(planned * 0.6), "\(planned)")
         #expect(left.code == 0 && !left.error.hasPrefix("leave n2: handed over"), "\(left)")
         #expect(try await second.ended() == 0)

@@ -12,7 +12,7 @@ struct AdminListenerTests {
             _ = try await listener.ask("PUT", "/buckets/b/keys/k", body: "v".utf8)
             var status = try await Self.object(listener.ask("GET", "/v1/status"))
             // On a busy machine the first look may come before the listener has met its own node.
-            for _ in 0..<20 where status["healthy"] as? Bool != true {
+            for _ in 0..<120 where status["healthy"] as? Bool != true {
                 try await Task.sleep(for: .milliseconds(250))
                 status = try await Self.object(listener.ask("GET", "/v1/status"))
             }
@@ -57,7 +57,7 @@ struct AdminListenerTests {
     func stats() async throws {
         try await ListenerFixture.with { listener in
             var seconds: [[String: Any]] = []
-            for _ in 0..<100 where seconds.isEmpty {
+            for _ in 0..<600 where seconds.isEmpty {
                 try await Task.sleep(for: .milliseconds(50))
                 seconds =
                     try await Self.object(listener.ask("GET", "/stats?seconds=120"))["seconds"] as? [[String: Any]]

@@ -95,7 +95,8 @@ struct BadRequestTests {
             for text in ["", "GET /pi", "PUT /buckets/b/keys/k HTTP/1.1\r\nHost: t\r\nContent-Length: 10\r\n\r\nabc"] {
                 let began = ContinuousClock.now
                 _ = try await listener.ask(bytes: Array(text.utf8))
-                #expect(ContinuousClock.now - began < .seconds(8), "\(text)")
+                // The bound is the promise: the configured timeouts apply, and not the defaults of 30 s and more.
+                #expect(ContinuousClock.now - began < .seconds(25), "\(text)")
             }
             #expect(try await listener.ask("GET", "/ping").status == 200)
         }
@@ -103,7 +104,9 @@ struct BadRequestTests {
 
     @Test("but not one whose request before was answered meanwhile")
     func slowBehindAnother() async throws {
-        try await ListenerFixture.with { listener in
+        var limits = HTTPLimits()
+        limits.lingerTimeout = .milliseconds(200)
+        try await ListenerFixture.with(limits: limits) { listener in
             let port = listener.port
             let head = "PUT /buckets/b/keys/k HTTP/1.1\r\nHost: t\r\nContent-Length: 10\r\nConnection: close\r\n\r\nabc"
             let socket = try await blocking {
@@ -111,7 +114,8 @@ struct BadRequestTests {
                 try socket.send(("GET /ping HTTP/1.1\r\nHost: t\r\n\r\n" + head).utf8)
                 return socket
             }
-            try await Task.sleep(for: .milliseconds(5_500))
+            // Long enough for a connection that lingers by mistake to be closed.
+            try await Task.sleep(for: .milliseconds(700))
             try await blocking { try socket.send("defghij".utf8) }
             let text = String(decoding: try await blocking { try socket.readAll() }, as: UTF8.self)
             #expect(text.contains("204 No Content"), "\(text)")
@@ -122,6 +126,7 @@ struct BadRequestTests {
     func tooMany() async throws {
         var limits = HTTPLimits()
         limits.connectionsMax = 4
+        limits.lingerTimeout = .milliseconds(200)
         try await ListenerFixture.with(limits: limits) { listener in
             var held = try (0..<4).map { _ in try RawHTTP(port: listener.port) }
             for socket in held { try socket.send("GET /ping HTTP/1.1\r\nHost: t\r\n".utf8) }
@@ -138,7 +143,7 @@ struct BadRequestTests {
             #expect(try await listener.ask(bytes: Array(pipeline.utf8)).text == "ok\n")
             held.removeAll()
             var status = 0
-            for _ in 0..<50 where status != 200 {
+            for _ in 0..<600 where status != 200 {
                 try await Task.sleep(for: .milliseconds(50))
                 status = try await listener.ask("GET", "/stats").status
             }

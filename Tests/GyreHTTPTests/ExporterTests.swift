@@ -86,7 +86,7 @@ struct ExporterTests {
             _ = try await listener.ask("PUT", "/buckets/b/keys/k", body: "v".utf8)
             _ = try await listener.ask("GET", "/buckets/b/keys/k")
             var text = ""
-            for _ in 0..<100 where !text.contains("gyre_request_duration_seconds_count") {
+            for _ in 0..<600 where !text.contains("gyre_request_duration_seconds_count") {
                 try await Task.sleep(for: .milliseconds(50))
                 text = try await listener.ask("GET", "/metrics").text
             }

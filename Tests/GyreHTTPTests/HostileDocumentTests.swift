@@ -34,6 +34,7 @@ struct HostileDocumentTests {
                 #expect(try await listener.ask("GET", "/ping").status == 200)
                 let statuses = try await [props.status, repair.status, again.status]
                 #expect(statuses == [400, 400, 400], "\(name)")
+                // The bound is the promise: these documents must not be expensive to refuse.
                 #expect(ContinuousClock.now - began < .seconds(10), "\(name)")
             }
         }

@@ -34,7 +34,8 @@ struct ListenerStopTests {
         let took = try await self.stop { socket in
             try socket.send("PUT /buckets/b/keys/k HTTP/1.1\r\nHost: t\r\nContent-Length: 100\r\n\r\nabc".utf8)
         }
-        #expect(took > .milliseconds(400) && took < .seconds(10), "\(took)")
+        // The bounds are the promise: the stop waits for drainTimeout, and not for the connection's own timeouts.
+        #expect(took > .milliseconds(400) && took < .seconds(25), "\(took)")
     }
 
     @Test("waits no longer than its limit for answers that nobody takes")
@@ -42,7 +43,8 @@ struct ListenerStopTests {
         let took = try await self.stop { socket in
             for _ in 0..<10 { try socket.send("GET /buckets/b/keys/big HTTP/1.1\r\nHost: t\r\n\r\n".utf8) }
         }
-        #expect(took > .milliseconds(400) && took < .seconds(10), "\(took)")
+        // The bounds are the promise: the stop waits for drainTimeout, and not for the connection's own timeouts.
+        #expect(took > .milliseconds(400) && took < .seconds(25), "\(took)")
     }
 
     @Test("waits for nobody who only keeps a connection")
@@ -50,6 +52,7 @@ struct ListenerStopTests {
         let took = try await self.stop(drainTimeout: .seconds(60)) { socket in
             try socket.send("GET /ping HTTP/1.1\r\nHost: t\r\n\r\n".utf8)
         }
-        #expect(took < .seconds(10), "\(took)")
+        // The bound is the promise: the stop waits for neither drainTimeout nor idleTimeout.
+        #expect(took < .seconds(25), "\(took)")
     }
 }

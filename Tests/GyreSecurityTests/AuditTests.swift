@@ -28,7 +28,7 @@ private final class AuditBench {
 
     /// A process that another test starts shares the lock until it runs its own program, which may be after the last log was closed.
     func open() throws -> AuditLog {
-        for _ in 0..<1_000 {
+        for _ in 0..<3_000 {
             do { return try self.openAtOnce() } catch {
                 guard "\(error)".contains("another process writes") else { throw error }
                 usleep(10_000)

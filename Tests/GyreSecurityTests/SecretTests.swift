@@ -76,19 +76,19 @@ struct SecretTests {
 
     @Test("a record that asks for absurd costs matches nothing, at once")
     func absurdCosts() {
-        let clock = ContinuousClock()
         let hash = Self.bytes(String(repeating: "00", count: 32))
         for (logCost, blockSize, parallelism) in [
             (255, 8, 1), (24, 255, 255), (17, 8, 1), (14, 64, 1), (14, 8, 255), (0, 8, 1), (14, 0, 1), (14, 8, 0),
             (20, 1, 1),
         ] as [(UInt8, UInt8, UInt8)] {
-            let elapsed = clock.measure {
-                let stored = StoredSecret.password(
-                    logCost: logCost, blockSize: blockSize, parallelism: parallelism, salt: ByteBuffer(string: "salt"),
-                    hash: hash)
-                #expect(!stored.matches(ByteBuffer(string: "x")))
-            }
-            #expect(elapsed < .seconds(2), "\(logCost) \(blockSize) \(parallelism): \(elapsed)")
+            let began = ThreadClock.seconds
+            let stored = StoredSecret.password(
+                logCost: logCost, blockSize: blockSize, parallelism: parallelism, salt: ByteBuffer(string: "salt"),
+                hash: hash)
+            #expect(!stored.matches(ByteBuffer(string: "x")))
+            // Processor time does not depend on what else the machine runs.
+            let elapsed = ThreadClock.seconds - began
+            #expect(elapsed < 2, "\(logCost) \(blockSize) \(parallelism): \(elapsed)")
         }
         for hash in ["", "00"] {
             #expect(!StoredSecret.digest(Self.bytes(hash)).matches(ByteBuffer(string: "x")))

@@ -128,6 +128,7 @@ import Testing
             #expect(try self.ask(socket, "AUTH", "shop", secret) == "OK")
             #expect(try self.ask(socket, "GET", "k") == "nothing")
             try await self.change(owner, "shop", [.disable])
+            // The bound is the promise under test.
             let end = ContinuousClock.now + .seconds(1)
             var isOpen = true
             while isOpen, ContinuousClock.now < end { isOpen = (try? self.ask(socket, "GET", "k")) == "nothing" }

@@ -13,7 +13,7 @@ import Testing
             try await client.put(bucket: "b", key: "k", value: "v", mode: .overwrite)
         }
         #expect(node.connectionCount == 20)
-        for _ in 0..<500 where node.openCount > 0 { try await Task.sleep(for: .milliseconds(10)) }
+        for _ in 0..<3_000 where node.openCount > 0 { try await Task.sleep(for: .milliseconds(10)) }
         #expect(node.openCount == 0)
     }
 

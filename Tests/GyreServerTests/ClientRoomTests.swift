@@ -106,6 +106,7 @@ private func put(_ key: String) throws -> ClientRequest {
                 } else {
                     #expect(error?.code == .overloaded && error?.mayHaveHappened == false)
                 }
+                // The lower bound is the promise: the client retries until its deadline.
                 #expect(ContinuousClock.now - start >= .milliseconds(300))
             }
             let asked = node.requests.count - before
@@ -133,6 +134,7 @@ private func put(_ key: String) throws -> ClientRequest {
         }
         try await withClient(of: [node.address], timeout: .milliseconds(300)) { client in
             let fillers = PutOptions(mode: .overwrite, timeout: .milliseconds(900))
+            let start = ContinuousClock.now
             async let filled = withTaskGroup(of: Void.self) { group in
                 for _ in 0..<room {
                     group.addTask {
@@ -141,9 +143,9 @@ private func put(_ key: String) throws -> ClientRequest {
                 }
             }
             while node.requests.count < room - 1 { try await Task.sleep(for: .milliseconds(5)) }
-            let start = ContinuousClock.now
             try await client.put(bucket: "b", key: "k", value: ByteBuffer(), options: overwrite)
-            #expect(ContinuousClock.now - start > .milliseconds(300))
+            // The lower bound is the promise: the put has waited for the fillers, although its own timeout is shorter.
+            #expect(ContinuousClock.now - start >= .milliseconds(900))
             await filled
         }
     }

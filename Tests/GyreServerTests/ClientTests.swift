@@ -263,6 +263,7 @@ private func deadAddress() async throws -> PeerAddress {
             } catch {
                 #expect(error.code == .timeout && error.mayHaveHappened)
             }
+            // The lower bound is the promise: the client waits for its whole timeout.
             #expect(ContinuousClock.now - start >= .milliseconds(100))
             await expect(code: .timeout) { try await client.get(bucket: "b", key: "k") }
         }

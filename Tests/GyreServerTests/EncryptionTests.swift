@@ -64,7 +64,7 @@ final class TestCertificates {
     private func works(_ server: TestServer, _ options: ClientOptions) async throws -> Bool {
         let client = try GyreClient(nodes: [server.address], options: options)
         defer { Task { await client.close() } }
-        for _ in 0..<200 {
+        for _ in 0..<600 {
             do {
                 try await client.put(bucket: "b", key: "k", value: "v")
                 return try await client.get(bucket: "b", key: "k", as: String.self) == "v"

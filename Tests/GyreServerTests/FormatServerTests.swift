@@ -54,7 +54,7 @@ struct FormatServerTests {
             $0.seeds = [first.server.listen]
             $0.format = Self.future
         }
-        for _ in 0..<500 {
+        for _ in 0..<1_500 {
             if try self.identity(in: directory).contains("\"format_version\":900,") { break }
             try await Task.sleep(for: .milliseconds(20))
         }

@@ -22,6 +22,7 @@ struct FullLinkTests {
             let took = try ContinuousClock().measure { () throws in
                 #expect(try short.ask("SET", "short", "v") == .simple("OK"))
             }
+            // The bound is the promise: the message was not dropped, which would delay it by five seconds.
             #expect(took < .seconds(4))
         }
     }

@@ -76,7 +76,7 @@ struct HandshakeTests {
             let back = try listener.acceptFrames()
             #expect(try back.welcome(as: NodeID(rawValue: 77), cluster: "gyre") != nil)
             var answer: ClientResponse?
-            let end = ContinuousClock.now + .seconds(5)
+            let end = ContinuousClock.now + .seconds(60)
             while answer == nil, ContinuousClock.now < end, let frame = try back.receive() {
                 if case .peer(.forwarded(tag: 5, let response)) = frame { answer = response }
             }

@@ -7,6 +7,7 @@ import GyreWire
 import NIOCore
 import TestRedis
 import TestServer
+import TestSize
 import Testing
 
 /// Whoever reads what it asked for is served, however much that is; whoever does not is closed after a while.
@@ -116,7 +117,7 @@ struct PaceTests {
             let slow = try RedisSocket(port: test.resp, receiveBytes: 64 << 10)
             for _ in 0..<4 { try slow.send("GET", "long") }
             // A fifth of a megabyte a second: the system has room for what it hands out in ten seconds.
-            for _ in 0..<50 {
+            for _ in 0..<TestSize.choose(short: 25, long: 50) {
                 try await Task.sleep(for: .milliseconds(200))
                 _ = try slow.drop(40 << 10)
             }
@@ -136,11 +137,7 @@ struct PaceTests {
             #expect(try other.receive() == .simple("OK"))
             let silent = try RedisSocket(port: test.resp, receiveBytes: 64 << 10)
             try silent.send("GET", "long")
-            for _ in 0..<500 {
-                if try test.counter("slow_readers") == 1 { break }
-                try await Task.sleep(for: .milliseconds(10))
-            }
-            #expect(try test.counter("slow_readers") == 1)
+            #expect(try await test.counter("slow_readers", awaiting: 1) == 1)
             #expect(try other.ask("PING") == .simple("PONG"))
         }
     }

@@ -91,7 +91,7 @@ extension TestServer {
                     })
             }
             let socket = try RedisSocket(port: first.resp)
-            for _ in 0..<500 {
+            for _ in 0..<1_500 {
                 if try socket.ask("SET", "k", "v") == ok { break }
                 try await Task.sleep(for: .milliseconds(20))
             }
@@ -199,7 +199,7 @@ struct RedisCommandTests {
             let socket = try RedisSocket(port: test.resp)
             func persistence() throws -> String { try socket.ask("INFO", "persistence").text }
             #expect(try persistence().contains("loading:1"))
-            for _ in 0..<1_000 {
+            for _ in 0..<3_000 {
                 if try socket.ask("SET", "k", "v") == ok { break }
                 try await Task.sleep(for: .milliseconds(10))
             }

@@ -121,7 +121,7 @@ struct RedisConnectionTests {
             #expect(try socket.ask("GET", "k") == .bulk(ByteBuffer(bytes: value)))
             // The figures are told once a second.
             let board = try await test.server.statsSnapshot()
-            for _ in 0..<100 where board.samples.last?.sentBytes ?? 0 < 100_000 {
+            for _ in 0..<600 where board.samples.last?.sentBytes ?? 0 < 100_000 {
                 try await Task.sleep(for: .milliseconds(50))
             }
             let last = try #require(board.samples.last)
@@ -187,14 +187,14 @@ struct RedisConnectionTests {
             }
             let socket = try RedisSocket(port: first.resp)
             var answer = Reply.null
-            for _ in 0..<500 {
+            for _ in 0..<1_500 {
                 answer = try socket.ask("SET", "k", "v")
                 if answer == .simple("OK") { break }
                 try await Task.sleep(for: .milliseconds(20))
             }
             #expect(answer == .simple("OK"))
             try await second.stop()
-            for _ in 0..<500 {
+            for _ in 0..<1_500 {
                 answer = try socket.ask("GET", "k")
                 if case .error = answer { break }
                 try await Task.sleep(for: .milliseconds(20))

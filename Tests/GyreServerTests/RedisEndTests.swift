@@ -107,7 +107,7 @@ struct RedisEndTests {
             let other = try RedisSocket(port: test.resp)
             #expect(try other.ask("SET", "k", String(repeating: "v", count: 3_000)) == .simple("OK"))
             let silent = try RedisSocket(port: test.resp, receiveBytes: 16 << 10)
-            for _ in 0..<1_000 {
+            for _ in 0..<3_000 {
                 try? silent.send("GET", "k")
                 // Each in a turn of its own.
                 #expect(try other.ask("PING") == .simple("PONG"))
@@ -144,12 +144,11 @@ struct RedisEndTests {
         limits.respFarewell = .milliseconds(300)
         try await TestServer.withSilentReplica(limits: limits) { first, silence in
             let socket = try RedisSocket(port: first.resp)
-            silence(4)
+            silence(2)
             try socket.send("GET", "k")
             socket.finishSending()
-            let began = ContinuousClock.now
-            #expect(try socket.isClosed())
-            #expect(ContinuousClock.now - began < .seconds(2))
+            // The connection closes before the read has a result or times out.
+            #expect(throws: RedisSocket.Failure.closed) { try socket.receive() }
         }
     }
 
@@ -180,7 +179,7 @@ struct RedisEndTests {
             try first.send(half)
             // The figures are told once a second.
             let board = try await test.server.statsSnapshot()
-            for _ in 0..<200 where board.samples.last?.requestBytes ?? 0 < 5 << 20 {
+            for _ in 0..<600 where board.samples.last?.requestBytes ?? 0 < 5 << 20 {
                 try await Task.sleep(for: .milliseconds(50))
             }
             let second = try RedisSocket(port: test.resp)

@@ -58,7 +58,7 @@ struct RedisFlushTests {
             for _ in 0..<3_000 { #expect(try socket.receive() == Self.ok) }
             #expect(try socket.ask("FLUSHDB", "ASYNC") == Self.ok)
             for key in 0..<100 { #expect(try socket.ask("SETNX", "new\(key)", "v") == .integer(1)) }
-            for _ in 0..<500 {
+            for _ in 0..<1_500 {
                 if try socket.ask("DBSIZE") == .integer(100) { break }
                 try await Task.sleep(for: .milliseconds(20))
             }

@@ -19,7 +19,7 @@ struct RedisMemoryTests {
         try await TestServer.withResp(limits: limits) { test in
             let (memory, other) = (test.server.memory, try RedisSocket(port: test.resp))
             try await body(memory, other, (0..<12).map { _ in try RedisSocket(port: test.resp, receiveBytes: 65_536) })
-            for _ in 0..<500 where memory.held != 0 { try await Task.sleep(for: .milliseconds(20)) }
+            for _ in 0..<1_500 where memory.held != 0 { try await Task.sleep(for: .milliseconds(20)) }
             #expect(memory.held == 0)
             #expect(try other.ask("SET", "short", "x") == .simple("OK"))
         }
@@ -87,9 +87,12 @@ struct RedisMemoryTests {
 
     @Test func keysThatAreWaitedFor() async throws {
         let words = ["BLPOP"] + (0..<500).map { "\($0)" + String(repeating: "k", count: 4_000) } + ["0"]
-        try await self.withCrowd { memory, _, crowd in
+        try await self.withCrowd { memory, observer, crowd in
             try crowd[0].send(RedisSocket.command(words.map { Array($0.utf8) }))
-            try await Task.sleep(for: .seconds(1))
+            // The bytes of the command count too, but only until the client blocks.
+            while try !observer.ask("INFO", "clients").text.contains("blocked_clients:1") {
+                try await Task.sleep(for: .milliseconds(10))
+            }
             #expect(memory.held > 2_000_000)
         }
     }

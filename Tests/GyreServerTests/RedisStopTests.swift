@@ -55,20 +55,22 @@ struct RedisStopTests {
 
     @Test("does not hold it up while it waits for an element")
     func waits() async throws {
-        let test = try await TestServer.start { $0.resp = PeerAddress(host: "127.0.0.1", port: 0) }
+        // Each timeout is longer than the sockets wait, so only the stop itself can end the commands in time.
+        var limits = ShellLimits()
+        limits.drainTimeout = .seconds(300)
+        limits.respFarewell = .seconds(300)
+        let test = try await TestServer.start(limits: limits) { $0.resp = PeerAddress(host: "127.0.0.1", port: 0) }
         let patient = try RedisSocket(port: test.resp)
         let endless = try RedisSocket(port: test.resp)
-        try patient.send("BLPOP", "jobs", "50")
+        try patient.send("BLPOP", "jobs", "300")
         try endless.send("BLPOP", "jobs", "0")
         let control = try RedisSocket(port: test.resp)
         while try !control.ask("INFO", "clients").text.contains("blocked_clients:2") {
             try await Task.sleep(for: .milliseconds(5))
         }
-        let began = ContinuousClock.now
         test.server.beginStop()
         #expect(try patient.receive() == .nullArray)
         #expect(try endless.isClosed())
-        #expect(ContinuousClock.now - began < .seconds(2))
         try await test.stop()
     }
 

@@ -65,7 +65,7 @@ struct RedisWaitTests {
             let began = ContinuousClock.now
             #expect(try giver.ask("RPUSH", "jobs", "a") == .integer(1))
             #expect(try waiting.receive() == Self.pair("jobs", "a"))
-            // Not by the look that each takes every ten seconds.
+            // The bound is the promise: the push wakes the client, and not the poll that runs every ten seconds.
             #expect(ContinuousClock.now - began < .seconds(9))
         }
     }

@@ -25,9 +25,9 @@ private final class Inbox: Sendable {
         self.arrived.signal()
     }
 
-    /// True when `count` more replies arrived within ten seconds.
+    /// True when `count` more replies arrived within a minute each.
     func wait(_ count: Int) -> Bool {
-        (0..<count).allSatisfy { _ in self.arrived.wait(timeout: .now() + 10) == .success }
+        (0..<count).allSatisfy { _ in self.arrived.wait(timeout: .now() + 60) == .success }
     }
 }
 

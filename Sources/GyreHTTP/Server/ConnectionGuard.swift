@@ -113,9 +113,6 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     typealias OutboundIn = HTTPResponsePart
     typealias OutboundOut = HTTPResponsePart
 
-    /// How long a connection stays open after its last word, so that the client can read it.
-    private static let lastWordTime = TimeAmount.seconds(5)
-
     /// How long a connection above the limit may take to send the head of a health probe.
     private static let probeTime = TimeAmount.seconds(2)
 
@@ -135,6 +132,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private let local: LocalClient
     private let memory: MemoryBudget
     private let timeout: TimeAmount
+    private let lingerTimeout: TimeAmount
     private var standing = Standing.admitted
     /// Requests whose heads came and whose answers have not ended.
     private var unanswered = 0
@@ -146,6 +144,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         self.local = local
         self.memory = memory
         self.timeout = .nanoseconds(limits.receiveTimeout.nanoseconds)
+        self.lingerTimeout = .nanoseconds(limits.lingerTimeout.nanoseconds)
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
@@ -263,7 +262,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func closeSoon(_ context: ChannelHandlerContext) {
         self.arrival?.cancel()
-        self.arrival = self.schedule(Self.lastWordTime, context)
+        self.arrival = self.schedule(self.lingerTimeout, context)
     }
 
     private func schedule(_ time: TimeAmount, _ context: ChannelHandlerContext) -> Scheduled<Void> {

@@ -14,7 +14,7 @@ package final class ChildProcess: Sendable {
     /// The processes that `endAllOnSignals` kills.
     private static let running = Mutex<[pid_t]>([])
 
-    package let pid: pid_t
+    package let pid: Int32
     /// Read immediately before the process was created.
     package let startedAt: ContinuousClock.Instant
     /// The result of `waitpid`, once the process has ended.

@@ -11,7 +11,7 @@ package final class RedisSocket {
     private var buffer: [UInt8] = []
     private var place = 0
 
-    package enum Failure: Error {
+    package enum Failure: Error, Equatable {
         case closed
         /// The server sent something that is not RESP.
         case malformed(String)
