@@ -235,11 +235,11 @@ let package = Package(
         ),
 
         tests("GyreBaseTests", ["GyreBase", nioCore]),
-        tests("GyreCausalityTests", ["GyreBase", "GyreCausality", nioCore]),
-        tests("GyreRingTests", ["GyreBase", "GyreRing"]),
+        tests("GyreCausalityTests", ["GyreBase", "GyreCausality", "TestSize", nioCore]),
+        tests("GyreRingTests", ["GyreBase", "GyreRing", "TestSize"]),
         tests(
             "GyreMembershipTests",
-            ["GyreBase", "GyreRing", "GyreMembership", "GyreMessages", "GyreWire", "SwimWorld", nioCore]
+            ["GyreBase", "GyreRing", "GyreMembership", "GyreMessages", "GyreWire", "SwimWorld", "TestSize", nioCore]
         ),
         // Memberships alone on a virtual network, for the tests above and for runs that are too long for them. Never installed.
         support("SwimWorld", ["GyreBase", "GyreMembership"]),
@@ -251,7 +251,7 @@ let package = Package(
             "GyreNodeTests",
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreStorage",
-                "GyreNode", nioCore,
+                "GyreNode", "TestSize", nioCore,
             ]
         ),
         tests(
@@ -271,7 +271,7 @@ let package = Package(
             "StorageConformanceTests",
             [
                 "CLevelDB", "CLevelLog", "GyreBase", "GyreCausality", "GyreStorage", "GyreLevelDB", "StorageTorture",
-                "GyreSystem", nioCore, nioLocks,
+                "GyreSystem", "TestSize", nioCore, nioLocks,
             ]
         ),
         // Killed by the tests above in mid-write; also measures the store. Never installed.
@@ -304,7 +304,7 @@ let package = Package(
             "SimulationTests",
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreStorage", "GyreNode",
-                "GyreSimulator", nioCore,
+                "GyreSimulator", "TestSize", nioCore,
             ],
             data: ["Seeds"]
         ),
@@ -312,9 +312,10 @@ let package = Package(
             "GyreRedisTests",
             [
                 "GyreBase", "GyreCausality", "GyreData", "GyreMessages", "GyreRedis", "GyreSimulator", "GyreStorage",
+                "TestSize",
                 nioCore,
             ]),
-        tests("ScenarioTests", ["GyreSimulator"], data: ["Scenarios", "Sweeps"]),
+        tests("ScenarioTests", ["GyreSimulator", "TestSize"], data: ["Scenarios", "Sweeps"]),
         // Breaks real nodes and checks what they promised (docs/testing.md). Never installed.
         .executableTarget(
             name: "gyre-torture",
@@ -338,9 +339,9 @@ let package = Package(
             ]
         ),
         tests("GyreBackupTests", ["GyreBase", "GyreCausality", "GyreClient", "GyreMessages", "GyreBackup", nioCore]),
-        tests("GyreTablesTests", ["GyreBase", "GyreTables", nioCore]),
+        tests("GyreTablesTests", ["GyreBase", "GyreTables", "TestSize", nioCore]),
         tests("GyreTracingTests", ["GyreBase", "GyreTracing", tracing]),
-        tests("GyreSecurityTests", ["GyreBase", "GyreMessages", "GyreSecurity", "GyreSystem", nioCore]),
+        tests("GyreSecurityTests", ["GyreBase", "GyreMessages", "GyreSecurity", "GyreSystem", "TestSize", nioCore]),
         tests("GyreSystemTests", ["GyreBase", "GyreSystem"]),
         tests("CommandTests", ["GyreRedis", "TestProcess", "TestRedis", "TestSocket"]),
         tests("TidyTests", []),

@@ -1,6 +1,7 @@
 import GyreBase
 import GyreCausality
 import NIOCore
+import TestSize
 import Testing
 
 /// A collection that is appended to, against the same one written whole each time, and against a dictionary.
@@ -15,7 +16,7 @@ struct JournalTests {
         Siblings(context: VersionVector([version.dot]), sorted: [version])
     }
 
-    @Test(arguments: Collection.Kind.allCases, 0..<2)
+    @Test(arguments: Collection.Kind.allCases, TestSize.choose(short: UInt64(1)..<2, long: 0..<2))
     func appendingComesToTheSameAsWritingAll(kind: Collection.Kind, seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         var stored = try #require(Self.version(Collection(kind).encoded, kind, 1).entry(after: .start))

@@ -1,5 +1,6 @@
 import GyreBase
 import GyreMembership
+import TestSize
 import Testing
 
 /// The promises of the protocol in virtual time, over many seeds.
@@ -26,7 +27,7 @@ import Testing
 
     @Test(arguments: sizes)
     func aKilledPeerIsDeadForAllWithinThreeSecondsAndItsReturnSeenWithinTwo(count: Int) {
-        for seed in UInt64(0)..<15 {
+        for seed in UInt64(0)..<TestSize.choose(short: 3, long: 15) {
             var world = self.cluster(count, seed)
             world.run(for: .milliseconds(Int64(seed) * 137))
             let victim = Int(seed) % count
@@ -42,7 +43,7 @@ import Testing
 
     @Test(arguments: sizes)
     func aPeerThatFallsSilentIsDeadForAllWithinFiveSeconds(count: Int) {
-        for seed in UInt64(0)..<15 {
+        for seed in UInt64(0)..<TestSize.choose(short: 3, long: 15) {
             var world = self.cluster(count, seed)
             world.run(for: .milliseconds(Int64(seed) * 91))
             world.lossPerMille = 50
@@ -54,7 +55,7 @@ import Testing
 
     @Test(arguments: sizes)
     func bothSidesOfAPartitionSeeEachOtherAgainWithinTwoSecondsOfItsEnd(count: Int) {
-        for seed in UInt64(0)..<10 {
+        for seed in UInt64(0)..<TestSize.choose(short: 2, long: 10) {
             var world = self.cluster(count, seed)
             for a in 0..<count / 2 { for b in count / 2..<count { world.cut(a, b) } }
             world.run(for: .seconds(8))
@@ -69,7 +70,7 @@ import Testing
     /// The one that comes back holds all others dead, and says so.
     @Test(arguments: [3, 5, 9])
     func theEndOfAPartitionMakesNobodyDeadOnTheOtherSide(count: Int) {
-        for seed in UInt64(0)..<10 {
+        for seed in UInt64(0)..<TestSize.choose(short: 2, long: 10) {
             var world = self.cluster(count, seed)
             for other in 1..<count { world.cut(0, other) }
             world.run(for: .seconds(30))
@@ -82,7 +83,7 @@ import Testing
     }
 
     @Test func onePathThatFailsMakesNobodyDead() {
-        for seed in UInt64(0)..<10 {
+        for seed in UInt64(0)..<TestSize.choose(short: 2, long: 10) {
             var world = self.cluster(5, seed)
             world.cut(0, 1)
             world.run(for: .seconds(120))
@@ -90,7 +91,9 @@ import Testing
         }
     }
 
-    @Test(arguments: [(3, 1_800), (5, 600), (9, 100)])
+    @Test(
+        arguments: TestSize.choose(
+            short: [(3, 300), (5, Int64(100)), (9, 30)], long: [(3, 1_800), (5, 600), (9, 100)]))
     func noLiveReachableNodeIsDeclaredDeadAtFivePercentLoss(count: Int, seconds: Int64) {
         var world = self.cluster(count, 77)
         world.lossPerMille = 50
@@ -131,7 +134,7 @@ import Testing
     }
 
     @Test func aGracefulStopIsSeenAtOnce() {
-        for seed in UInt64(0)..<10 {
+        for seed in UInt64(0)..<TestSize.choose(short: 2, long: 10) {
             var world = self.cluster(5, seed)
             world.stop(1)
             let seen = world.run(until: .seconds(5)) { $0.allSee(1, alive: false) }

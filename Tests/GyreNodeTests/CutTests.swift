@@ -4,6 +4,7 @@ import GyreMessages
 import GyreNode
 import GyreRing
 import NIOCore
+import TestSize
 import Testing
 
 /// Connections stay open, nobody is dead yet, and the client would wait ten seconds, as those of Redis do.
@@ -132,7 +133,9 @@ struct CutTests {
     /// Each node asks again as soon as it is answered, as for a counter that many clients share. The cut comes while one of them holds the object.
     @Test(arguments: [(3, 2), (5, 2), (5, 3), (5, 4)])
     func nobodyWaitsLongForAnObjectThatAllWant(nodes: Int, together: Int) throws {
-        for (holder, key) in (0..<nodes).flatMap({ holder in (0..<4).map { (holder, $0) } }) {
+        for (holder, key) in (0..<nodes).flatMap({ holder in
+            (0..<TestSize.choose(short: 1, long: 4)).map { (holder, $0) }
+        }) {
             let cluster = try TestCluster(count: nodes)
             let name = try cluster.name("k\(key)")
             var asked: [Int: (id: RequestID, at: Instant, hasRead: Bool)] = [:]

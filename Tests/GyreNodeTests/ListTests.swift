@@ -3,6 +3,7 @@ import GyreCausality
 import GyreMessages
 import GyreNode
 import NIOCore
+import TestSize
 import Testing
 
 extension TestCluster {
@@ -116,7 +117,8 @@ struct ListTests {
             cluster.ask(0, .put(PutRequest(id: id, name: name, seen: .overwrite, value: ByteBuffer(string: "v"))))
             return name
         }
-        for key in 0..<2_000 {
+        let keys = TestSize.choose(short: 500, long: 2_000)
+        for key in 0..<keys {
             _ = try put("large", key)
             let name = try put("small", key)
             guard key >= 20 else { continue }
@@ -137,7 +139,7 @@ struct ListTests {
         #expect(try looked("small", 20) <= 60)
         _ = try put("small", 20)
         try cluster.restart(0)
-        #expect(try looked("small", 21) == 4_000)
+        #expect(try looked("small", 21) == 2 * keys)
         cluster.advance(.seconds(5))
         #expect(try looked("small", 21) <= 60)
     }

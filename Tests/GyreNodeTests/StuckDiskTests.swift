@@ -4,6 +4,7 @@ import GyreMessages
 import GyreNode
 import GyreStorage
 import NIOCore
+import TestSize
 import Testing
 
 /// A disk that answers nothing for a while must not cost all memory.
@@ -32,7 +33,8 @@ import Testing
         #expect(refused() == 9, "what the disk has answered counts no more")
     }
 
-    @Test func putsWhoseClientsGaveUpCountUntilTheDiskHasAnswered() throws {
+    @Test(.enabled(if: TestSize.isLong))
+    func putsWhoseClientsGaveUpCountUntilTheDiskHasAnswered() throws {
         let cluster = try TestCluster(count: 3)
         let node = cluster.nodes[0]
         node.diskStuck = true

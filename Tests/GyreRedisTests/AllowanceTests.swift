@@ -2,6 +2,7 @@ import GyreBase
 import GyreMessages
 import GyreRedis
 import NIOCore
+import TestSize
 import Testing
 
 /// `Tests/integration/cluster/test_access.py` tries lines of rules on a real node.
@@ -85,7 +86,8 @@ struct AllowanceTests {
         #expect(try allowance("~* &news +@all").objection(to: .bucket([.read, .write], bucket), key: key) == nil)
     }
 
-    @Test func aSingleCommandBringsNoOtherOne() throws {
+    @Test(.enabled(if: TestSize.isLong))
+    func aSingleCommandBringsNoOtherOne() throws {
         let first: Set = ["auth", "hello", "quit", "reset"]
         for name in try Self.allowed(Self.rights("~* +@all"), "1") {
             #expect(try Self.allowed(Self.rights("~* +\(name)"), "1") == first.union([name]), "\(name)")

@@ -3,6 +3,7 @@ import GyreCausality
 import GyreMessages
 import GyreSimulator
 import NIOCore
+import TestSize
 import Testing
 
 extension RedisCluster {
@@ -25,7 +26,8 @@ private func numbers(in replies: String) -> [Int] {
 struct AtomicCommitTests {
     /// A node that starts later is one that never does as far as the others can tell, who read and change the keys without it.
     @Test(
-        "leave an element in one place, at whichever step a node loses its power", arguments: [0, 1, 2], [true, false])
+        "leave an element in one place, at whichever step a node loses its power",
+        arguments: TestSize.choose(short: [0, 1], long: [0, 1, 2]), [true, false])
     func sweep(victim: Int, startsAtOnce: Bool) throws {
         let cluster = try RedisCluster(nodes: 3, seed: UInt64(victim + 1))
         let (witness, filler) = ((victim + 1) % 3, String(repeating: "x", count: 200))

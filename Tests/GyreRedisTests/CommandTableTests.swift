@@ -2,6 +2,7 @@ import GyreMessages
 import GyreRedis
 import GyreSimulator
 import NIOCore
+import TestSize
 import Testing
 
 /// `Tests/integration/redis/test_same_replies.py` compares arities, flags and keys with those of a real Redis.
@@ -61,7 +62,9 @@ struct CommandTableTests {
     }
 
     /// A handler may take for granted that its row's arity and keys were checked, and nothing else.
-    @Test(arguments: ["k", "1", "0", "-1", "9223372036854775807"])
+    @Test(
+        arguments: TestSize.choose(
+            short: ["k", "-1", "9223372036854775807"], long: ["k", "1", "0", "-1", "9223372036854775807"]))
     func noArgumentsMakeAHandlerTrap(argument: String) throws {
         let cluster = try RedisCluster()
         let client = cluster.connect()

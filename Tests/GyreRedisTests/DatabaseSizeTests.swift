@@ -3,6 +3,7 @@ import GyreMessages
 import GyreRedis
 import GyreSimulator
 import NIOCore
+import TestSize
 import Testing
 
 extension RedisCluster {
@@ -110,7 +111,9 @@ struct DatabaseSizeTests {
         #expect(try cluster.size() == ":110")
     }
 
-    @Test("agrees with KEYS after two sides have written the same keys", arguments: 1...2)
+    @Test(
+        "agrees with KEYS after two sides have written the same keys",
+        arguments: TestSize.choose(short: UInt64(1)...1, long: 1...2))
     func siblings(_ seed: UInt64) throws {
         let cluster = try RedisCluster(nodes: 5, seed: seed, collects: true)
         var random = SeededRandom(seed: seed)

@@ -3,6 +3,7 @@ import GyreCausality
 import GyreMessages
 import GyreSimulator
 import NIOCore
+import TestSize
 import Testing
 
 @Suite("Long lists")
@@ -40,7 +41,7 @@ struct LongListTests {
             pick("COPY a b REPLACE", "RENAME b a", "DEL b", "EXPIRE a 9999", "GET a", "LMPOP 2 b a RIGHT COUNT 7"))
     }
 
-    @Test(arguments: 1...3 as ClosedRange<UInt64>)
+    @Test(arguments: TestSize.choose(short: UInt64(3)...3, long: 1...3))
     func commandsGetTheRepliesOfAShortList(seed: UInt64) throws {
         let (long, short) = (try self.cluster(), try RedisCluster())
         var random = SeededRandom(seed: seed)
@@ -65,7 +66,10 @@ struct LongListTests {
         #expect(try long.ask(long.connect(), commands) == short.ask(short.connect(), commands))
     }
 
-    @Test(arguments: ["DEL l", "SET l v", "PEXPIRE l 500", "FLUSHALL", "LPOP l 40", "RENAME l m | DEL m"])
+    @Test(
+        arguments: TestSize.choose(
+            short: ["DEL l", "PEXPIRE l 500"],
+            long: ["DEL l", "SET l v", "PEXPIRE l 500", "FLUSHALL", "LPOP l 40", "RENAME l m | DEL m"]))
     func segmentsGoWithTheirList(end: String) throws {
         let cluster = try self.cluster()
         try converse(Self.fill, in: cluster)

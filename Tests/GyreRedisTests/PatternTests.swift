@@ -1,6 +1,7 @@
 import GyreBase
 import GyreRedis
 import NIOCore
+import TestSize
 import Testing
 
 @Suite("A pattern of a Redis client")
@@ -67,7 +68,7 @@ struct PatternTests {
         #expect((0...255).filter { pattern.matches(ByteBuffer(bytes: [$0])) } == Array(min(from, to)...max(from, to)))
     }
 
-    @Test("has at most 4,096 bytes, and takes no longer for many stars or a long set")
+    @Test("has at most 4,096 bytes, and takes no longer for many stars or a long set", .enabled(if: TestSize.isLong))
     func isBounded() throws {
         #expect(throws: ReplyError.self) { try GlobPattern(ByteBuffer(repeating: UInt8(ascii: "a"), count: 4_097)) }
         let text = ByteBuffer(repeating: UInt8(ascii: "a"), count: 4_096)

@@ -3,6 +3,7 @@ import GyreCausality
 import GyreData
 import GyreSimulator
 import NIOCore
+import TestSize
 import Testing
 
 @Suite("Streams")
@@ -79,7 +80,10 @@ struct StreamTests {
         #expect(consumers.map { $0.take() }.joined().hasPrefix("-NOGROUP"))
     }
 
-    @Test(arguments: ["PING", "XADD s 9-1 f later", "RENAME s t | RENAME t s", "XTRIM s MINID 2"])
+    @Test(
+        arguments: TestSize.choose(
+            short: ["XADD s 9-1 f later"],
+            long: ["PING", "XADD s 9-1 f later", "RENAME s t | RENAME t s", "XTRIM s MINID 2"]))
     func aLateEntryIsDeliveredOnce(meanwhile: String) throws {
         let cluster = try self.afterCut(
             "XADD s 1-1 f v1 | XGROUP CREATE s g 0 | \(Self.read)",

@@ -1,6 +1,7 @@
 import GyreBase
 import GyreCausality
 import GyreSimulator
+import TestSize
 import Testing
 
 /// One wrong clock neither hides nor deletes data.
@@ -86,7 +87,7 @@ import Testing
         try self.expectIntact(cluster, through: 2)
     }
 
-    @Test(arguments: [false, true])
+    @Test(arguments: TestSize.choose(short: [true], long: [false, true]))
     func expiredDataIsRemovedByTheEarliestClockOfAllRegions(restartsWhileCutOff: Bool) throws {
         let regions = try LinkedRegions.linked([3, 3])
         regions.clusters[1].moveClocks(by: .seconds(600))

@@ -1,5 +1,6 @@
 import GyreBase
 import GyreRing
+import TestSize
 import Testing
 
 /// `count` members; equal seeds share their first members.
@@ -26,7 +27,7 @@ func movement(from a: Ring, to b: Ring) -> Int {
 
 /// Properties of the placement for 1 to 100 nodes.
 @Suite struct PlacementTests {
-    static let counts = Array(1...30) + [37, 60, 99]
+    static let counts = TestSize.choose(short: Array(1...9) + [16, 37], long: Array(1...30) + [37, 60, 99])
 
     private func options(_ nodes: Int, replicas: Int = 3) throws -> RingOptions {
         try RingOptions(partitionCount: nodes > 30 ? 4_096 : 1_024, replicas: replicas)
@@ -67,7 +68,7 @@ func movement(from a: Ring, to b: Ring) -> Int {
         }
     }
 
-    @Test(arguments: [3, 4, 5, 6, 7, 9, 12, 20, 30], [2, 3, 4, 5])
+    @Test(arguments: TestSize.choose(short: [3, 4, 5, 7, 12], long: [3, 4, 5, 6, 7, 9, 12, 20, 30]), [2, 3, 4, 5])
     func replicasAreInDistinctZonesFirst(count: Int, zones: Int) throws {
         for replicas in [2, 3, 5] {
             let members = makeMembers(count, seed: UInt64(count * zones), zones: zones)

@@ -2,6 +2,7 @@ import Foundation
 import GyreSecurity
 import NIOCore
 import Synchronization
+import TestSize
 import Testing
 
 /// An audit log in a directory of its own.
@@ -186,7 +187,7 @@ struct AuditLogTests {
         let bench = try AuditBench()
         bench.options.waitingBytesMax = 100_000
         let log = try bench.open()
-        for number in 0..<100_000 { log.note(AuditBench.event(number, .read)) }
+        for number in 0..<TestSize.choose(short: 20_000, long: 100_000) { log.note(AuditBench.event(number, .read)) }
         try await log.record(AuditBench.event(0, .admin))
         await log.close()
         await #expect(throws: AuditError.self) { try await log.record(AuditBench.event(0, .admin)) }

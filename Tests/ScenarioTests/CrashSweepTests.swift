@@ -1,4 +1,5 @@
 import GyreSimulator
+import TestSize
 import Testing
 
 /// `Tests/long/90-simulate` sweeps whole deliveries and repairs in the release binary; here is shown that a sweep can fail.
@@ -15,7 +16,8 @@ import Testing
         run 80ms
         """
 
-    @Test func showsWhatIsStuckAfterEachOfThem() throws {
+    @Test(.enabled(if: TestSize.isLong))
+    func showsWhatIsStuckAfterEachOfThem() throws {
         let sweep = try #require(
             try CrashSweep(try Scenario(parsing: Self.stuck), crashing: "d", losingPower: true))
         #expect(sweep.failures.map(\.step) == Array(1...sweep.steps))

@@ -1,5 +1,6 @@
 import Foundation
 import GyreSimulator
+import TestSize
 import Testing
 
 /// One file of `Scenarios`.
@@ -19,7 +20,9 @@ struct ScenarioFile: Sendable, CustomTestStringConvertible {
 }
 
 @Suite struct Scenarios {
-    @Test func comeOutAsWritten() throws {
+    /// In CI, step 30 plays the scenarios with the release build.
+    @Test(.enabled(if: TestSize.isLong))
+    func comeOutAsWritten() throws {
         let files = try ScenarioFile.all()
         #expect(files.count >= 8, "the folder of scenarios was not found whole")
         for file in files {

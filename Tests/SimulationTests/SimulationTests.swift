@@ -1,12 +1,13 @@
 import GyreBase
 import GyreSimulator
+import TestSize
 import Testing
 
 private let everyFault = Set(FaultClass.ofMachines)
 
 /// A few runs in debug; Tests/steps/30 to 33 run hundreds in release.
 @Suite struct Runs {
-    @Test(arguments: UInt64(0)..<2)
+    @Test(arguments: UInt64(0)..<TestSize.choose(short: 1, long: 2))
     func ofOneSeedAreEqual(seed: UInt64) throws {
         let options = try SimulationOptions(seed: seed, virtualSeconds: 5, faults: everyFault)
         let first = Simulation.run(options)
@@ -22,19 +23,19 @@ private let everyFault = Set(FaultClass.ofMachines)
         #expect(Set(hashes).count == hashes.count)
     }
 
-    @Test(arguments: UInt64(0)..<3)
+    @Test(arguments: UInt64(0)..<TestSize.choose(short: 1, long: 3))
     func keepEveryPromiseUnderEveryFault(seed: UInt64) throws {
         let result = Simulation.run(try SimulationOptions(seed: seed, virtualSeconds: 15, faults: everyFault))
         #expect(result.violation == nil, "seed \(seed): \(result.plan)")
     }
 
-    @Test(arguments: FaultClass.allCases, UInt64(100)..<101)
+    @Test(.enabled(if: TestSize.isLong), arguments: FaultClass.allCases, UInt64(100)..<101)
     func keepEveryPromiseUnderOneFault(fault: FaultClass, seed: UInt64) throws {
         let result = Simulation.run(try SimulationOptions(seed: seed, virtualSeconds: 10, faults: [fault]))
         #expect(result.violation == nil, "seed \(seed), \(fault.rawValue): \(result.plan)")
     }
 
-    @Test(arguments: UInt64(300)..<302)
+    @Test(.enabled(if: TestSize.isLong), arguments: UInt64(300)..<302)
     func hideNoLaterWriteWhateverClocksShow(seed: UInt64) throws {
         let options = try SimulationOptions(seed: seed, virtualSeconds: 30, faults: [.clock, .crash])
         let result = Simulation.run(options)

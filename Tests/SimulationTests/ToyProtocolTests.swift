@@ -1,5 +1,6 @@
 import GyreBase
 import GyreSimulator
+import TestSize
 import Testing
 
 /// Nodes that pass the highest number they know around: the least protocol that needs clock, links and randomness.
@@ -63,7 +64,8 @@ private struct ToyWorld {
     }
 
     @Test func runsOfDifferentSeedsDiffer() {
-        #expect(Set((UInt64(0)..<100).map { ToyWorld.hash(seed: $0) }).count == 100)
+        let seeds = UInt64(0)..<TestSize.choose(short: 20, long: 100)
+        #expect(Set(seeds.map { ToyWorld.hash(seed: $0) }).count == seeds.count)
     }
 
     /// A number from another process and from another build: neither hash seeds nor optimisation may change a run.

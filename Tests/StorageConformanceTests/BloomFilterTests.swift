@@ -4,6 +4,7 @@ import GyreCausality
 import GyreLevelDB
 import GyreStorage
 import NIOCore
+import TestSize
 import Testing
 
 @Suite("Bloom filter")
@@ -35,7 +36,7 @@ struct BloomFilterTests {
     }
 
     /// LevelDB makes a filter for every 2 KiB of data, so sizes around 20 keys matter as much as large ones.
-    @Test(arguments: [10, 20, 40, 1_000, 20_000], [8, 10, 12])
+    @Test(arguments: [10, 20, 40, 1_000, 20_000], TestSize.choose(short: [10], long: [8, 10, 12]))
     func falsePositivesFollowTheFormula(keys: Int, bitsPerKey: Int) {
         let trials = max(2, 12_000 / keys)
         let questions = 150_000 / trials

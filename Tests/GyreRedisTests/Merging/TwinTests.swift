@@ -3,6 +3,7 @@ import GyreBase
 import GyreCausality
 import GyreSimulator
 import GyreStorage
+import TestSize
 import Testing
 
 /// Tests/long/45-merging runs so many times as many seeds.
@@ -12,7 +13,7 @@ private let scale = ProcessInfo.processInfo.environment["TWIN_SCALE"].flatMap { 
 struct TwinTests {
     @Test("after each write, merge, round and drop")
     func records() throws {
-        for seed in 0..<100 * scale {
+        for seed in 0..<TestSize.choose(short: 30, long: 100) * scale {
             var owners = try Owners(seed: seed)
             if let text = try owners.run() { throw Difference(description: "seed \(seed) \(text)") }
         }
@@ -29,7 +30,7 @@ struct TwinTests {
         #expect(seed != nil)
     }
 
-    @Test("on whole nodes, through partitions and restarts", arguments: 0..<2 * scale)
+    @Test("on whole nodes, through partitions and restarts", arguments: 0..<TestSize.choose(short: 1, long: 2) * scale)
     func nodes(_ seed: UInt64) throws {
         let sites = try Sites(seed: seed)
         for _ in 0..<5 { try sites.runPhase() }
@@ -37,7 +38,9 @@ struct TwinTests {
         #expect(sites.withSiblings > 0)
     }
 
-    @Test("in linked regions, through cuts between and inside them", arguments: [[4, 1], [1, 1, 1]], 0..<scale)
+    @Test(
+        "in linked regions, through cuts between and inside them",
+        arguments: TestSize.choose(short: [[4, 1]], long: [[4, 1], [1, 1, 1]]), 0..<scale)
     func regions(_ nodes: [Int], _ seed: UInt64) throws {
         let sites = try Sites(seed: seed, nodes: nodes)
         try sites.runPhase()

@@ -4,6 +4,7 @@ import GyreMessages
 import GyreSimulator
 import GyreStorage
 import NIOCore
+import TestSize
 import Testing
 
 @Suite("Linked regions")
@@ -149,7 +150,7 @@ struct RegionTests {
         #expect(try ask("MULTI", "SET done 1", "EXEC") == (isNoticed ? "+OK +QUEUED *-1" : "+OK +QUEUED *1 +OK"))
     }
 
-    @Test(arguments: [[3, 1], [1, 1, 1]])
+    @Test(arguments: TestSize.choose(short: [[3, 1]], long: [[3, 1], [1, 1, 1]]))
     func nothingComesBackAfterACutOfADay(nodes: [Int]) throws {
         let regions = try LinkedRegions.linked(nodes)
         for side in 0...1 {

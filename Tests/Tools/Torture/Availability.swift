@@ -13,6 +13,10 @@ struct Availability {
     private static let back = Duration.seconds(2)
     private static let clients = 8
     private let cluster: TestCluster
+    /// How long the clients are observed in each steady state.
+    private let window: Duration
+    /// How often the dead node comes back.
+    private let returns: Int
 
     /// One put or get that has ended.
     private struct Sample: Sendable {
@@ -35,7 +39,11 @@ struct Availability {
         }
     }
 
-    init(_ cluster: TestCluster) { self.cluster = cluster }
+    init(_ words: Words, _ cluster: TestCluster) {
+        self.cluster = cluster
+        self.window = .seconds(max(1, words.number("seconds", or: 3)))
+        self.returns = max(1, words.number("returns", or: 3))
+    }
 
     func run() async throws {
         try await self.cluster.startAll()
@@ -85,12 +93,12 @@ struct Availability {
 
     private func killOneThenTwo(_ samples: Samples) async throws {
         let started = ContinuousClock.now
-        try await Task.sleep(for: .seconds(2))
+        try await Task.sleep(for: self.window)
         let killed = ContinuousClock.now
         try await self.cluster.stop(2, SIGKILL)
         let noticed = try await self.waitUntilDown([2], seenBy: [0, 1])
         let detected = ContinuousClock.now
-        try await Task.sleep(for: .seconds(3))
+        try await Task.sleep(for: self.window)
         let end = ContinuousClock.now
         let before = samples.within(started, killed)
         let during = samples.touching(killed, detected)
@@ -109,7 +117,7 @@ struct Availability {
         try await self.cluster.stop(1, SIGKILL)
         let noticedSecond = try await self.waitUntilDown([1, 2], seenBy: [0])
         let detectedSecond = ContinuousClock.now
-        try await Task.sleep(for: .seconds(2))
+        try await Task.sleep(for: self.window)
         let duringSecond = samples.touching(killedSecond, detectedSecond)
         let refused = samples.within(detectedSecond, .now)
         self.report("two dead, not yet noticed (\(milliseconds(noticedSecond)) ms)", duringSecond)
@@ -126,7 +134,7 @@ struct Availability {
     /// A node that comes back costs no answer either, however often.
     private func comeAndGo(_ samples: Samples) async throws {
         var returns: [Sample] = []
-        for _ in 0..<3 {
+        for _ in 0..<self.returns {
             let began = ContinuousClock.now
             try self.cluster.start(2)
             try await self.cluster.ready(2)
@@ -137,7 +145,7 @@ struct Availability {
             try await self.cluster.stop(2, SIGKILL)
             try await self.waitUntilDown([2], seenBy: [0, 1])
         }
-        self.report("the dead one back, three times", returns)
+        self.report("the dead one back (returns: \(self.returns))", returns)
         try demand(returns.allSatisfy { $0.error == nil }, "an error while a node came back: \(Self.first(returns))")
         try self.demandInTime(returns)
     }
@@ -152,7 +160,7 @@ struct Availability {
         self.cluster.signal(2, SIGSTOP)
         let noticed = try await self.waitUntilDown([2], seenBy: [0, 1])
         let detected = ContinuousClock.now
-        try await Task.sleep(for: .seconds(3))
+        try await Task.sleep(for: self.window)
         let end = ContinuousClock.now
         try await self.cluster.stop(2, SIGKILL)
         let during = samples.touching(frozen, detected)

@@ -10,7 +10,9 @@ import NIOPosix
 /// load is even after each step, and about as much moves as must.
 struct RingChange {
     private static let first = 3
-    static let most = 6
+    /// The number of nodes after the last join.
+    private let most: Int
+    private let leaves: Int
     /// Put on average per second, and got as often.
     private let rate: Int
     private let keys: Int
@@ -35,7 +37,12 @@ struct RingChange {
         var during: [PacedWriter.Sample] = []
     }
 
+    /// The number of nodes that a run needs.
+    static func nodeCount(_ words: Words) -> Int { Self.first + max(1, words.number("joins", or: 3)) }
+
     init(_ words: Words, _ cluster: TestCluster) {
+        self.most = Self.nodeCount(words)
+        self.leaves = min(2, self.most - Self.first)
         self.keys = max(1_000, words.number("keys", or: 1_000_000))
         self.valueBytes = max(16, words.number("value", or: 1_000))
         self.rate = words.number("rate", or: 1_000)
@@ -46,14 +53,14 @@ struct RingChange {
     func run() async throws {
         say(
             "ring: \(self.keys) keys of \(self.valueBytes) bytes, \(self.rate) puts/s and gets/s, N=3 R=2 W=2, "
-                + "\(Self.first) -> \(Self.most) -> \(Self.most - 2) nodes")
+                + "\(Self.first) -> \(self.most) -> \(self.most - self.leaves) nodes")
         self.cluster.options = TestCluster.rareRounds
         let initialMembers = Array(0..<Self.first)
         for index in initialMembers { try self.cluster.start(index, seeds: initialMembers) }
         for index in initialMembers { try await self.cluster.ready(index) }
         try await self.waitUntilSettled(initialMembers)
         let took = try await self.cluster.load(
-            keys: self.keys, valueBytes: self.valueBytes, except: Array(Self.first..<Self.most))
+            keys: self.keys, valueBytes: self.valueBytes, except: Array(Self.first..<self.most))
         say("  loaded within \(milliseconds(took)) ms")
 
         let loop = MultiThreadedEventLoopGroup.singleton.next()
@@ -91,16 +98,16 @@ struct RingChange {
         _ writer: PacedWriter, _ reader: PacedReader, _ waits: inout Waits
     ) async throws -> [Int] {
         var nodes = Array(0..<Self.first)
-        for index in Self.first..<Self.most {
+        for index in Self.first..<self.most {
             nodes.append(index)
             try await self.step("n\(index + 1) joins", nodes, writer, reader, &waits) {
                 try self.cluster.start(index, seeds: Array(0..<Self.first))
                 try await self.cluster.ready(index, within: .seconds(60))
             }
         }
-        for index in [0, 1] {
+        for index in 0..<self.leaves {
             nodes.removeFirst()
-            let asked = self.cluster.addresses[Self.most - 1]
+            let asked = self.cluster.addresses[self.most - 1]
             try await self.step("n\(index + 1) leaves", nodes, writer, reader, &waits, leaving: index) {
                 let words = ["leave", self.cluster.name(index), "--wait", "--timeout", "10s", "--node", asked]
                 let outcome = try await self.cluster.gyre(words, within: .seconds(600))

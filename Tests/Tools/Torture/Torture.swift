@@ -10,16 +10,16 @@ enum Torture {
     static let usage = """
         usage: gyre-torture durability [--seconds 60] [--clients 64] [--kill-every 5] [--all-kills 5]
                                        [--lose 0] [--seed S]
-               gyre-torture availability
+               gyre-torture availability [--seconds 3] [--returns 3]
                gyre-torture conflicts [--writes 10000]
                gyre-torture corruption [--keys 200]
                gyre-torture start
                gyre-torture handoff [--nodes 5] [--seconds 60] [--rate 2000] [--signal 15]
                gyre-torture damage [--keys 100000] [--full 0]
                gyre-torture refill [--keys 1000000]
-               gyre-torture ring [--keys 1000000] [--value 1000] [--rate 1000] [--timed 1]
+               gyre-torture ring [--keys 1000000] [--value 1000] [--rate 1000] [--timed 1] [--joins 3]
                gyre-torture cancel [--kills 10] [--rate 500] [--seed S]
-               gyre-torture redis [--nodes 3] [--seconds 35] [--cuts 0] [--seed S]
+               gyre-torture redis [--nodes 3] [--seconds 35] [--kills 3] [--cuts 0] [--seed S]
                gyre-torture sites [--rounds 2]
         Each starts nodes of its own on loopback, and ends them. --keep leaves data and logs where they are.
         ring: --timed 0 only tells what depends on the machine's speed. handoff: --signal 9 kills. damage: --full 1 lets 100,000 keys differ as well.
@@ -45,7 +45,7 @@ enum Torture {
             let count =
                 switch words.command {
                 case "handoff": max(4, words.number("nodes", or: 5))
-                case "ring": RingChange.most
+                case "ring": RingChange.nodeCount(words)
                 case "redis": max(3, words.number("nodes", or: 3))
                 case "sites": 4
                 default: 3
@@ -73,7 +73,7 @@ enum Torture {
     private nonisolated static func run(_ words: Words, _ cluster: TestCluster) async throws {
         switch words.command {
         case "durability": try await Durability(words, cluster).run()
-        case "availability": try await Availability(cluster).run()
+        case "availability": try await Availability(words, cluster).run()
         case "conflicts": try await Conflicts(words, cluster).run()
         case "corruption": try await Corruption(words, cluster).run()
         case "handoff": try await Handoff(words, cluster).run()

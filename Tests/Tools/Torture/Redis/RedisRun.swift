@@ -7,6 +7,8 @@ import Synchronization
 /// No judge knows a time limit: what is slow is waited for, and what got no answer may have happened or not.
 struct RedisRun {
     private let seconds: Int
+    /// The least number of kills in each stage.
+    private let kills: Int
     private let hasCuts: Bool
     private let seed: UInt64
     private let isKept: Bool
@@ -15,6 +17,7 @@ struct RedisRun {
 
     init(_ words: Words, _ cluster: TestCluster) {
         self.seconds = words.number("seconds", or: 35)
+        self.kills = max(1, words.number("kills", or: 3))
         self.hasCuts = words.number("cuts", or: 0) == 1
         self.seed = words.seed
         self.isKept = words.isKept
@@ -104,7 +107,7 @@ struct RedisRun {
         let start = self.recorder.now
         for (stage, kinds) in stages.enumerated() {
             // A kill finds something only in the moment between two writes, so there are more of those.
-            var deck = (kinds + [.kill, .kill]).shuffled(using: &faults.random)
+            var deck = (kinds + Array(repeating: .kill, count: self.kills - 1)).shuffled(using: &faults.random)
             let end = start + self.seconds * 1_000_000 * (stage + 1) / stages.count
             while !deck.isEmpty || self.recorder.now < end {
                 let kind = deck.popLast() ?? kinds[Int(faults.random.below(UInt64(kinds.count)))]
