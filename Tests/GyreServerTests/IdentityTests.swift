@@ -7,13 +7,15 @@ import GyreServer
 import GyreWire
 import NIOCore
 import TestServer
+import TestSize
 import Testing
 
 /// Who may be whom: one identity is one process with one disk, at whatever address.
 @Suite("Identity", .serialized)
 struct IdentityTests {
     /// How often each story is told; GYRE_IDENTITY_ROUNDS sets it.
-    private static let rounds = Int(ProcessInfo.processInfo.environment["GYRE_IDENTITY_ROUNDS"] ?? "") ?? 2
+    private static let rounds =
+        Int(ProcessInfo.processInfo.environment["GYRE_IDENTITY_ROUNDS"] ?? "") ?? TestSize.choose(short: 1, long: 2)
 
     /// Starts the node of `directory` as a member found by `seeds`.
     private func start(

@@ -6,6 +6,7 @@ import GyreServer
 import NIOCore
 import TestRedis
 import TestServer
+import TestSize
 import Testing
 
 @Suite("A Redis connection", .serialized, .timeLimit(.minutes(2)))
@@ -20,7 +21,7 @@ struct RedisConnectionTests {
                 bytes += RedisSocket.command(arguments.map { Array($0.utf8) })
                 expected.append(answer)
             }
-            for index in 0..<100 {
+            for index in 0..<TestSize.choose(short: 30, long: 100) {
                 say(.simple("OK"), "SET", "k\(index % 7)", "\(index)")
                 say(.simple("PONG"), "PING")
                 say(.text("\(index)"), "GET", "k\(index % 7)")

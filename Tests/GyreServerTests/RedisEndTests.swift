@@ -4,6 +4,7 @@ import GyreServer
 import NIOCore
 import TestRedis
 import TestServer
+import TestSize
 import Testing
 
 @Suite("The end of a Redis connection", .serialized, .timeLimit(.minutes(2)))
@@ -86,7 +87,7 @@ struct RedisEndTests {
     @Test("leaves no answer to whoever connects next", arguments: [0, 1, 2])
     func successors(_ threads: Int) async throws {
         try await TestServer.withResp(socketThreads: threads) { test in
-            for round in 0..<100 {
+            for round in 0..<TestSize.choose(short: 25, long: 100) {
                 do {
                     // It goes with answers unread, which resets the connection while more are on their way.
                     let hasty = try RedisSocket(port: test.resp)
@@ -99,7 +100,9 @@ struct RedisEndTests {
         }
     }
 
-    @Test("comes for one that asks for short answers one by one and takes none", arguments: [0, 1])
+    @Test(
+        "comes for one that asks for short answers one by one and takes none",
+        arguments: TestSize.choose(short: [1], long: [0, 1]))
     func shortAndSilent(_ threads: Int) async throws {
         var limits = ShellLimits()
         (limits.clientStallTimeout, limits.clientOutputPauseBytes) = (.milliseconds(200), 256 << 10)

@@ -3,6 +3,7 @@ import GyreServer
 import NIOCore
 import TestRedis
 import TestServer
+import TestSize
 import Testing
 
 @Suite("A Redis client that asks for much", .serialized, .timeLimit(.minutes(2)))
@@ -157,7 +158,7 @@ struct RedisLimitTests {
         }
     }
 
-    @Test("by a pattern that takes long to match is told so before others notice")
+    @Test("by a pattern that takes long to match is told so before others notice", .enabled(if: TestSize.isLong))
     func costlyPatterns() async throws {
         try await TestServer.withResp { test in
             let socket = try RedisSocket(port: test.resp)

@@ -3,6 +3,7 @@ import GyreCausality
 import GyreLevelDB
 import GyreStorage
 import NIOCore
+import TestSize
 import Testing
 
 extension Store {
@@ -128,7 +129,7 @@ struct EndingTests {
         }
     }
 
-    @Test(arguments: 0..<6 as Range<UInt64>)
+    @Test(arguments: TestSize.choose(short: UInt64(0)..<2, long: 0..<6))
     func bothEnginesAnswerAlikeWhateverHappened(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         let stores = try EngineKind.allCases.map { try Store($0) }

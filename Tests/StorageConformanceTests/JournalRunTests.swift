@@ -2,6 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreStorage
 import NIOCore
+import TestSize
 import Testing
 
 @testable import GyreLevelDB
@@ -16,7 +17,7 @@ struct JournalRunTests {
         return .put(version, seen: seen, ifAbsent: false)
     }
 
-    @Test(arguments: [EngineKind.levelDB, .valueFiles], 0..<4)
+    @Test(arguments: [EngineKind.levelDB, .valueFiles], TestSize.choose(short: UInt64(0)..<1, long: 0..<4))
     func coordinatorAndReplicaAgreeWithTheEngineInMemory(kind: EngineKind, seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         let (twin, store, replica, name) = (try Store(.memory), try Store(kind), try Store(kind), try Sample.name("q"))

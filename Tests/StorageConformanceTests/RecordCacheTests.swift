@@ -4,6 +4,7 @@ import GyreCausality
 import GyreStorage
 import NIOCore
 import Synchronization
+import TestSize
 import Testing
 
 @testable import GyreLevelDB
@@ -49,7 +50,7 @@ struct RecordCacheTests {
 
     @Test(arguments: [0, 5_000, 200_000, 48 << 20])
     func aWriterDecidesTheSameWhateverItsCacheHolds(bytesMax: Int) throws {
-        for seed in 1...4 as ClosedRange<UInt64> {
+        for seed in TestSize.choose(short: UInt64(1)...1, long: 1...4) {
             var random = SeededRandom(seed: seed)
             var options = LevelDBOptions()
             options.recordCacheBytes = bytesMax
@@ -291,7 +292,7 @@ struct RecordCacheTests {
         var writer = try CommitWriter(engine)
         var random = SeededRandom(seed: 7)
         var counter: UInt64 = 0
-        for _ in 0..<4_000 {
+        for _ in 0..<TestSize.choose(short: 400, long: 4_000) {
             var requests: [StorageRequest] = []
             var changed: [Int: UInt64] = [:]
             for _ in 0...random.below(12) {

@@ -3,6 +3,7 @@ import GyreBase
 import GyreCausality
 import GyreStorage
 import NIOCore
+import TestSize
 import Testing
 
 @testable import GyreLevelDB
@@ -31,7 +32,7 @@ struct RecordWalkTests {
         }
     }
 
-    @Test(arguments: [0, 20_000, 4 << 20], UInt64(1)...3)
+    @Test(arguments: [0, 20_000, 4 << 20], TestSize.choose(short: UInt64(1)...1, long: 1...3))
     func pagesAreDecidedAsOneByOne(cacheBytes: Int, seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         var options = LevelDBOptions()

@@ -4,6 +4,7 @@ import GyreCausality
 import GyreStorage
 import NIOCore
 import Synchronization
+import TestSize
 import Testing
 
 @testable import GyreLevelDB
@@ -127,7 +128,7 @@ struct ValueFileTests {
             thread.start()
             return thread
         }
-        for _ in 0..<150 {
+        for _ in 0..<TestSize.choose(short: 50, long: 150) {
             _ = try self.put(0..<20, &writer, counter: &counter)
             try engine.sweepValues()
         }
