@@ -122,10 +122,16 @@ def test_a_node_whose_clock_is_behind_does_not_overwrite_what_was_modified_since
 
 
 def test_concurrent_operations_all_count_once(nodes):
+    def is_applied(node, kind, key, document):
+        """A node whose peers are slow may refuse. A client repeats the request if the reply says that nothing was changed."""
+        reply = post(node, kind, key, document, query="timeout=30000")
+        assert reply.status == 204 or (reply.status == 503 and not reply.json()["may_have_happened"]), reply.text
+        return reply.status == 204
+
     def work(node):
         for number in range(5):
-            assert post(node, "counters", "busy-counter", 1, query="").status == 204
-            assert post(node, "sets", "busy-set", {"add": f"{node.name}-{number}"}, query="").status == 204
+            for operation in (("counters", "busy-counter", 1), ("sets", "busy-set", {"add": f"{node.name}-{number}"})):
+                until(functools.partial(is_applied, node, *operation), f"{node.name} applies {operation}")
         node.gyre("incr", "--bucket=redis", "busy-counter")
         node.gyre("collection", "--bucket=redis", "busy-set", f"--add={node.name}")
 
