@@ -11,7 +11,7 @@ import Testing
     private func increment(firstAnswer: FakeNode.Answer) async throws -> (result: Result<Int64, GyreError>, sent: Int) {
         let sent = NIOLockedValueBox(0)
         let script: FakeNode.Script = { request in
-            if request == .admin(.status) { return .silence }
+            // Status requests get an answer too, or the client would take a node for unhealthy after half a second.
             guard request.keyOperation != nil else { return .response(.failed(.corrupt)) }
             return sent.withLockedValue { sent -> FakeNode.Answer in
                 sent += 1
