@@ -64,7 +64,8 @@ package struct KeyState: Sendable {
     var isSegment = false
     /// Whether it is written for the write's sake.
     private var isTouched = false
-    /// Whether a command has compared a new expiry with the time. One in the past deletes, and so leaves no other trace.
+    /// Whether the expiry of a field that was read, or a new expiry, was compared with the time. One in the past can delete or replace
+    /// the key, and so leaves no other trace.
     private var hasJudgedExpiry = false
     /// Whether a command has changed its members without making it smaller.
     private var hasGrown = false
@@ -101,9 +102,9 @@ package struct KeyState: Sendable {
             // A delete of a counter or a collection is stored as a value that has expired, which a clock that is far behind shows.
             guard !latest.metadata.isEnding else { return }
             (self.value, self.expiry) = (latest.value, latest.expiry?.milliseconds)
-            guard self.kind != nil, !isHead, (try? self.load(byName: true)) != nil,
-                self.members?.isEmpty(at: self.now) ?? false
-            else { return }
+            guard self.kind != nil, !isHead, (try? self.load(byName: true)) != nil else { return }
+            self.hasJudgedExpiry = self.members?.hasExpiringMembers ?? false
+            guard self.members?.isEmpty(at: self.now) ?? false else { return }
             (self.isHollow, self.isReplaced, self.value, self.kind, self.expiry) = (true, true, nil, nil, nil)
         case .failed(let failure): throw failure
         default: throw .unexpectedResponse

@@ -69,6 +69,8 @@ import Testing
         for node in [0, 2] {
             #expect(try cluster.perform(self.change([put], of: "h"), at: node) == .failed(.clocksDisagree))
         }
+        // To the node whose clock is ahead, the hash has no field left. A Redis command must not replace it either.
+        #expect(try cluster.ask(cluster.connect(2), ["HSET h b 2"]).hasPrefix("-UNAVAILABLE"))
         #expect(try cluster.perform(self.request(.increment(by: 1), on: "n"), at: 2) == .operated(.incremented(sum: 1)))
     }
 
@@ -182,11 +184,11 @@ import Testing
 
     @Test func membersAreNotListedWithoutMemoryAndNothingIsChangedThen() throws {
         let cluster = try RedisCluster()
-        try converse("SADD s \(String(repeating: "m", count: 100_000))", in: cluster)
+        for letter in "abcd" { try converse("SADD s \(String(repeating: letter, count: 30_000)) -> :1", in: cluster) }
         cluster.takeMemory(256 << 20, of: 0)
         #expect(try cluster.perform(self.change([.add(self.text("x"))], of: "s")) == .failed(.overloaded))
         cluster.takeMemory(-(256 << 20), of: 0)
-        try converse("SCARD s -> :1", in: cluster)
+        try converse("SCARD s -> :4", in: cluster)
     }
 
     @Test func eachChangeIsAnnouncedOnceAndWakesBlockedClients() throws {
