@@ -339,7 +339,7 @@ let package = Package(
             ]
         ),
         tests("GyreBackupTests", ["GyreBase", "GyreCausality", "GyreClient", "GyreMessages", "GyreBackup", nioCore]),
-        tests("GyreTablesTests", ["GyreBase", "GyreTables", "TestSize", nioCore]),
+        tests("GyreTablesTests", ["GyreBase", "GyreTables", nioCore]),
         tests("GyreTracingTests", ["GyreBase", "GyreTracing", tracing]),
         tests("GyreSecurityTests", ["GyreBase", "GyreMessages", "GyreSecurity", "GyreSystem", "TestSize", nioCore]),
         tests("GyreSystemTests", ["GyreBase", "GyreSystem"]),

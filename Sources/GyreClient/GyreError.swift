@@ -1,4 +1,3 @@
-import GyreCausality
 import GyreMembership
 package import GyreMessages
 
@@ -59,7 +58,7 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
     /// What a key holds whose value was asked for as one type, when it has several values or one of another type.
     public internal(set) var found: GetResult?
     /// The failure that this error reports; nil for errors that only clients have.
-    package private(set) var cause: Failure?
+    package internal(set) var cause: Failure?
 
     /// Joins the parts.
     package init(
@@ -74,97 +73,6 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
         self.got = got
         self.limit = limit
         self.mayHaveHappened = mayHaveHappened
-    }
-
-    /// What a node answered. Nothing happens by a read, whatever became of it.
-    package init(_ failure: Failure, isRead: Bool) {
-        self.init(failure)
-        if isRead { self.mayHaveHappened = false }
-    }
-
-    /// What a node answered.
-    package init(_ failure: Failure) {
-        switch failure {
-        case .diskFull:
-            self.init(
-                .unavailable, "the disks that the key belongs on are full; nothing was changed",
-                try: "make room or add a node; deletes and removals of members still work", needed: 0, got: 0)
-        case .clocksDisagree:
-            self.init(
-                .unavailable,
-                "the request depends on the time, and the clocks of the nodes disagree; nothing was changed",
-                try: "set the clocks of the nodes, or start the nodes that are down",
-                command: "set the clocks that 'gyre status' names, or start the nodes that are down")
-        case .unavailable(let needed, let got):
-            self.init(
-                .unavailable, "needed \(needed) replicas, reached \(got); nothing was changed",
-                try: "see which nodes are down, or ask for fewer replicas with reads: or writes:",
-                command: "see which nodes are down with 'gyre status', or ask for fewer replicas",
-                needed: Int(needed), got: Int(got)
-            )
-        case .unknown(let needed, let got):
-            self.init(
-                .unknown, "\(got) of \(needed) replicas took the write; it may yet take effect",
-                try: "read the key before you write it again", needed: Int(needed), got: Int(got),
-                mayHaveHappened: true
-            )
-        case .overloaded:
-            self.init(
-                .overloaded, "the node is at a limit",
-                try: "make fewer calls at once, or give them more time: timeout:",
-                command: "try again later, or more slowly")
-        case .tooLarge(let limit) where limit == UInt64(Siblings.siblingsMax):
-            self.init(
-                .tooLarge, "the key has \(limit) siblings, and takes no more",
-                try: "read it, and put one value for all of them with the context that the read gave", limit: limit
-            )
-        case .tooLarge(let limit):
-            self.init(
-                .tooLarge, "above the limit of \(limit)", try: "split the value, or merge the siblings first",
-                limit: limit
-            )
-        case .timeout:
-            self.init(
-                .timeout, "the deadline passed before enough replicas answered",
-                try: "give the call more time: timeout:", command: "try again with a longer --timeout",
-                mayHaveHappened: true
-            )
-        case .badRequest(let reason): self.init(.badRequest, reason)
-        case .notMember:
-            self.init(.notMember, "the node is not a member of the cluster yet", try: "wait until it has joined")
-        case .corrupt:
-            self.init(
-                .corrupt, "every replica that answered holds a corrupt record",
-                try: "ask for all replicas: reads: .all", command: "ask for all replicas: --r all")
-        case .exists:
-            self.init(
-                .exists, "a value is there already", try: "read it first, or put without ifAbsent:",
-                command: "read it first, or drop --if-absent")
-        case .denied(let reason):
-            self.init(
-                .badRequest, reason, try: "log in as a user who may do that: ClientOptions.login",
-                command: "name a user who may do that: --user NAME")
-            self.isDenied = true
-        case .readOnly(let home): self.init(.badRequest, home.refusalText)
-        case .longList:
-            self.init(
-                .badRequest, "the list is larger than 32 MiB and is stored in segments",
-                try: "read it with LRANGE from a Redis client")
-        case .missingSegment:
-            self.init(
-                .corrupt, "a segment of this list is missing",
-                try: "repair the cluster or restore a backup, or drop the lost elements with LTRIM",
-                command: "run 'gyre repair' or restore a backup, or drop the lost elements with LTRIM")
-        case .lockBusy:
-            self.init(
-                .exists, "the key is locked by another request; nothing was changed", try: "send the request again")
-        case .conflict:
-            self.init(
-                .exists, "another request changed the key at the same time; nothing was changed",
-                try: "read the key again")
-        case .unexpectedResponse: self.init(.badRequest, "the node sent an unexpected response")
-        }
-        self.cause = failure
     }
 
     /// Whether a put was refused because disks are full; deletes still work then.

@@ -1,7 +1,7 @@
 /// Why an operation did not succeed. There is one case for each cause.
 ///
-/// Each protocol maps the cases to its own codes in one exhaustive switch: `FailureCodec.swift` for the wire, `GyreError` for the
-/// Swift client, HTTP and the command line, and `Reply.text(of:)` for Redis clients.
+/// Each protocol maps the cases to its own codes in one exhaustive switch: `FailureCodec.swift` for the wire, `GyreError+Failure.swift`
+/// for the Swift client, HTTP and the command line, and `Reply.text(of:)` for Redis clients.
 package enum Failure: Error, Hashable, Sendable {
     /// Too few replicas could be reached; the operation had no effect that the coordinator knows of.
     case unavailable(needed: UInt8, got: UInt8)

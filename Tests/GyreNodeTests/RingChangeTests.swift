@@ -80,7 +80,7 @@ struct RingChangeTests {
         self.cluster.advance(.milliseconds(1_400))
         try #require(
             self.cluster.nodes[0].node.ringState.next != nil || self.cluster.nodes[0].node.ringOwners.count == 1)
-        #expect(try lock(at: 0, 2) == .failed(.exists))
+        #expect(try lock(at: 0, 2) == .failed(.lockBusy))
         // Its lease ends, and the change goes on.
         try self.advance { self.cluster.nodes[0].node.ringOwners.count == 1 }
     }

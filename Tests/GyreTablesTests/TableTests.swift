@@ -1,7 +1,6 @@
 import GyreBase
 import GyreTables
 import NIOCore
-import TestSize
 import Testing
 
 @Suite("JSON Lines and CSV")
@@ -124,7 +123,7 @@ struct TableTests {
         let words = "\" , \n \r \\ [ { ' - \0 9223372036854775807 18446744073709551615 1e999 \\ud800 null".utf8.split(
             separator: 32)
         var accepted = 0
-        for seed in TestSize.choose(short: UInt64(1)...300, long: 1...1_000) {
+        for seed in UInt64(1)...1_000 {
             var (file, random) = (whole, SeededRandom(seed: seed))
             for _ in 0...seed % 3 {
                 let place = Int.random(in: 0..<file.count - 3, using: &random)
