@@ -75,6 +75,17 @@ package final class AtomicFile {
         try file.commit(directorySync: directorySync)
     }
 
+    /// Replaces the contents of an existing file of the user, and keeps its permissions.
+    package static func replace(_ path: String, with bytes: [UInt8]) throws(FileError) {
+        var status = stat()
+        guard stat(path, &status) == 0 else { throw FileError("write", path) }
+        let file = try AtomicFile(path, mode: 0o600, temporaryName: .random)
+        // Some file systems have no permissions to keep.
+        _ = fchmod(file.descriptor, status.st_mode & 0o777)
+        try file.append(bytes)
+        try file.commit(directorySync: .ifSupported)
+    }
+
     /// Appends all of `bytes`. After a failure the file is discarded, because a part of the bytes may be missing.
     package func append(_ bytes: some Collection<UInt8>) throws(FileError) {
         try self.checkPending()

@@ -11,7 +11,7 @@ extension SimulateCommand {
     /// - Throws: `ExitCode` 1 when a line came out otherwise or a promise was broken, `CommandFailure` otherwise.
     func play(_ path: String) throws {
         let outcome = ScenarioRunner.run(try Self.read(path))
-        if self.rewrite { try Self.write(outcome.text, to: path) }
+        if self.rewrite { try AtomicFile.replace(path, with: Array(outcome.text.utf8)) }
         if self.json {
             StandardStreams.writeLine(Self.document(path, outcome, isRewritten: self.rewrite).line)
         } else {
@@ -92,17 +92,6 @@ extension SimulateCommand {
 
     private static func document(_ violation: Violation) -> JSONText {
         .object([("invariant", .text(violation.invariant)), ("message", .text(violation.message))])
-    }
-
-    /// Replaces the file and keeps its permissions.
-    private static func write(_ text: String, to path: String) throws(FileError) {
-        var status = stat()
-        guard stat(path, &status) == 0 else { throw FileError("write", path) }
-        let file = try AtomicFile(path, mode: 0o600, temporaryName: .random)
-        // Some file systems have no permissions to keep.
-        _ = fchmod(file.descriptor, status.st_mode & 0o777)
-        try file.append(text.utf8)
-        try file.commit(directorySync: .ifSupported)
     }
 
     private static func read(_ path: String) throws -> Scenario {
