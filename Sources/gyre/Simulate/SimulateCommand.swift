@@ -31,7 +31,10 @@ struct SimulateCommand: AsyncParsableCommand {
     @Option(help: "all, none, or a list of network, crash, power, clock, disk, membership, replicas, upgrade.")
     var faults = "all"
 
-    @Option(help: "The format at which nodes start. The default is the newest, or a drawn one in an upgrade.")
+    @Option(
+        help:
+            "The format at which nodes start. By default it is the newest, and a random older one in a rolling upgrade."
+    )
     var format: UInt16?
 
     @Option(help: "Play one scenario from a text file instead of drawing runs from seeds.", completion: .file())
@@ -156,6 +159,9 @@ struct SimulateCommand: AsyncParsableCommand {
         let oldest: FormatVersion = regions > 1 ? .regions : .unversioned
         guard (oldest...FormatVersion.newest).contains(format) else {
             throw ValidationError("--format \(format) must be \(oldest) to \(FormatVersion.newest)")
+        }
+        if format == .newest, self.faults.split(separator: ",").contains("upgrade") {
+            throw ValidationError("--faults upgrade needs a --format older than \(FormatVersion.newest)")
         }
         return format
     }
