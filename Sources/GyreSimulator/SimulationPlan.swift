@@ -262,7 +262,16 @@ struct SimulationPlan: Sendable {
         self.deletePercent = 30
         self.exchangeInterval = .seconds(5)
         switch bug {
-        case .collectWithoutMarkers, .markersOvertake:
+        case .collectWithoutMarkers:
+            // A round must be over before an old message arrives. Its own messages wait for all earlier ones on their link,
+            // so only a few messages are delayed, but for long.
+            self.faults = [.network]
+            self.replicas = 3
+            self.reads = 2
+            self.writes = 1
+            self.links.reorderPerMille = 3
+            self.links.reorderDelayMost = .seconds(10)
+        case .markersOvertake:
             // Old messages are on their way for seconds.
             self.faults = [.network]
             (self.replicas, self.reads, self.writes) = (3, 2, 1)
