@@ -13,7 +13,9 @@ ROOT = Path(__file__).resolve().parents[2]
 
 def default_binary() -> str:
     """The program under test: GYRE_BINARY, or the release build."""
-    return os.path.abspath(os.environ.get("GYRE_BINARY") or ROOT / ".build/release/gyre")
+    path = os.path.abspath(os.environ.get("GYRE_BINARY") or ROOT / ".build/release/gyre")
+    assert os.path.exists(path), f"{path} does not exist; build it with `Tests/run release`, or set GYRE_BINARY"
+    return path
 
 
 def environment(extra: Mapping[str, object] | None = None) -> dict[str, str]:
