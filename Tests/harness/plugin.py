@@ -44,7 +44,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
             report.outcome = "failed"
             report.longrepr = crashes
     if report.failed and _active:
-        logs = Path(os.environ.get("GYRE_TEST_LOGS") or ROOT / ".build/test-logs/nodes")
+        logs = Path(os.environ.get("NODE_LOGS_DIR") or ROOT / ".build/test-logs/nodes")
         destination = logs / re.sub(r"[^\w.-]+", "-", f"{item.path.stem}.{item.name}")[:200]
         for launcher in _active:
             launcher.save_logs(destination / launcher.directory.name)

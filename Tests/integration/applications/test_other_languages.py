@@ -38,6 +38,7 @@ def test_library(port, program):
     run(program, port)
 
 
+@pytest.mark.long
 def test_laravel_at_real_sizes(nodes):
     run("laravel-sizes.php", ",".join(str(node.ports["resp"]) for node in nodes))
 

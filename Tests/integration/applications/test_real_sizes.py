@@ -48,7 +48,8 @@ def bullmq_jobs(count, options):
     return [{"name": "job", "data": {"number": number, "text": argument(number)}, "opts": dict(options)} for number in range(count)]
 
 
-def test_bullmq_due_together(ports, connections):
+@pytest.mark.parametrize("count", [200, pytest.param(JOBS, marks=pytest.mark.long)])
+def test_bullmq_due_together(ports, connections, count):
     from bullmq import Queue, Worker
 
     async def use():
@@ -58,21 +59,21 @@ def test_bullmq_due_together(ports, connections):
             done.append((job.data["number"], job.data["text"]))
 
         queue = Queue("due", connections[0])
-        await queue.addBulk(bullmq_jobs(JOBS, {"delay": 1}))
-        assert await queue.getDelayedCount() == JOBS
+        await queue.addBulk(bullmq_jobs(count, {"delay": 1}))
+        assert await queue.getDelayedCount() == count
         workers = [Worker("due", work, options | {"concurrency": 2}) for options in connections]
-        while await queue.getCompletedCount() < JOBS:
+        while await queue.getCompletedCount() < count:
             # The counts are not read as one step, so only a queue that stays empty has lost jobs.
             for _ in range(20):
                 await asyncio.sleep(0.1)
-                if await queue.getJobCountByTypes("delayed", "waiting", "active") or await queue.getCompletedCount() == JOBS:
+                if await queue.getJobCountByTypes("delayed", "waiting", "active") or await queue.getCompletedCount() == count:
                     break
             else:
-                raise AssertionError(f"{len(done)} of {JOBS} jobs have run, and the queue is empty")
-        assert sorted(done) == [(number, argument(number)) for number in range(JOBS)]
+                raise AssertionError(f"{len(done)} of {count} jobs have run, and the queue is empty")
+        assert sorted(done) == [(number, argument(number)) for number in range(count)]
         for worker in workers:
             await worker.close()
-        assert len(await queue.clean(0, JOBS, "completed")) == JOBS
+        assert len(await queue.clean(0, count, "completed")) == count
         assert keys(ports, "bull:due:[0-9]*") == []
         await queue.close()
 

@@ -58,7 +58,11 @@ def test_litestar(url):
     from redis.asyncio import Redis
 
     async def use():
-        backend, done = RedisChannelsStreamBackend(history=len(JOBS), redis=Redis.from_url(url)), []
+        # With a socket timeout, redis-py sends through asyncio.wait_for. Before Python 3.12 that can swallow the
+        # cancellation with which Litestar stops its reader, and the shutdown never ends.
+        redis = Redis.from_url(url, socket_timeout=None)
+        backend = RedisChannelsStreamBackend(history=len(JOBS), redis=redis)
+        done = []
 
         async def hear(event):
             done.append(int(event))
