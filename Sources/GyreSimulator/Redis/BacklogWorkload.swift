@@ -27,7 +27,8 @@ extension SimWorld {
         let way = self.redis.random.below(24)
         if way < 2 {
             // Where sides write apart, a rename makes a new list, which may replace one that it had not seen.
-            guard self.isDecidedOnce(since: 0) else { return }
+            // A rename that is written key by key may leave the list under both names.
+            guard self.isDecidedOnce(since: 0), self.hasAtomicCommits(at: host) else { return }
             return host.connect().send([way == 0 ? "RENAMENX backlog moved" : "RENAMENX moved backlog"]) { _ in }
         }
         if way < 13 {

@@ -58,7 +58,7 @@ extension SimWorld {
     }
 
     /// In a cluster that started at an older format, transactions are atomic only after the node has raised its disk format.
-    private func hasAtomicCommits(at host: SimRedisHost) -> Bool {
+    func hasAtomicCommits(at host: SimRedisHost) -> Bool {
         max(self.plan.format, host.diskFormat) >= .transactions
     }
 

@@ -33,7 +33,9 @@ extension SimWorld {
         if step == .proposalsUnited, self.nodes[index].life?.node.ringState.nextReplicas != nil {
             self.mark(.replicasUnited)
         }
-        if step == .changeProposed, self.faultRandom.chance(1, in: 4) {
+        // Older nodes refuse a change of N, and a cluster that is still forming would wait for it in vain.
+        let canChange = self.members.allSatisfy { $0.format >= .replicas }
+        if step == .changeProposed, self.faultRandom.chance(1, in: 4), canChange {
             self.wish(.replicas(self.drawReplicas()), after: .zero)
         }
     }
