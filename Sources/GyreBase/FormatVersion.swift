@@ -65,8 +65,10 @@ extension FormatVersion {
     package static let safeguards = Self(rawValue: 17)
     /// Clients send changes to counters and collections as operations, which the server applies.
     package static let keyOperations = Self(rawValue: 18)
+    /// The ring and the handshake carry a cluster ID. An older program would exchange data with other clusters.
+    package static let clusterIdentity = Self(rawValue: 19)
     /// The format that this program reads, and writes once all members read it.
-    package static let newest = Self.keyOperations
+    package static let newest = Self.clusterIdentity
 
     /// Every format, oldest first. `FormatTableTests` compares it with docs/upgrade.md.
     package static let table = [
@@ -88,6 +90,7 @@ extension FormatVersion {
         Row(.regions, firstRelease: "0.10.0", diskUpgrade: .automatic),
         Row(.safeguards, firstRelease: "0.11.0", diskUpgrade: .never),
         Row(.keyOperations, firstRelease: "0.12.0", diskUpgrade: .never),
+        Row(.clusterIdentity, firstRelease: "0.13.0", diskUpgrade: .automatic),
     ]
 }
 

@@ -282,14 +282,18 @@ package final class NodeConnection {
 
     private func onFrame(_ frame: Frame) {
         switch frame {
-        case .helloReply(.welcome(let version, _, _)):
+        case .helloReply(.refused(let reason)): self.refuse("\(self.address.place) refused: \(reason)")
+        case .helloReply(let reply):
+            guard let welcome = reply.accepted, welcome.region == nil else {
+                return self.end("\(self.address.place) sent what only a client or a peer may")
+            }
+            let version = welcome.protocolVersion
             guard (1...WireLimits.protocolVersion).contains(version) else {
                 return self.end("\(self.address.place) answers with protocol version \(version)")
             }
             self.decoder.completeHandshake()
             self.format = FormatVersion(rawValue: version)
             self.onWelcome()
-        case .helloReply(.refused(let reason)): self.refuse("\(self.address.place) refused: \(reason)")
         case .response(Self.loginTag, let response): self.onLogin(response)
         case .response(WireLimits.goodbyeTag, .failed(.notMember)):
             // Nothing that it has not answered was taken.
@@ -302,7 +306,7 @@ package final class NodeConnection {
             self.calls[place].completion = nil
             self.freePlaces.append(place)
             completion(.success(response))
-        case .hello, .helloReply(.welcomeInRegion), .request, .peer:
+        case .hello, .request, .peer:
             self.end("\(self.address.place) sent what only a client or a peer may")
         }
     }

@@ -32,6 +32,10 @@ package struct Membership: Sendable {
     var peers: [Peer] = []
     var nodes: [NodeID] = []
     var seeds: [Seed]
+    /// The first seed as it was given, which may be this node.
+    let firstSeed: PeerAddress?
+    /// Whether the seed rule still applies: the node knows of no founded cluster.
+    var needsSeeds: Bool
     var strangers: [Stranger] = []
     var probes: [Probe] = []
     var relays: [Relay] = []
@@ -96,6 +100,8 @@ package struct Membership: Sendable {
         self.startedAt = now
         self.joinDeadline = now.advanced(by: options.joinGrace)
         self.seeds = Array(Set(seeds)).sorted().filter { $0 != me.address }.map { Seed(address: $0) }
+        self.firstSeed = seeds.first
+        self.needsSeeds = options.seedRule != nil
         for record in known.prefix(MembershipOptions.membersMax) {
             guard var valid = try? record.validated() else { continue }
             if valid.node == me.node {
@@ -157,7 +163,9 @@ package struct Membership: Sendable {
         if node == self.me.node {
             self.seeds.removeAll { $0.address == address }
             effects.append(.duplicateIdentity(address))
-            if self.seeds.isEmpty, self.peers.isEmpty, self.me.state == .joining, self.options.formsCluster {
+            if self.seeds.isEmpty, self.peers.isEmpty, self.me.state == .joining, self.options.formsCluster,
+                !self.isWaitingForSeeds
+            {
                 self.becomeNormal()
             }
             return
@@ -283,7 +291,7 @@ package struct Membership: Sendable {
     /// itself for all of it.
     private var mayBecomeNormal: Bool {
         let isFree = self.me.replaces == nil && self.options.formsCluster && !self.seeds.contains { $0.refuses }
-        return isFree || !self.peers.isEmpty
+        return (isFree || !self.peers.isEmpty) && !self.isWaitingForSeeds
     }
 
     /// Emits what an input has to say once, however often it came up.

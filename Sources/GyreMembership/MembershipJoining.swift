@@ -65,7 +65,7 @@ extension Membership {
         self.tellLease(into: &effects)
         guard let index = self.index(of: node), self.peers[index].record.liveness != .dead else { return }
         self.peers[index].askAt = .distantFuture
-        if self.me.state == .joining { self.becomeNormal() }
+        if self.me.state == .joining, !self.isWaitingForSeeds { self.becomeNormal() }
     }
 
     /// Whether there is a link to the member that last answered at a seed.

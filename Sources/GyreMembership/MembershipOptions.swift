@@ -34,8 +34,10 @@ package struct MembershipOptions: Hashable, Sendable {
     /// Whether this node allows for its own slowness, waits for confirmations and tells a suspect first. Off only to be
     /// compared with.
     package var isLifeguardOn = true
-    /// How long a starting node waits for any seed to answer before it becomes normal alone.
+    /// How long a starting node waits for any seed to answer before it becomes normal alone, if `seedRule` allows that.
     package var joinGrace = TimeSpan.seconds(1)
+    /// The seeds that must answer before a node without a cluster becomes normal. `Node` sets it.
+    package var seedRule: SeedRule?
     /// Whether this node may begin a cluster of its own, alone or with others that have none; not if it is to join one that is there.
     package var formsCluster = true
     /// How often the full state is exchanged with a random peer in a cluster of up to `stateMembersMin`; more seldom in

@@ -158,6 +158,8 @@ package enum HelloReply: Hashable, Sendable {
     case welcome(protocolVersion: UInt16, cluster: String, node: NodeID)
     /// The same from a node with a region, to a peer that speaks `FormatVersion.regions`. One of another region closes it.
     case welcomeInRegion(protocolVersion: UInt16, cluster: String, node: NodeID, region: String)
+    /// The same with the fields that `FormatVersion.clusterIdentity` added.
+    case welcomeWithID(Welcome)
     /// It is not; the reason is for people and names what differs.
     case refused(reason: String)
 }

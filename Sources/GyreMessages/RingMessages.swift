@@ -11,7 +11,8 @@ package enum RingMessage: Hashable, Sendable {
 
     /// What a program must read to understand it.
     package var format: FormatVersion {
-        if case .state(let state, _) = self, state.replicas != nil { .replicas } else { .first }
+        guard case .state(let state, _) = self else { return .first }
+        return state.format
     }
 }
 
@@ -20,12 +21,26 @@ extension RingState {
     private static let documentVersion: UInt8 = 0x01
     /// That of a state which says its N; since `FormatVersion.replicas`.
     private static let versionWithReplicas: UInt8 = 0x02
+    /// The prefix of a state with a committed cluster ID, and of one with a proposed ID; since `FormatVersion.clusterIdentity`.
+    private static let committedIDPrefix: UInt8 = 0x03
+    private static let proposedIDPrefix: UInt8 = 0x04
     /// Node, place, weight, counted zone.
     private static let memberBytesMin = 8 + 8 + 1 + 1
     private static let markBytes = 9
 
-    /// Appends a version byte, N of both rings if the state says it, the version, the owners, a flag for a change, then its owners and marks.
+    /// The format that a program must read to understand this state.
+    package var format: FormatVersion {
+        if self.anyClusterID != nil { return .clusterIdentity }
+        return self.replicas == nil ? .first : .replicas
+    }
+
+    /// Appends the cluster ID if there is one, a version byte, N of both rings if the state has it, the version, the owners, a flag for a
+    /// change, then its owners and marks.
     package func encode(into buffer: inout ByteWriter) {
+        if let id = self.anyClusterID {
+            buffer.writeInteger(self.clusterID == nil ? Self.proposedIDPrefix : Self.committedIDPrefix)
+            buffer.writeInteger(id.rawValue)
+        }
         buffer.writeInteger(self.replicas == nil ? Self.documentVersion : Self.versionWithReplicas)
         if let replicas = self.replicas {
             buffer.writeInteger(UInt8(replicas))
@@ -45,8 +60,24 @@ extension RingState {
 
     /// Reads what `encode` wrote; refuses lists out of order, too long, or with weights and zones out of bounds.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
-        var (replicas, nextReplicas) = (Int?.none, Int?.none)
-        switch try buffer.readFixed(as: UInt8.self) {
+        let first = try buffer.readFixed(as: UInt8.self)
+        guard first == Self.committedIDPrefix || first == Self.proposedIDPrefix else {
+            try self.init(versionByte: first, decoding: &buffer)
+            return
+        }
+        guard let id = ClusterID(rawValue: try buffer.readFixed()) else { throw .invalid(field: "cluster ID") }
+        let rest = try RingState(versionByte: try buffer.readFixed(), decoding: &buffer)
+        let isCommitted = first == Self.committedIDPrefix
+        guard isCommitted ? rest.version > 0 : rest.next != nil else { throw .invalid(field: "cluster ID") }
+        self.init(
+            version: rest.version, base: rest.base, next: rest.next, marks: rest.marks, replicas: rest.replicas,
+            nextReplicas: rest.nextReplicas, clusterID: isCommitted ? id : nil, nextClusterID: id)
+    }
+
+    private init(versionByte: UInt8, decoding buffer: inout ByteReader) throws(DecodeError) {
+        var replicas: Int?
+        var nextReplicas: Int?
+        switch versionByte {
         case Self.documentVersion: break
         case Self.versionWithReplicas:
             replicas = try buffer.readReplicas()
@@ -77,9 +108,16 @@ extension RingState {
             version: version, base: base, next: next, marks: marks, replicas: replicas, nextReplicas: nextReplicas)
     }
 
-    /// The same for a program that knows no N in it.
+    /// The same for a program that knows neither N nor a cluster ID in it.
     package var withoutReplicas: RingState {
         RingState(version: self.version, base: self.base, next: self.next, marks: self.marks)
+    }
+
+    /// The same for a program that knows no cluster IDs.
+    package var withoutClusterID: RingState {
+        RingState(
+            version: self.version, base: self.base, next: self.next, marks: self.marks, replicas: self.replicas,
+            nextReplicas: self.nextReplicas)
     }
 
     /// A hash that is equal where the states are.

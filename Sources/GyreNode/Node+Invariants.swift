@@ -7,6 +7,7 @@ extension Node {
     package mutating func checkInvariants() -> String? {
         do {
             try self.checkWriteTotals()
+            try self.checkIdentityInvariants()
             try self.checkLockInvariants()
             try self.checkTransactionInvariants()
             try self.checkRegionInvariants()

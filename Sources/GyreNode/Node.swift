@@ -57,6 +57,7 @@ package struct Node: ~Copyable {
     var requestLog: RequestLog
     var buckets: GossipedTable<BucketTable>
     var access: AccessState
+    var identity: ClusterIdentity
     var ringChange: RingChangeState
     var tombstones: TombstoneState
     var notices = ExpiryNotices()
@@ -94,11 +95,12 @@ package struct Node: ~Copyable {
     ///   - seeds: addresses to find the cluster by; empty for a cluster of one.
     ///   - known: members kept on disk by an earlier life.
     ///   - recovered: what the disk said.
+    ///   - clusterID: the ID that the data directory records.
     /// - Throws: `NodeOptionsError` or `RingError` when the settings are out of range, `BucketDocumentError` or
     ///   `AccessDocumentError` when the kept bucket properties or users cannot be read.
     package init(
         options: NodeOptions, me: MemberRecord, seeds: [PeerAddress], known: [MemberRecord],
-        recovered: RecoveredState, now: Now
+        recovered: RecoveredState, clusterID: ClusterID? = nil, now: Now
     ) throws {
         try options.validate()
         let ring = try Ring(
@@ -107,7 +109,12 @@ package struct Node: ~Copyable {
         let shape = try MerkleShape(partitionCount: options.partitionCount)
         let buckets = GossipedTable(try BucketTable(document: recovered.buckets))
         let access = AccessState(try AccessTable(document: recovered.access, leastMode: options.leastAccess))
-        let ringChange = try RingChangeState(document: recovered.ring, ring: ring)
+        var ringChange = try RingChangeState(document: recovered.ring, ring: ring)
+        var known = known
+        if try ClusterIdentity.isStale(ringChange.state, noted: clusterID, holdsObjects: recovered.holdsObjects) {
+            ringChange.discardRing()
+            known.removeAll { $0.node != me.node }
+        }
         guard let open = try? recovered.transactions.map({ try TransactionRecord.read(key: $0.key, value: $0.value) })
         else { throw TransactionRecordError() }
         let regionDocument = try RegionDocument(recovered.regions, region: options.regions.name)
@@ -118,10 +125,11 @@ package struct Node: ~Copyable {
         self.me = me.node
         self.diskFormat = me.diskFormat
         self.membership = Membership(
-            me: me, seeds: seeds, known: known, options: options.membership, now: now.instant)
+            me: me, seeds: seeds, known: known, options: options.membershipWithSeedRule, now: now.instant)
         self.ring = ring
         self.buckets = buckets
         self.access = access
+        self.identity = ClusterIdentity(id: clusterID, hasStoredObjects: recovered.holdsObjects)
         self.ringChange = ringChange
         self.tombstones = TombstoneState(life: StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds))
         self.peers = Peers(reachable: [me.node])
@@ -178,6 +186,7 @@ package struct Node: ~Copyable {
         self.turnLog()
         self.leaseDots()
         if self.membership.me.replaces != nil, !self.healing.mustRebuild { self.retireReplaced() }
+        self.resumeInRing()
         self.confirmAlone()
         self.onMembersChanged()
     }
@@ -218,6 +227,8 @@ package struct Node: ~Copyable {
             self.disk.isFull = isFull
         case .tick:
             self.onTick(random: &random)
+        case .welcomed(let address, let welcome): self.onWelcome(welcome, at: address)
+        case .seedsResolved(let addresses): self.membership.addSeeds(addresses, at: self.now.instant)
         case .peerUp(let node, let address): self.onPeerUp(node, address, random: &random)
         case .peerRefused(let address):
             self.withMembership { membership, _, _ in membership.onRefused(by: address) }
@@ -312,6 +323,7 @@ package struct Node: ~Copyable {
     private mutating func onStorage(_ reply: StorageReply) {
         let tag = reply.tag.rawValue
         if reply.outcome.hasWritten, tag != self.regions.keeping { self.dots.hasWritten = true }
+        if reply.outcome.hasStoredObject { self.identity.hasStoredObjects = true }
         self.dispatchStorageReply(tag, reply.outcome)
         if !self.transactions.awaited.isEmpty { self.noteStored(tag) }
     }

@@ -34,6 +34,10 @@ package enum NodeInput: Sendable {
     case shortfall(TransactionShortfall)
     /// A peer says something.
     case peer(NodeID, PeerMessage)
+    /// The node at this address has answered a dial. `Node.mismatch(with:)` then says whether the connection may be used.
+    indirect case welcomed(PeerAddress, Welcome)
+    /// The name of a seed resolves to these addresses.
+    case seedsResolved([PeerAddress])
     /// A connection to a peer was opened and its handshake accepted.
     case peerUp(NodeID, PeerAddress)
     /// Whoever was dialled there belongs to another cluster, or divides the ring otherwise.
@@ -81,6 +85,9 @@ package enum NodeEffect: Sendable {
     case notePlace(of: NodeID?)
     /// Note in the data directory that only programs that read this version may open it, before anything that follows is carried out.
     case keepFormat(FormatVersion)
+    /// Sync the cluster ID in the data directory, and close the connections to and from all nodes except `peers`, before anything that
+    /// follows is carried out.
+    indirect case keepClusterID(ClusterID?, peers: [NodeID])
     /// Open a connection to an address, if there is none yet.
     case dial(PeerAddress)
     /// A point of a change of the ring was passed; of interest to the simulator only.

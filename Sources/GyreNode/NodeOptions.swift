@@ -92,6 +92,8 @@ package struct NodeOptions: Sendable {
     package var ringChange = RingChangeOptions()
     /// How members find each other and notice failures.
     package var membership = MembershipOptions()
+    /// Whether the only seed is a DNS name that may stand for several nodes. More than N/2 nodes must then found the cluster.
+    package var hasSharedSeedName = false
 
     /// Defaults for a quorum.
     package init(quorum: Quorum, cluster: String) {

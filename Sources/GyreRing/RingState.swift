@@ -51,6 +51,10 @@ package struct RingState: Hashable, Sendable {
     package private(set) var replicas: Int?
     /// N of `next`, where that is another one.
     package private(set) var nextReplicas: Int?
+    /// The ID of the cluster. Nil until a change that proposed one is committed; it never changes after that.
+    package private(set) var clusterID: ClusterID?
+    /// The ID that `next` gives to a cluster that has none.
+    package private(set) var nextClusterID: ClusterID?
 
     /// A cluster that is forming.
     package init() { self.init(version: 0, base: [], next: nil, marks: []) }
@@ -58,8 +62,10 @@ package struct RingState: Hashable, Sendable {
     /// A state as it is; lists are sorted, and what belongs to a change is left out without `next`.
     package init(
         version: UInt64, base: [RingMember], next: [RingMember]?, marks: [RingMark] = [], replicas: Int? = nil,
-        nextReplicas: Int? = nil
+        nextReplicas: Int? = nil, clusterID: ClusterID? = nil, nextClusterID: ClusterID? = nil
     ) {
+        self.clusterID = clusterID
+        self.nextClusterID = next == nil || clusterID != nil ? nil : nextClusterID
         self.replicas = replicas
         self.nextReplicas = next == nil || replicas == nil || nextReplicas == replicas ? nil : nextReplicas
         self.version = version
@@ -84,8 +90,11 @@ package struct RingState: Hashable, Sendable {
 
     /// Whether both propose the same, or nothing.
     package func hasProposal(of other: RingState) -> Bool {
-        self.next == other.next && self.nextReplicas == other.nextReplicas
+        self.next == other.next && self.nextReplicas == other.nextReplicas && self.nextClusterID == other.nextClusterID
     }
+
+    /// The committed ID, or else the proposed one.
+    package var anyClusterID: ClusterID? { self.clusterID ?? self.nextClusterID }
 
     /// What the rings of `base` and of `next` are computed with, where N is `setting` unless the state says it.
     package func options(partitionCount: Int, setting: Int) throws(RingError) -> (base: RingOptions, next: RingOptions)
@@ -105,10 +114,12 @@ package struct RingState: Hashable, Sendable {
     }
 
     /// Proposes the owners of the next version; only where none are proposed. Another N needs a state that says its own.
-    package mutating func propose(_ owners: [RingMember], replicas: Int? = nil) {
+    /// `clusterID` is ignored if the cluster has an ID.
+    package mutating func propose(_ owners: [RingMember], replicas: Int? = nil, clusterID: ClusterID? = nil) {
         guard self.next == nil, self.version < Self.versionMax else { return }
         self = RingState(
-            version: self.version, base: self.base, next: owners, replicas: self.replicas, nextReplicas: replicas)
+            version: self.version, base: self.base, next: owners, replicas: self.replicas, nextReplicas: replicas,
+            clusterID: self.clusterID, nextClusterID: clusterID)
     }
 
     /// Notes the word of `node`, which never goes back; only while a change goes on.
@@ -125,7 +136,9 @@ package struct RingState: Hashable, Sendable {
     /// Makes `next` the base; only right when everybody has moved.
     package mutating func commit() {
         guard let next = self.next else { return }
-        self = RingState(version: self.version + 1, base: next, next: nil, replicas: self.nextReplicas ?? self.replicas)
+        self = RingState(
+            version: self.version + 1, base: next, next: nil, replicas: self.nextReplicas ?? self.replicas,
+            clusterID: self.anyClusterID)
     }
 
     // MARK: - Merging
@@ -134,20 +147,21 @@ package struct RingState: Hashable, Sendable {
     ///
     /// The newer version wins as a whole. Within one version, marks of one proposal are united; of two proposals one that
     /// `isDecided` wins, because everybody has said a word for it; of two that are not, nobody can act on either, so
-    /// both become their union, with the larger N if both change it, and marks begin anew. Two clusters that were founded apart have different owners in one
-    /// version: the larger one wins as a whole, and the nodes of the other join it.
+    /// both become their union, with the larger N and the larger cluster ID, and marks begin anew. Two clusters without IDs that were founded apart have
+    /// different owners in one version: the larger one wins as a whole, and the nodes of the other join it. States with different committed IDs are never merged.
     ///
     /// A state that does not say its N is never merged with one that does: only its own node knows what it means, and has to `keep` that first.
     ///
     /// - Parameter isDecided: whether every participant has said `knows` or more about the proposal of a state.
     package mutating func merge(_ other: RingState, isDecided: (RingState) -> Bool) {
+        if let mine = self.clusterID, mine != other.anyClusterID { return }
         if self.version > 0, (self.replicas == nil) != (other.replicas == nil) { return }
         if self.version != other.version {
             if self.version < other.version { self = other }
             return
         }
-        if self.base != other.base || self.replicas != other.replicas {
-            if Self.yields((self.base, self.replicas), to: (other.base, other.replicas)) { self = other }
+        if self.committed != other.committed {
+            if Self.yields(self.committed, to: other.committed) { self = other }
             return
         }
         guard let theirs = other.proposal else { return }
@@ -160,16 +174,28 @@ package struct RingState: Hashable, Sendable {
         } else if isDecided(other) {
             if !isDecided(self) || Self.yields(mine, to: theirs) { self = other }
         } else if !isDecided(self) {
-            let replicas = [mine.replicas, theirs.replicas].compactMap { $0 }.max()
-            let union: Layout = (Self.union(mine.owners, theirs.owners), replicas)
+            let union = Layout(
+                owners: Self.union(mine.owners, theirs.owners),
+                replicas: [mine.replicas, theirs.replicas].compactMap { $0 }.max(),
+                clusterID: [mine.clusterID, theirs.clusterID].compactMap { $0 }.max())
             if union == theirs { self.marks = other.marks } else if union != mine { self.marks = [] }
-            (self.next, self.nextReplicas) = union
+            self.next = union.owners
+            self.nextReplicas = union.replicas
+            self.nextClusterID = union.clusterID
         }
     }
 
-    private typealias Layout = (owners: [RingMember], replicas: Int?)
+    private struct Layout: Equatable {
+        let owners: [RingMember]
+        let replicas: Int?
+        let clusterID: ClusterID?
+    }
 
-    private var proposal: Layout? { self.next.map { ($0, self.nextReplicas) } }
+    private var committed: Layout { Layout(owners: self.base, replicas: self.replicas, clusterID: self.clusterID) }
+
+    private var proposal: Layout? {
+        self.next.map { Layout(owners: $0, replicas: self.nextReplicas, clusterID: self.nextClusterID) }
+    }
 
     /// Members of either list; of two accounts of one node the greater one, in an order that all nodes share.
     private static func union(_ a: [RingMember], _ b: [RingMember]) -> [RingMember] {
@@ -191,7 +217,8 @@ package struct RingState: Hashable, Sendable {
     private static func yields(_ a: Layout, to b: Layout) -> Bool {
         if a.owners.count != b.owners.count { return a.owners.count < b.owners.count }
         for (mine, theirs) in zip(a.owners, b.owners) where mine != theirs { return mine.isBelow(theirs) }
-        return (a.replicas ?? 0) < (b.replicas ?? 0)
+        if a.replicas != b.replicas { return (a.replicas ?? 0) < (b.replicas ?? 0) }
+        return (a.clusterID?.rawValue ?? 0) < (b.clusterID?.rawValue ?? 0)
     }
 }
 

@@ -4,6 +4,7 @@ import GyreLevelDB
 package import GyreMembership
 import GyreMessages
 import GyreNode
+import GyreRing
 import GyreSecurity
 import GyreStorage
 import GyreTLS
@@ -281,9 +282,7 @@ extension GyreServer {
     ) async throws(ServerError) -> (DataDirectory, PresenceState) {
         while true {
             let directory = try Self.openDirectory(options, tablesOpenMax: tablesOpenMax, log)
-            if directory.engine.recovered.members == nil {
-                options.seeds += try await Self.awaitSeed(options.otherSeeds, log)
-            }
+            if (directory.ring?.version ?? 0) == 0 { options.resolveSeeds(log) }
             await RingNumbers.adopt(into: &options, directory, tls, on: loop)
             try RingNumbers.check(options, against: directory)
             if let presence = try await Self.checkIdentity(options, directory, tls, loop, log) {
@@ -310,6 +309,7 @@ extension GyreServer {
         let recovered = directory.engine.recovered
         let check = IdentityCheck(
             node: directory.identity.node, name: options.name, cluster: options.cluster,
+            clusterID: directory.identity.clusterID,
             address: options.advertise ?? options.listen, leased: recovered.counterFloor,
             directory: options.dataDirectory, presence: recovered.presence.flatMap(Presence.init(document:)),
             awayMax: options.awayMax, tls: tls,
@@ -322,7 +322,7 @@ extension GyreServer {
         }
         let known = recovered.members.flatMap(MembersDocument.decoded) ?? []
         let others = known.filter { $0.node != directory.identity.node && $0.state != .removed }.map(\.address)
-        let seeds = Array(Set(options.seeds)).sorted()
+        let seeds = Array(Set(options.allSeeds)).sorted()
         // Seeds are likely to be up; of the others a random part is asked, so that no few decide for all.
         let asked = seeds + Set(others).subtracting(seeds).sorted().shuffled()
         do throws(ServerError) {
@@ -356,8 +356,9 @@ extension GyreServer {
         if recovered.members != nil, known == nil { log.warning("saved member list is unreadable, asking the seeds") }
         let clock = ShellClock()
         let node = try Node(
-            options: options.makeNodeOptions(), me: me, seeds: options.seeds, known: known ?? [], recovered: recovered,
-            now: clock.now)
+            options: options.makeNodeOptions(), me: me, seeds: options.allSeeds, known: known ?? [],
+            recovered: recovered,
+            clusterID: directory.identity.clusterID, now: clock.now)
         let identity = ShellIdentity(
             node: directory.identity.node, address: me.address, cluster: options.cluster,
             partitionCount: UInt32(options.partitionCount), format: options.format)
@@ -368,6 +369,7 @@ extension GyreServer {
             log: log, tracer: tracer, security: security, memory: memory,
             submit: { storage.submit($0).taken(of: $0.count) },
             lookUp: engine.cachedOutcome)
+        shell.seedNames = SeedNames(options)
         shell.copyCached = { engine.copyCached($0, into: &$1) }
         shell.storageFigures = { EngineSample(engine) }
         shell.usage.sizes = engine.collectionSizes
@@ -379,7 +381,8 @@ extension GyreServer {
             format: { format in
                 try directory.note { $0.format = format }
                 if format >= .valueFiles { engine.keepValueFiles() }
-            }, numbers: { numbers in try directory.note { $0.numbers = numbers } },
+            }, clusterID: { id in try directory.note { $0.clusterID = id } },
+            numbers: { numbers in try directory.note { $0.numbers = numbers } },
             replicas: Int(RingNumbers(options, directory).replicas))
         return shell
     }

@@ -82,6 +82,9 @@ final class NodeShell {
     var links = LinkTable()
     /// Addresses whose names could not be resolved at the last dial.
     var unresolved: Set<PeerAddress> = []
+    /// Nodes of other clusters or regions that were dialled in this second. They are not dialled back, which would never end.
+    var foreignNodes: Set<NodeID> = []
+    var seedNames = SeedNames()
     /// Why the last dial of an address failed.
     var dialFaults: [PeerAddress: LinkFault] = [:]
     private var dirtyCallers: [Caller] = []
@@ -340,7 +343,7 @@ final class NodeShell {
     private func onSecond() {
         self.readClock()
         self.coming.age()
-        self.dialClaims()
+        self.continueDials()
         self.checkCertificates()
         self.releaseMarkers()
         self.continuePresence()
@@ -404,20 +407,11 @@ final class NodeShell {
         case .dial(let address): self.dial(address)
         case .notePlace(let old): self.notePlace(of: old)
         case .keepFormat(let format): self.keepFormat(format)
+        case .keepClusterID(let id, let peers): self.keepClusterID(id, peers: peers)
         case .link(let effect): self.carryOut(link: effect)
         case .visit: break
         case .event(let event): self.onEvent(event)
         }
-    }
-
-    private func send(_ message: PeerMessage, to node: NodeID) {
-        guard let spans = self.spans else { return self.pass(message, to: node) }
-        self.pass(spans.onSend(message, to: node, at: self.now.instant), to: node)
-    }
-
-    func pass(_ message: PeerMessage, to node: NodeID) {
-        let isTaken = if let link = self.links[node] { link.send(message) } else { self.hold(message, for: node) }
-        if !isTaken { self.counters.peerMessagesDropped += 1 }
     }
 
     /// Hands the disk a request at the end of the turn; a read that memory answers need not go there.

@@ -1,40 +1,34 @@
 import Glibc
+import GyreBase
 import GyreMembership
+import GyreNode
 import Logging
 import NIOCore
 import NIOPosix
 
-/// Names of other nodes, and those that lead nowhere.
-extension GyreServer {
-    /// The longest time between two looks.
-    private static let patienceMost = 16
+/// The seeds that are DNS names. A name can stand for several nodes, as a Kubernetes service does, and each of them is a seed.
+///
+/// Records appear as nodes start, so the names are resolved again until the node has a ring.
+struct SeedNames {
+    private(set) var names: [PeerAddress] = []
+    /// The addresses that the node has as seeds already.
+    var known: Set<PeerAddress> = []
+    var isResolving = false
+    /// The seeds that the log last named as awaited, and when they are looked at next.
+    var awaited: [PeerAddress] = []
+    var reportAt = Instant.start.advanced(by: .seconds(3))
 
-    /// Returns once one of `seeds` can be resolved, and warns of those that cannot. There may be none at all.
-    ///
-    /// A seed that is down says that the cluster may begin with this node. A name that nobody knows says nothing: a new node that went
-    /// on with it alone would be a cluster of its own beside the one that it was to join.
-    ///
-    /// So would one that dials a name of several nodes, such as a Kubernetes service, and gets to itself. What is returned are the
-    /// addresses behind such names: further seeds, of which each is asked.
-    static func awaitSeed(_ seeds: [PeerAddress], _ log: Logger) async throws(ServerError) -> [PeerAddress] {
-        guard !seeds.isEmpty else { return [] }
-        var patience = 1
-        while true {
-            let found = seeds.map(Self.addresses(of:))
-            for (seed, addresses) in zip(seeds, found) where addresses.isEmpty {
-                log.warning("seed cannot be resolved", metadata: ["address": "\(seed)"])
-            }
-            if found.contains(where: { !$0.isEmpty }) { return found.filter { $0.count > 1 }.flatMap(\.self) }
-            log.warning("node waits until a seed can be resolved", metadata: ["seconds": "\(patience)"])
-            do { try await Task.sleep(for: .seconds(patience)) } catch { throw .refused("no seed can be resolved") }
-            patience = min(patience * 2, self.patienceMost)
-        }
+    init() {}
+
+    init(_ options: ServerOptions) {
+        self.names = options.otherSeeds.filter(\.isName)
+        self.known = Set(options.allSeeds)
     }
 
     /// The addresses that a seed's name stands for, none when nobody knows it.
     ///
     /// Only those of the kind that the system would try first, since a machine that has IPv4 and IPv6 is still one.
-    private static func addresses(of seed: PeerAddress) -> [PeerAddress] {
+    static func addresses(of seed: PeerAddress) -> [PeerAddress] {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?
@@ -52,14 +46,74 @@ extension GyreServer {
     }
 }
 
+extension PeerAddress {
+    /// Whether the host is a name and not an IP address.
+    fileprivate var isName: Bool { (try? SocketAddress(ipAddress: self.host, port: Int(self.port))) == nil }
+}
+
 extension ServerOptions {
+    /// The seeds in their given order, each preceded by its addresses if it has several.
+    var allSeeds: [PeerAddress] { self.seeds.flatMap { (self.resolvedSeeds[$0] ?? []) + [$0] } }
+
     /// The seeds without this node, which may be among them.
-    var otherSeeds: [PeerAddress] {
-        self.seeds.filter { $0 != self.listen && $0 != self.advertise }
+    var otherSeeds: [PeerAddress] { self.allSeeds.filter { $0 != self.listen && $0 != self.advertise } }
+
+    /// Whether the only seed is a DNS name other than this node's own.
+    var hasSharedSeedName: Bool {
+        guard Set(self.seeds).count == 1, let seed = self.seeds.first, seed.isName else { return false }
+        var hostname = [CChar](repeating: 0, count: 256)
+        gethostname(&hostname, hostname.count - 1)
+        let machine = String(decoding: hostname.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+        let ownNames = ["localhost", self.name, machine, self.listen.host, self.advertise?.host ?? ""]
+        let host = seed.host.lowercased()
+        return !ownNames.map { $0.lowercased() }.contains {
+            host == $0 || host.hasPrefix($0 + ".") || $0.hasPrefix(host + ".")
+        }
+    }
+
+    /// Looks up the names among the seeds, and warns of those that cannot be resolved. Blocks.
+    mutating func resolveSeeds(_ log: Logger) {
+        for seed in self.seeds where seed.isName && seed != self.listen && seed != self.advertise {
+            let addresses = SeedNames.addresses(of: seed)
+            if addresses.isEmpty { log.warning("seed cannot be resolved", metadata: ["address": "\(seed)"]) }
+            self.resolvedSeeds[seed] = addresses.count > 1 ? addresses.sorted() : nil
+        }
     }
 }
 
 extension NodeShell {
+    /// While the node has no ring, logs the seeds that it waits for, and adds the addresses that their names have gained.
+    func resolveSeedsAgain() {
+        guard !self.node.isFormed else { return }
+        self.reportAwaitedSeeds()
+        guard !self.seedNames.names.isEmpty, !self.seedNames.isResolving else { return }
+        self.seedNames.isResolving = true
+        let names = self.seedNames.names
+        let bound = NIOLoopBound(self, eventLoop: self.loop)
+        NIOThreadPool.singleton.runIfActive(eventLoop: self.loop) {
+            names.map(SeedNames.addresses).filter { $0.count > 1 }.flatMap(\.self)
+        }.whenSuccess { bound.value.onSeedsResolved($0) }
+    }
+
+    private func onSeedsResolved(_ addresses: [PeerAddress]) {
+        self.seedNames.isResolving = false
+        guard !self.isOver, self.seedNames.known.count < MembershipOptions.membersMax else { return }
+        let fresh = addresses.filter { self.seedNames.known.insert($0).inserted }
+        self.readClock()
+        if !fresh.isEmpty { self.deliver(.seedsResolved(fresh)) }
+    }
+
+    private func reportAwaitedSeeds() {
+        guard self.now.instant >= self.seedNames.reportAt else { return }
+        let seeds = self.node.awaitedSeeds
+        guard seeds != self.seedNames.awaited else { return }
+        self.seedNames.awaited = seeds
+        guard !seeds.isEmpty else { return }
+        self.log.warning(
+            "node waits for seeds before it founds or joins a cluster",
+            metadata: ["seeds": "\(seeds.map(\.description).joined(separator: ","))"])
+    }
+
     /// Names that are remembered; of more, some are told again.
     private static let unresolvedMax = 64
 

@@ -8,7 +8,7 @@ import GyreTLS
 import NIOCore
 
 /// The version of Gyre that this process runs; peers see it in its member record.
-package let gyreVersion = "0.12.0"
+package let gyreVersion = "0.13.0"
 
 /// When a write counts as durable on this node.
 package enum DurabilityOption: String, Sendable, CaseIterable {
@@ -61,6 +61,8 @@ package struct ServerOptions: Sendable {
     package var audit: AuditSettings?
     /// Addresses to find the cluster by.
     package var seeds: [PeerAddress] = []
+    /// The addresses of the seeds whose names resolved to several nodes at the start.
+    var resolvedSeeds: [PeerAddress: [PeerAddress]] = [:]
     /// The cluster's name; nodes of different names refuse each other.
     package var cluster = "gyre"
     /// The region; empty for that of the other members, if they have one.
@@ -240,6 +242,7 @@ package struct ServerOptions: Sendable {
         options.replaceAfter = self.replaceAfter
         options.ringChange.suit(processors: System.coreCount)
         options.membership.formsCluster = !self.isHeld
+        options.hasSharedSeedName = self.hasSharedSeedName
         options.deletion.expiryDelay = self.expiryDelay
         options.takesCertificates = self.tls.map { $0.mode != .off } ?? false
         options.leastAccess = self.leastAccess

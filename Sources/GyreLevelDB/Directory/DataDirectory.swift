@@ -115,6 +115,8 @@ package final class DataDirectory: Sendable {
             self.origin = .storeWasLost(previous: noted.node)
             var drawn = Self.drawnIdentity(cluster, name, replaces: noted.node)
             drawn.numbers = noted.numbers
+            drawn.clusterID = noted.clusterID
+            if noted.clusterID != nil { drawn.format = .clusterIdentity }
             self.identity = drawn
         case (nil, true):
             var drawn = Self.drawnIdentity(cluster, name)

@@ -30,6 +30,8 @@ package struct NodeIdentity: Hashable, Sendable {
     package var format = FormatVersion.first
     /// What its keys are placed by; nil until a program that notes them has started on it. Once the ring says N, this follows it.
     package var numbers: RingNumbers?
+    /// The ID of its cluster; nil until the node has founded or joined a cluster that has one.
+    package var clusterID: ClusterID?
 
     /// A longer file is not ours.
     package static let fileBytesMax = 4_096
@@ -48,8 +50,11 @@ package struct NodeIdentity: Hashable, Sendable {
         "{\"format_version\":\(self.format),\"node\":\"\(self.node)\",\"cluster\":"
             + "\(Self.quoted(self.cluster)),\"name\":\(Self.quoted(self.name))"
             + (self.replaces.map { ",\"replaces\":\"\($0)\"" } ?? "") + (self.isPending ? ",\"pending\":1" : "")
-            + (self.numbers.map { ",\"replicas\":\($0.replicas),\"partitions\":\($0.partitions)" } ?? "") + "}\n"
+            + (self.numbers.map { ",\"replicas\":\($0.replicas),\"partitions\":\($0.partitions)" } ?? "")
+            + self.clusterIDField + "}\n"
     }
+
+    private var clusterIDField: String { self.clusterID.map { ",\"cluster_id\":\"\($0)\"" } ?? "" }
 
     /// Why a file is no identity.
     package enum ParseError: Error, Equatable {
@@ -84,6 +89,12 @@ package struct NodeIdentity: Hashable, Sendable {
         if case .number(1)? = fields["pending"] { isPending = true } else { isPending = false }
         self.init(node: node, cluster: cluster, name: name, replaces: replaces, isPending: isPending)
         self.format = format
+        if let field = fields["cluster_id"] {
+            guard case .text(let hexadecimal) = field, let id = ClusterID(hexadecimal: hexadecimal) else {
+                throw .malformed("cluster_id is not sixteen hexadecimal digits")
+            }
+            self.clusterID = id
+        }
         switch (fields["replicas"], fields["partitions"]) {
         case (nil, nil): break
         case (.number(let replicas)?, .number(let partitions)?):

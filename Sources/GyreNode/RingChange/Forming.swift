@@ -1,5 +1,5 @@
 import GyreBase
-import GyreMembership
+package import GyreMembership
 import GyreMessages
 import GyreRing
 import NIOCore
@@ -19,15 +19,18 @@ struct EarlyRequest {
 /// How a cluster begins (docs/internals/ring-changes.md).
 ///
 /// Until the initial members agree, ranges follow from the members as nodes meet, and nobody brings what is in them along: whoever took a
-/// write then could not promise that a read finds it. So clients wait.
+/// write then could not promise that a read finds it. So clients wait until the first ring is committed. By then every founder has the cluster ID.
 extension Node {
     /// Whether it is settled who owns what, so that from now on ranges move only by changes.
-    package var isFormed: Bool {
-        let (state, staged) = (self.ringChange.state, self.ringChange.staged)
-        if state.version > 0 { return true }
-        guard self.ringChange.isConfirmed, self.isFormationAgreed else { return false }
-        // A ring of others that is on its way to the disk will be in force in a moment, this one's own next version is no other.
-        return staged.version == 0 || staged.version == 1 && staged.base == state.next
+    package var isFormed: Bool { self.ringChange.state.version > 0 }
+
+    /// The seeds that the founding of a cluster waits for; empty once the node has a ring.
+    package var awaitedSeeds: [PeerAddress] {
+        guard !self.isFormed else { return [] }
+        let living = self.membership.livingNodes
+        if !self.membership.includesRequiredSeeds(living) { return self.membership.missingSeeds(among: living) }
+        let founders = self.initialMembers.map(\.node) + [self.me]
+        return self.membership.includesRequiredSeeds(founders) ? [] : self.membership.missingSeeds(among: founders)
     }
 
     /// Whether all who found this cluster know who they are, so that nobody can be added.
@@ -56,8 +59,8 @@ extension Node {
     /// A node without anybody else may take itself for the cluster.
     mutating func confirmAlone() {
         guard self.ringChange.state.version == 0, !self.ringChange.isConfirmed,
-            self.options.membership.formsCluster, self.membership.me.replaces == nil,
-            self.membership.me.state.ownsRanges,
+            self.options.membership.formsCluster, self.membership.me.replaces == nil, self.identity.mayFound,
+            self.membership.includesRequiredSeeds([self.me]), self.membership.me.state.ownsRanges,
             self.membership.members.allSatisfy({ $0.node == self.me || $0.state == .removed })
         else { return }
         self.ringChange.isConfirmed = true
@@ -68,6 +71,7 @@ extension Node {
     /// A node that lost its disk has a ring already, unless it happened while that was being founded: a ring of newcomers would take
     /// it for whole. One that was started to wait begins none, but has its share in one whose initial members let it in.
     func mayForm(with theirs: RingState) -> Bool {
+        if !self.identity.mayFound { return self.clusterID != nil && theirs.nextClusterID == self.clusterID }
         if !self.options.membership.formsCluster {
             return theirs.next?.contains { self.ringChange.whoActs(for: $0.node) == self.me } ?? false
         }
@@ -75,21 +79,21 @@ extension Node {
     }
 
     /// A cluster has formed when its first members have stayed the same for a while.
-    mutating func continueForming() {
+    mutating func continueForming(random: inout SeededRandom) {
+        guard self.identity.mayFound, !self.isFormationAgreed else { return }
         let state = self.ringChange.state
         let forming = self.initialMembers.sorted { ($0.place, $0.node) < ($1.place, $1.node) }
         // The first node of a cluster, which was given no seeds, has nobody to wait for.
         let isFirst = forming.map(\.node) == [self.me] && !self.membership.hasSeeds
         let delay = isFirst ? TimeSpan.zero : self.options.ringChange.formingDelay
         guard self.ringChange.isConfirmed, let rank = self.rank(among: forming),
-            self.hasWaited(for: forming, rank, least: delay)
+            self.hasWaited(for: forming, rank, least: delay), self.membership.includesRequiredSeeds(forming.map(\.node))
         else { return }
-        if state.next != nil {
-            if self.isFormationAgreed { return }
-            return self.learn(RingState(version: 0, base: [], next: forming))
-        }
-        var proposal = state
-        proposal.propose(forming)
+        // Founders that include an older program get their ID later, as in an upgrade.
+        let readsIDs = self.membership.members.allSatisfy { $0.state == .removed || $0.format >= .clusterIdentity }
+        let id = state.nextClusterID ?? (readsIDs ? ClusterID(drawing: &random) : nil)
+        let proposal = RingState(version: 0, base: [], next: forming, nextClusterID: id)
+        if state.next != nil { return self.learn(proposal) }
         self.visit(.foundingProposed)
         self.keepRing(proposal)
     }
@@ -98,20 +102,21 @@ extension Node {
     package var isFormingAlone: Bool {
         self.ringChange.state.version == 0 && self.options.membership.formsCluster && !self.membership.hasSeeds
             && self.membership.me.replaces == nil && self.membership.members.count == 1
+            && self.identity.mayFound && self.membership.includesRequiredSeeds([self.me])
     }
 
     // MARK: - Clients that come early
 
     /// Whether this node takes part in founding a cluster that is not founded yet.
     var isForming: Bool {
-        self.ringChange.staged.version == 0 && self.ringChange.isConfirmed && !self.isFormed && !self.draining
+        !self.isFormed && self.ringChange.isConfirmed && !self.draining
             && !self.isBanned && !self.ringChange.isClosed
     }
 
     /// Lets a request wait until the cluster has formed; false when it can be looked at now. One that another node hands on waits as
     /// well: that one knows already that the cluster has formed, and this one is about to.
     mutating func waits(_ request: ClientRequest, _ target: ReplyTarget, timeout: TimeSpan) -> Bool {
-        guard self.ringChange.staged.version == 0, self.isForming, self.early.count < EarlyRequest.countMax else {
+        guard self.isForming, self.early.count < EarlyRequest.countMax else {
             return false
         }
         let span = min(max(timeout, .milliseconds(1)), self.options.timeoutMost)

@@ -215,6 +215,18 @@ struct RingChangeState {
         self.staged = state
     }
 
+    /// Returns to the state of a node that has never had a ring.
+    mutating func discardRing() {
+        precondition(self.keepsInFlight == 0, "a ring is discarded while another is being stored")
+        self.state = RingState()
+        self.staged = RingState()
+        self.isConfirmed = false
+        self.wish = []
+        self.sync = nil
+        self.versions = [:]
+        self.quorums = nil
+    }
+
     /// Whether `node` is banned; costs nothing as long as nobody is.
     func isBanned(_ node: NodeID) -> Bool { !self.banned.isEmpty && self.banned.contains(node) }
 

@@ -165,9 +165,10 @@ extension Node {
     }
 
     mutating func keepRing(_ state: RingState) {
-        if state.replicas != nil {
-            self.withMembership { membership, _, out in membership.keep(.replicas, into: &out) }
+        if state.format > .first {
+            self.withMembership { membership, _, out in membership.keep(state.format, into: &out) }
         }
+        self.adoptClusterID(of: state)
         self.ringChange.staged = state
         self.ringChange.keepsInFlight += 1
         let tag = self.diskTag(.ring(.kept(state)))
@@ -192,7 +193,23 @@ extension Node {
         if before.version != state.version || !state.hasProposal(of: before) { self.ringChange.sync = nil }
         self.visitKept(before, state)
         self.rebuildRings()
+        if state.version > 0 {
+            self.withMembership { membership, _, out in membership.stopWaitingForSeeds(into: &out) }
+        }
         self.enableTransactions()
+    }
+
+    /// Applies the stored ring at the start. It restores the cluster ID if `identity.json` was lost.
+    mutating func resumeInRing() {
+        let state = self.ringChange.state
+        self.adoptClusterID(of: state)
+        // A founder that has the ID may not found again, but it completes this founding.
+        if state.version == 0, self.clusterID != nil, state.nextClusterID == self.clusterID {
+            self.ringChange.isConfirmed = true
+        }
+        if state.version > 0 {
+            self.withMembership { membership, _, out in membership.stopWaitingForSeeds(into: &out) }
+        }
     }
 
     /// Tells a peer what is known and on the disk.
@@ -214,7 +231,7 @@ extension Node {
         self.continueSync()
         self.continueChange()
         self.continueTakeover()
-        self.continueWish()
+        self.continueWish(random: &random)
         self.continueHandovers()
         self.finishLeaving()
         self.answerEarly()
@@ -273,6 +290,7 @@ extension Node {
             guard self.ringChange.isConfirmed else { return false }
             let known = next.map { self.ringChange.whoActs(for: $0.node) }
             guard self.initialMembers.allSatisfy({ known.contains($0.node) }) else { return false }
+            guard self.membership.includesRequiredSeeds(known) else { return false }
         }
         return !self.usesEarlierRing
     }
@@ -305,20 +323,22 @@ extension Node {
         return wanted
     }
 
-    private mutating func continueWish() {
+    private mutating func continueWish(random: inout SeededRandom) {
         let state = self.ringChange.state
         guard self.ringChange.staged == state, !self.draining else { return }
-        if state.version == 0 { return self.continueForming() }
+        if state.version == 0 { return self.continueForming(random: &random) }
         // With a thousand members a look costs more than a tick has.
         guard self.now.instant >= self.ringChange.lookAt else { return }
         self.ringChange.lookAt = self.now.instant.advanced(by: self.options.ringChange.lookInterval)
-        guard state.next == nil, let wanted = self.wantedOwners else {
+        let needsID = state.clusterID == nil && self.knowsAllOwners && self.mayWrite(.clusterIdentity)
+        // A cluster from before IDs gets one by a change that leaves its owners as they are.
+        guard state.next == nil, let wanted = self.wantedOwners ?? (needsID ? state.base : nil) else {
             self.ringChange.wish = []
             return
         }
         guard let rank = self.rank(among: self.baseOwners), self.hasWaited(for: wanted, rank) else { return }
         var proposal = state
-        proposal.propose(wanted)
+        proposal.propose(wanted, clusterID: needsID ? self.clusterID ?? ClusterID(drawing: &random) : nil)
         self.visit(.changeProposed)
         self.keepRing(proposal)
     }

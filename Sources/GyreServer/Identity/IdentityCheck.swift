@@ -19,6 +19,8 @@ struct IdentityCheck {
     let name: String
     /// The cluster it belongs to.
     let cluster: String
+    /// The ID of that cluster, if the data directory records one.
+    let clusterID: ClusterID?
     /// Where it is going to be.
     let address: PeerAddress
     /// How far its disk has come.
@@ -154,6 +156,6 @@ struct IdentityCheck {
     }
 
     private func ask(_ addresses: [PeerAddress], on loop: any EventLoop) async -> [(PeerAddress, StatusReport)] {
-        await StatusQuestion(cluster: self.cluster, tls: self.tls).ask(addresses, on: loop)
+        await StatusQuestion(cluster: self.cluster, clusterID: self.clusterID, tls: self.tls).ask(addresses, on: loop)
     }
 }

@@ -13,6 +13,8 @@ struct DirectoryNotes {
     let place: (NodeID?) throws -> Void
     /// Says what a program must read to open the directory.
     let format: (FormatVersion) throws -> Void
+    /// Records the cluster ID.
+    let clusterID: (ClusterID?) throws -> Void
     /// Says what keys are placed by, and the N that was said last.
     let numbers: (RingNumbers) throws -> Void
     var replicas: Int

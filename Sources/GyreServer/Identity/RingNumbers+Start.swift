@@ -57,7 +57,8 @@ extension RingNumbers {
             if let noted { options.adopt(replicas: noted) }
             return
         }
-        let reports = await StatusQuestion(cluster: options.cluster, tls: tls).askBriefly(options.otherSeeds, on: loop)
+        let reports = await StatusQuestion(cluster: options.cluster, clusterID: directory.identity.clusterID, tls: tls)
+            .askBriefly(options.otherSeeds, on: loop)
         let formed = reports.first { $0.cluster == options.cluster && $0.ringEpoch > 0 }
         if let found = formed.map({ UInt64($0.replicas) }) ?? (directory.identity.replaces == nil ? nil : noted) {
             options.adopt(replicas: found)

@@ -18,6 +18,8 @@ struct StatusQuestion {
 
     /// The cluster it belongs to.
     let cluster: String
+    /// Its cluster ID. If it has one, nodes with another ID or none are not asked.
+    let clusterID: ClusterID?
     /// The certificate of this node; nil where nothing is encrypted.
     let tls: ServerTLS?
 
@@ -73,7 +75,7 @@ struct StatusQuestion {
                 return channel.eventLoop.makeCompletedFuture {
                     let handlers = try contexts?.peerHandlers() ?? []
                     try channel.pipeline.syncOperations.addHandlers(
-                        handlers + [StatusAsker(cluster: self.cluster, promise: promise)])
+                        handlers + [StatusAsker(cluster: self.cluster, clusterID: self.clusterID, promise: promise)])
                 }
             }
             .connect(host: address.host, port: Int(address.port))
@@ -92,10 +94,12 @@ private final class StatusAsker: ChannelInboundHandler {
     typealias OutboundOut = ByteBuffer
 
     private let cluster: String
+    private let clusterID: ClusterID?
     private let promise: EventLoopPromise<StatusReport>
     private var decoder = FrameDecoder()
 
-    init(cluster: String, promise: EventLoopPromise<StatusReport>) {
+    init(cluster: String, clusterID: ClusterID?, promise: EventLoopPromise<StatusReport>) {
+        self.clusterID = clusterID
         self.cluster = cluster
         self.promise = promise
     }
@@ -111,12 +115,16 @@ private final class StatusAsker: ChannelInboundHandler {
         do {
             while let frame = try self.decoder.next() {
                 switch frame {
-                case .helloReply(.welcome):
+                case .helloReply(let reply):
+                    guard let welcome = reply.accepted, self.clusterID == nil || welcome.clusterID == self.clusterID
+                    else {
+                        return context.close(promise: nil)
+                    }
                     self.decoder.completeHandshake()
                     self.send(.request(tag: 1, timeoutMilliseconds: 3_000, .admin(.status)), context)
                 case .response(_, .status(let report)):
                     self.promise.succeed(report)
-                case .hello, .helloReply, .request, .response, .peer: context.close(promise: nil)
+                case .hello, .request, .response, .peer: context.close(promise: nil)
                 }
             }
         } catch { context.close(promise: nil) }

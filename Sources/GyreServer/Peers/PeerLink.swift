@@ -3,7 +3,6 @@ import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreNode
-import GyreRedis
 import GyreTLS
 import GyreWire
 import Logging
@@ -162,42 +161,59 @@ final class PeerLink: ChannelInboundHandler {
     // MARK: - Handshake
 
     private func onReply(_ reply: HelloReply) {
-        switch reply {
-        case .refused(let reason):
-            self.shell.counters.handshakesRefused += 1
-            let isSetting = SettingsRefusal.isOne(reason)
-            let rest = isSetting ? "; a node that has not joined yet waits for a seed that welcomes it" : ""
-            self.shell.notice(
-                "peer refused the handshake\(rest)", ["address": "\(self.address)", "reason": "\(reason)"])
-            if isSetting { self.shell.deliver(.peerRefused(self.address)) }
-            if let twin = TwinRefusal(reason: reason) {
-                self.isLoop = self.shell.onTwin(twin)
-                if self.isLoop { self.shell.deliver(.peerUp(self.shell.identity.node, self.address)) }
-            }
-            self.explain(.refused, reason)
-            self.close()
-        case .welcomeInRegion(let version, let cluster, let node, let region):
-            let refusal = self.shell.refusal(of: node, in: region, at: self.address)
-            self.onReply(
-                refusal.map { .refused(reason: $0.reason) }
-                    ?? .welcome(protocolVersion: version, cluster: cluster, node: node))
-        case .welcome(let version, let cluster, let node):
-            guard cluster == self.shell.identity.cluster else {
-                self.explain(.refused, "it belongs to cluster '\(cluster)'")
-                return self.close()
-            }
-            if let reason = self.shell.objection(to: node, self.security) { return self.refuse(reason) }
-            if node == self.shell.identity.node {
-                self.isLoop = true
-                self.shell.deliver(.peerUp(node, self.address))
-                return self.close()
-            }
-            self.decoder.completeHandshake()
-            self.format = FormatVersion(rawValue: version)
-            self.phase = .open(node)
-            self.releaseEarly(to: node)
-            self.shell.linkOpened(self, to: node)
+        if let welcome = reply.accepted { return self.onWelcome(welcome) }
+        if case .refused(let reason) = reply { self.onRefusal(reason) }
+    }
+
+    private func onRefusal(_ reason: String) {
+        self.shell.counters.handshakesRefused += 1
+        let isSetting = SettingsRefusal.isOne(reason)
+        let rest = isSetting ? "; a node that has not joined yet waits for a seed that welcomes it" : ""
+        self.shell.notice("peer refused the handshake\(rest)", ["address": "\(self.address)", "reason": "\(reason)"])
+        if isSetting { self.shell.deliver(.peerRefused(self.address)) }
+        if let twin = TwinRefusal(reason: reason) {
+            self.isLoop = self.shell.onTwin(twin)
+            if self.isLoop { self.shell.deliver(.peerUp(self.shell.identity.node, self.address)) }
         }
+        self.explain(.refused, reason)
+        self.close()
+    }
+
+    private func onWelcome(_ welcome: Welcome) {
+        let node = welcome.node
+        if let region = welcome.region, let refusal = self.shell.refusal(of: node, in: region, at: self.address) {
+            return self.onRefusal(refusal.reason)
+        }
+        guard welcome.cluster == self.shell.identity.cluster else {
+            self.explain(.refused, "it belongs to cluster '\(welcome.cluster)'")
+            return self.close()
+        }
+        if let reason = self.shell.objection(to: node, self.security) { return self.refuse(reason) }
+        if node == self.shell.identity.node {
+            self.isLoop = true
+            self.shell.deliver(.peerUp(node, self.address))
+            return self.close()
+        }
+        guard self.shell.isOfThisCluster(welcome, at: self.address) else {
+            self.isExplained = true
+            return self.close()
+        }
+        self.decoder.completeHandshake()
+        self.format = FormatVersion(rawValue: welcome.protocolVersion)
+        self.phase = .open(node)
+        self.releaseEarly(to: node)
+        self.shell.linkOpened(self, to: node)
+    }
+
+    /// Drops what this link has or keeps for a node other than `peers`, and closes it if it is open to such a node.
+    func disconnect(unlessTo peers: [NodeID]) {
+        if let node = self.early.node, !peers.contains(node) {
+            self.dropEarly()
+            self.early = (nil, ByteBuffer(), 0)
+        }
+        guard case .open(let node) = self.phase, !peers.contains(node) else { return }
+        self.close()
+        self.end()
     }
 
     /// Ends a handshake that takes too long.
@@ -357,101 +373,5 @@ final class PeerLink: ChannelInboundHandler {
         while self.values.next() != nil { self.shell.counters.peerMessagesDropped += 1 }
         if self.shell.linksByAddress[self.address] === self { self.shell.linksByAddress[self.address] = nil }
         if case .open(let node) = phase { self.shell.linkClosed(self, to: node) }
-    }
-}
-
-extension NodeShell {
-    /// Opens a link to `address`, unless one is open or being opened, or the address is this node's own.
-    func dial(_ address: PeerAddress) {
-        guard self.stop == nil, address != self.identity.address, self.linksByAddress[address] == nil else {
-            self.linksByAddress[address]?.checkHandshake(at: self.now.instant)
-            return
-        }
-        let link = PeerLink(address: address, shell: self)
-        self.linksByAddress[address] = link
-        self.connect(link, to: address, timeout: self.limits.connectTimeout) { error in
-            self.noteDialFailed(address, error)
-            link.end()
-        }
-    }
-
-    /// A peer has welcomed `link`. Of two links to one node the newer stays, because the older may be half dead.
-    func linkOpened(_ link: PeerLink, to node: NodeID) {
-        self.dialFaults[link.address] = nil
-        let older = self.links[node]
-        self.links = self.links.with(link, to: node)
-        self.log.debug("peer link open", metadata: ["peer": "\(node)", "address": "\(link.address)"])
-        self.deliver(.peerUp(node, link.address))
-        self.redis.onPeerUp(node)
-        older?.close()
-    }
-
-    /// Dials peers that say they are elsewhere than where the link to them leads. Such a peer has moved, or it is two processes
-    /// of which one would hear nothing from here and so never learn of the other. Once a second, since two would take turns.
-    func dialClaims() {
-        for (node, address) in self.peerClaims.values {
-            if let link = self.links[node], link.address != address { self.dial(address) }
-        }
-    }
-
-    /// `link` is gone; the node hears of it only if there is no newer one.
-    func linkClosed(_ link: PeerLink, to node: NodeID) {
-        guard self.links[node] === link else { return }
-        self.links = self.links.with(nil, to: node)
-        self.spans?.onLost(node)
-        self.log.debug("peer link lost", metadata: ["peer": "\(node)", "address": "\(link.address)"])
-        self.deliver(.peerDown(node))
-        self.redis.onPeerDown(node)
-    }
-
-    /// Keeps a message for a peer that has dialled this node and is being dialled back; false when nobody is dialled for it.
-    func hold(_ message: PeerMessage, for node: NodeID) -> Bool {
-        for claim in self.peerClaims.values where claim.node == node {
-            if let link = self.linksByAddress[claim.address], link.hold(message, for: node) { return true }
-        }
-        return false
-    }
-
-    /// A peer has said something over a connection that it opened.
-    func receive(_ message: PeerMessage, from node: NodeID) {
-        if case .tombstones(.marker) = message, self.hasSeveralConnections(of: node) {
-            // A later one is of a later round.
-            self.markersHeld.removeAll { $0.node == node }
-            return self.markersHeld.append((node, message))
-        }
-        if case .published(let channel, let text) = message {
-            return self.redis.receive(text, on: channel, from: node)
-        }
-        if case .forward(let tag, let milliseconds, .admin(.relay(self.identity.node, let request))) = message {
-            return self.ask(request, timeout: .milliseconds(Int64(milliseconds))) {
-                self.pass(.forwarded(tag: tag, $0), to: node)
-            }
-        }
-        guard let spans = self.spans else { return self.deliver(.peer(node, message)) }
-        self.deliver(.peer(node, spans.onReceive(message, from: node, at: self.now.instant)))
-    }
-
-    /// Whether a peer has left a connection for another one, over which it may have said something that is not read yet.
-    private func hasSeveralConnections(of node: NodeID) -> Bool { self.peerClaims.values.count { $0.node == node } > 1 }
-
-    /// Takes in markers once all that was said before them has been.
-    func releaseMarkers() {
-        for (node, message) in self.markersHeld where !self.hasSeveralConnections(of: node) {
-            self.deliver(.peer(node, message))
-        }
-        self.markersHeld.removeAll { !self.hasSeveralConnections(of: $0.node) }
-    }
-
-    /// A peer has introduced itself at its own dial: without a link back it could be heard and not be answered.
-    func dialBack(_ node: NodeID, _ address: PeerAddress) {
-        if self.links[node] == nil, node != self.identity.node, !self.regions.strangers.contains(node) {
-            self.dial(address)
-        }
-    }
-
-    /// Whether a connection from `remote` is the other end of one of this node's own dials.
-    func isOwnDial(from remote: SocketAddress?) -> Bool {
-        guard let remote else { return false }
-        return self.linksByAddress.values.contains { $0.localAddress == remote }
     }
 }

@@ -13,8 +13,6 @@ struct ShellRegions {
     var lastNumber: UInt64 = 0
     /// The region of the first peer that had one, for a node without any.
     var firstMet: String?
-    /// Nodes of other regions that were dialled as peers in this second.
-    var strangers: Set<NodeID> = []
     /// By region, the gauges and what its counter of bytes was last told.
     var meters: [String: (gauges: [Gauge], sent: Counter, bytes: UInt64)] = [:]
 }
@@ -49,28 +47,19 @@ extension NodeShell {
         return self.objection(to: nil, security)
     }
 
-    func welcome(_ hello: Hello) -> HelloReply {
-        let (version, identity) = (min(hello.protocolVersion, WireLimits.protocolVersion), self.identity)
-        guard case .peer = hello.role, version >= FormatVersion.regions.rawValue, let region = self.memberRegion else {
-            return .welcome(protocolVersion: version, cluster: identity.cluster, node: identity.node)
-        }
-        return .welcomeInRegion(
-            protocolVersion: version, cluster: identity.cluster, node: identity.node, region: region)
-    }
-
-    private var memberRegion: String? { self.node.regionName.isEmpty ? self.regions.firstMet : self.node.regionName }
+    /// The region that peers are told.
+    var memberRegion: String? { self.node.regionName.isEmpty ? self.regions.firstMet : self.node.regionName }
 
     /// Why a node of that region is no peer. Each of two nodes says nothing to the other before it has checked that.
     func refusal(of node: NodeID, in region: String, at address: PeerAddress) -> SettingsRefusal? {
         self.regions.firstMet = self.memberRegion ?? region
         guard let own = self.memberRegion, own != region else { return nil }
-        self.regions.strangers.insert(node)
+        self.foreignNodes.insert(node)
         return SettingsRefusal(address: address, region: region, yours: own)
     }
 
     /// Wanted every second.
     func sampleRegions() {
-        self.regions.strangers = []
         for link in self.regions.links.values { link.check() }
         let all = self.node.linkFigures
         for (region, meter) in self.regions.meters where !all.contains(where: { $0.region == region }) {

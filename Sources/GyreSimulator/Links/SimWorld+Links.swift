@@ -84,7 +84,7 @@ extension SimWorld {
     func onConnect(_ from: Int, _ to: Int, life: UInt64) throws(Violation) {
         guard self.nodes[from].lives == life, self.nodes[from].life != nil, self.nodes[to].life != nil,
             self.links.joins(from, to), !self.connections.isWhole(from, to), self.isWelcome(from, at: to),
-            try self.acceptFormats(self.nodes[from], self.nodes[to])
+            try self.acceptFormats(self.nodes[from], self.nodes[to]), try self.compareClusterIDs(from, to)
         else { return }
         for (node, other) in [(from, to), (to, from)] where self.connections.number(at: node, to: other) != 0 {
             if self.plan.replacesConnections {

@@ -39,6 +39,8 @@ final class SimNode {
     var format = FormatVersion.newest
     /// What a program must read to open the disk, as the node has noted beside it.
     var diskFormat = FormatVersion.first
+    /// The cluster ID that the node has synced beside its store.
+    var clusterID: ClusterID?
     /// A copy of the disk that was made while the node ran, and whether it stands in the place of the disk at the next start.
     var copy: SimDisk?
     var isPutBack = false
@@ -86,7 +88,7 @@ final class SimNode {
     /// The disk is gone for good: the machine comes back under a new identity, in the place of the old one.
     func loseDisk(_ disk: SimDisk, newID: NodeID) {
         self.disk = disk
-        self.diskFormat = .first
+        self.diskFormat = self.clusterID == nil ? .first : .clusterIdentity
         self.replaces = self.id
         self.id = newID
     }

@@ -232,6 +232,7 @@ final class SimWorld {
             }
             self.connections.close(at: node, to: other)
             try self.feed(node, .peerDown(self.nodes[other].id))
+        case .closed(let node, let other, let life): try self.onClosed(at: node, to: other, life: life)
         case .diskRead(let node, let life, let request, let rest):
             guard self.nodes[node].lives == life, self.nodes[node].life != nil else { return }
             let reply = self.nodes[node].disk.read(request)
@@ -326,6 +327,7 @@ final class SimWorld {
             options.membership.formsCluster = machine.isLate ? self.plan.isGentle && !machine.isHeld : !machine.isHeld
             let node = try Node(
                 options: options, me: record, seeds: seeds, known: known, recovered: recovered,
+                clusterID: machine.clusterID,
                 now: machine.clocks(at: self.queue.now))
             machine.life = SimNode.Life(
                 node: node, random: machine.randomRoot.split("life", index: machine.lives))
@@ -425,6 +427,7 @@ final class SimWorld {
                     .connect(from: index, to: target, fromLife: self.nodes[index].lives), after: span)
             case .notePlace(let old): self.nodes[index].notePlace(of: old)
             case .keepFormat(let format): try self.keepFormat(format, at: index)
+            case .keepClusterID(let id, let peers): self.keepClusterID(id, peers: peers, at: index)
             case .visit(let step): if try self.onStep(step, at: index) { return }
             case .event(.left):
                 try self.onLeft(index)

@@ -13,6 +13,8 @@ enum WorldEvent {
     case connect(from: Int, to: Int, fromLife: UInt64)
     /// One end notices that a connection is gone.
     case disconnect(at: Int, from: Int, connection: UInt64)
+    /// A node has closed its connection to another one.
+    case closed(at: Int, to: Int, life: UInt64)
     /// A disk looks at what is asked, and its answer arrives after `rest`.
     case diskRead(node: Int, life: UInt64, StorageRequest, rest: TimeSpan)
     /// The answer to a read arrives.

@@ -58,6 +58,7 @@ extension HelloReply {
         static let welcome: UInt8 = 1
         static let refused: UInt8 = 2
         static let welcomeInRegion: UInt8 = 3
+        static let welcomeWithID: UInt8 = 4
     }
 
     /// Appends the kind of reply, then what belongs to it.
@@ -72,6 +73,9 @@ extension HelloReply {
             buffer.writeInteger(Kind.welcomeInRegion)
             buffer.writeInteger(version)
             buffer.write(cluster, node, region)
+        case .welcomeWithID(let welcome):
+            buffer.writeInteger(Kind.welcomeWithID)
+            try welcome.encode(into: &buffer)
         case .refused(let reason):
             buffer.writeInteger(Kind.refused)
             buffer.writeReason(reason)
@@ -89,8 +93,37 @@ extension HelloReply {
             self = try .welcomeInRegion(
                 protocolVersion: buffer.readFixed(), cluster: buffer.read(), node: buffer.readNode(),
                 region: buffer.read())
+        case Kind.welcomeWithID: self = .welcomeWithID(try Welcome(decoding: &buffer))
         case Kind.refused: self = .refused(reason: try buffer.readReason())
         default: throw .invalid(field: "hello reply")
         }
+    }
+}
+
+extension Welcome {
+    /// The limit for the names of a region and of a node.
+    private static let nameBytesMax = 255
+
+    /// Appends protocol version, cluster, node, cluster ID, region and missing owner. Zero or an empty text stands for nil.
+    fileprivate func encode(into buffer: inout ByteWriter) throws(DecodeError) {
+        buffer.writeInteger(self.protocolVersion)
+        try buffer.writeText(self.cluster, bytesMax: WireLimits.clusterBytesMax)
+        try buffer.writeNode(self.node)
+        buffer.writeInteger(self.clusterID?.rawValue ?? 0)
+        try buffer.writeText(self.region ?? "", bytesMax: Self.nameBytesMax)
+        try buffer.writeText(self.missingOwner ?? "", bytesMax: Self.nameBytesMax)
+    }
+
+    /// Reads what `encode` wrote.
+    fileprivate init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        let version = try buffer.readFixed(as: UInt16.self)
+        let cluster = try buffer.readCountedString(bytesMax: WireLimits.clusterBytesMax)
+        let node = try buffer.readNode()
+        let clusterID = ClusterID(rawValue: try buffer.readFixed())
+        let region = try buffer.readCountedString(bytesMax: Self.nameBytesMax)
+        let missingOwner = try buffer.readCountedString(bytesMax: Self.nameBytesMax)
+        self.init(
+            protocolVersion: version, cluster: cluster, node: node, region: region.isEmpty ? nil : region,
+            clusterID: clusterID, missingOwner: missingOwner.isEmpty ? nil : missingOwner)
     }
 }

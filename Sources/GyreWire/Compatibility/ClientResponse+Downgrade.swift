@@ -4,11 +4,11 @@ package import GyreMessages
 extension ClientResponse {
     /// The response to send to a client that reads `format`.
     ///
-    /// Older clients get the ring without N, buckets without their home, users without their rules, and a denial as a bad request
+    /// Older clients get the ring without N or the cluster ID, buckets without their home, users without their rules, and a denial as a bad request
     /// with the same reason.
     package func downgraded(to format: FormatVersion) -> ClientResponse {
-        if format < .replicas, case .ring(var report) = self {
-            report.state = report.state.withoutReplicas
+        if format < .clusterIdentity, case .ring(var report) = self {
+            report.state = format < .replicas ? report.state.withoutReplicas : report.state.withoutClusterID
             return .ring(report)
         }
         if format < .regions, case .buckets(var report) = self {

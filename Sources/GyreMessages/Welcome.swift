@@ -1,0 +1,57 @@
+package import GyreBase
+
+/// What a node tells the peer or client whose handshake it accepts.
+package struct Welcome: Hashable, Sendable {
+    /// The protocol version that both sides use.
+    package var protocolVersion: UInt16
+    /// The name of the listener's cluster.
+    package var cluster: String
+    /// The listener.
+    package var node: NodeID
+    /// The listener's region. Only peers are told.
+    package var region: String?
+    /// The listener's cluster ID; nil if it has none yet, or if either side is older than `FormatVersion.clusterIdentity`.
+    package var clusterID: ClusterID?
+    /// The name of an unreachable owner that had the dialling peer's address. A wiped node recognizes its cluster by it.
+    package var missingOwner: String?
+
+    /// Joins the parts.
+    package init(
+        protocolVersion: UInt16, cluster: String, node: NodeID, region: String? = nil, clusterID: ClusterID? = nil,
+        missingOwner: String? = nil
+    ) {
+        self.protocolVersion = protocolVersion
+        self.cluster = cluster
+        self.node = node
+        self.region = region
+        self.clusterID = clusterID
+        self.missingOwner = missingOwner
+    }
+}
+
+extension HelloReply {
+    /// The oldest kind of reply that carries all of `welcome` that its protocol version knows.
+    package init(_ welcome: Welcome) {
+        let format = FormatVersion(rawValue: welcome.protocolVersion)
+        if format >= .clusterIdentity, welcome.clusterID != nil || welcome.missingOwner != nil {
+            self = .welcomeWithID(welcome)
+        } else if format >= .regions, let region = welcome.region {
+            self = .welcomeInRegion(
+                protocolVersion: welcome.protocolVersion, cluster: welcome.cluster, node: welcome.node, region: region)
+        } else {
+            self = .welcome(protocolVersion: welcome.protocolVersion, cluster: welcome.cluster, node: welcome.node)
+        }
+    }
+
+    /// The content of any kind of welcome; nil for a refusal.
+    package var accepted: Welcome? {
+        switch self {
+        case .welcome(let version, let cluster, let node):
+            Welcome(protocolVersion: version, cluster: cluster, node: node)
+        case .welcomeInRegion(let version, let cluster, let node, let region):
+            Welcome(protocolVersion: version, cluster: cluster, node: node, region: region)
+        case .welcomeWithID(let welcome): welcome
+        case .refused: nil
+        }
+    }
+}

@@ -1,0 +1,61 @@
+package import GyreBase
+import GyreMembership
+import GyreRing
+import GyreStorage
+
+/// The store holds data of another cluster than the one that the data directory names.
+package struct ForeignStoreError: Error, Equatable, Sendable, CustomStringConvertible {
+    /// The ID in `identity.json`.
+    package let directory: ClusterID
+    /// The ID in the stored ring.
+    package let store: ClusterID
+
+    /// For a person.
+    package var description: String {
+        "identity.json names cluster ID \(self.directory), but the store holds data of cluster ID \(self.store);"
+            + " restore both from the same data directory"
+    }
+}
+
+/// The cluster to which a node belongs (docs/internals/identity.md).
+struct ClusterIdentity {
+    /// The ID that is synced in the data directory.
+    var id: ClusterID?
+    /// Whether the store held an object at the start, or has held one since.
+    var hasStoredObjects: Bool
+    /// Whether the node discarded its own ring in this life to join another cluster.
+    var hasYielded = false
+
+    /// Whether the node may propose the first ring of a cluster.
+    var mayFound: Bool { self.id == nil && !self.hasYielded }
+
+    /// Whether the stored ring and members are left over from before the node took the ID `noted`. The ID is synced first,
+    /// so a crash can leave them behind.
+    static func isStale(_ ring: RingState, noted: ClusterID?, holdsObjects: Bool) throws(ForeignStoreError) -> Bool {
+        guard let noted, ring.anyClusterID != noted else { return false }
+        guard let stored = ring.clusterID else { return ring.version == 0 }
+        if holdsObjects { throw ForeignStoreError(directory: noted, store: stored) }
+        return true
+    }
+}
+
+extension NodeOptions {
+    /// The options of membership, with the seed rule that N and the seeds call for.
+    var membershipWithSeedRule: MembershipOptions {
+        var options = self.membership
+        let replicas = self.quorum.replicas
+        options.seedRule =
+            replicas == 1 ? .first : .majority(foundersMin: self.hasSharedSeedName ? replicas / 2 + 1 : 1)
+        return options
+    }
+}
+
+extension StorageOutcome {
+    /// Whether an object was written.
+    var hasStoredObject: Bool {
+        switch self {
+        case .updated, .merged: true
+        case .record, .digest, .absent, .listed, .dropped, .removed, .leased, .kept, .figures, .refused, .changes: false
+        }
+    }
+}

@@ -1,0 +1,100 @@
+package import GyreBase
+package import GyreMembership
+package import GyreMessages
+import GyreRing
+
+/// How a node gets its cluster ID, and which peers it talks to (docs/internals/identity.md).
+///
+/// A peer connection carries messages one way, so only the dialling node checks. Its shell delivers `NodeInput.welcomed`, and
+/// then opens the link unless `mismatch(with:)` objects.
+extension Node {
+    /// The ID of this node's cluster; nil until it has founded or joined one, and during an upgrade from a version without IDs.
+    package var clusterID: ClusterID? { self.identity.id }
+
+    /// The name of an unreachable owner whose address the dialling node `peer` has.
+    package func missingOwner(at address: PeerAddress, for peer: NodeID) -> String? {
+        guard self.ringState.version > 0 else { return nil }
+        for owner in self.baseOwners where owner.node != peer && !self.isReachable(owner.node) {
+            if let record = self.membership.record(of: owner.node), record.address == address { return record.name }
+        }
+        return nil
+    }
+
+    /// Why nothing may be sent to the node that answered with `welcome`; nil if the IDs are equal or both are missing.
+    package func mismatch(with welcome: Welcome) -> ClusterMismatch? {
+        switch (self.clusterID, welcome.clusterID) {
+        case (nil, nil): nil
+        case (let own?, let peer?): own == peer ? nil : .different(own: own, peer: peer)
+        case (nil, let peer?): .notAdopted(peer: peer)
+        case (let own?, nil):
+            welcome.protocolVersion < FormatVersion.clusterIdentity.rawValue
+                ? .peerIsOlder(own: own) : .peerHasNone(own: own)
+        }
+    }
+
+    /// The node at `address` has answered a dial. Takes its ID if a rule allows that.
+    mutating func onWelcome(_ welcome: Welcome, at address: PeerAddress) {
+        guard welcome.clusterID != self.clusterID, welcome.node != self.me, !self.draining else { return }
+        let ring = self.ringChange.staged
+        if self.clusterID == nil, let id = welcome.clusterID {
+            let isOwner = ring.base.contains {
+                $0.node == welcome.node || self.ringChange.whoActs(for: $0.node) == welcome.node
+            }
+            if ring.nextClusterID == id || isOwner { return self.adopt(id, listedIn: ring) }
+            if ring.version == 0, self.membership.isSeed(address), !self.identity.hasStoredObjects {
+                return self.joinAfresh(id)
+            }
+        }
+        if welcome.missingOwner == self.membership.me.name, self.isUnusedAndAlone { self.joinAfresh(welcome.clusterID) }
+    }
+
+    /// Syncs the ID of a ring that is about to be stored, if the ring is committed or has this node's last mark.
+    mutating func adoptClusterID(of ring: RingState) {
+        guard self.clusterID == nil, let id = ring.anyClusterID else { return }
+        if ring.clusterID != nil || ring.stage(of: self.me) == .moved { self.adopt(id, listedIn: ring) }
+    }
+
+    /// Checks that the ring belongs to this node's cluster.
+    func checkIdentityInvariants() throws(InvariantViolation) {
+        let ring = self.ringChange.staged
+        try require(
+            ring.clusterID == nil || ring.clusterID == self.clusterID, "the ring has another cluster ID than the node")
+        try require(
+            ring.stage(of: self.me) != .moved || ring.nextClusterID == nil || ring.nextClusterID == self.clusterID,
+            "the last mark of a change was given before its cluster ID was synced")
+    }
+
+    /// Whether the node has no seeds, has never met another node, and holds nothing that a client gave it. A node that has lost only
+    /// its store keeps its ID.
+    private var isUnusedAndAlone: Bool {
+        mutating get {
+            !self.membership.hasSeeds && self.membership.members.count == 1 && !self.identity.hasStoredObjects
+                && (self.clusterID == nil || self.membership.me.replaces == nil) && self.inFlight == 0
+                && self.buckets.staged.records.isEmpty && self.access.spread.staged.records.isEmpty && !self.isLinked
+        }
+    }
+
+    /// Takes the ID of the cluster that `ring` describes. Other peers were accepted without a check, so they must connect again.
+    private mutating func adopt(_ id: ClusterID, listedIn ring: RingState) {
+        let participants = ring.participants
+        self.setClusterID(id, keeping: participants + participants.map(self.ringChange.whoActs))
+    }
+
+    /// Takes the ID of another cluster, and discards the members and the ring that this node knew.
+    private mutating func joinAfresh(_ id: ClusterID?) {
+        // A ring on its way to the disk would come into force afterwards. The dial is repeated.
+        guard self.ringChange.keepsInFlight == 0 else { return }
+        self.setClusterID(id, keeping: [])
+        self.identity.hasYielded = true
+        let hadRing = self.ringChange.state != RingState()
+        self.ringChange.discardRing()
+        self.withMembership { membership, now, out in membership.forgetPeers(at: now, into: &out) }
+        if hadRing { self.keepRing(RingState()) }
+    }
+
+    private mutating func setClusterID(_ id: ClusterID?, keeping peers: [NodeID]) {
+        if id != nil { self.withMembership { membership, _, out in membership.keep(.clusterIdentity, into: &out) } }
+        self.identity.id = id
+        self.effects.append(.keepClusterID(id, peers: peers))
+    }
+}

@@ -1,0 +1,62 @@
+import GyreBase
+import GyreInquiries
+import GyreMembership
+import GyreMessages
+import GyreNode
+import GyreWire
+import Logging
+
+/// The cluster ID in handshakes and in the data directory. The node makes the decisions.
+extension NodeShell {
+    /// The reply to a handshake that is accepted.
+    func welcome(_ hello: Hello) -> HelloReply {
+        var welcome = Welcome(
+            protocolVersion: min(hello.protocolVersion, WireLimits.protocolVersion), cluster: self.identity.cluster,
+            node: self.identity.node)
+        switch hello.role {
+        case .client: welcome.clusterID = self.node.clusterID
+        case .peer(let node, let address, _, _):
+            welcome.clusterID = self.node.clusterID
+            welcome.region = self.memberRegion
+            welcome.missingOwner = self.node.missingOwner(at: address, for: node)
+        // Each region has its own cluster ID, and links check the identity of the region.
+        case .region: break
+        }
+        return HelloReply(welcome)
+    }
+
+    /// Whether a link may be opened to the node that answered at `address`. If not, the reason is logged and kept for status.
+    func isOfThisCluster(_ welcome: Welcome, at address: PeerAddress) -> Bool {
+        self.deliver(.welcomed(address, welcome))
+        // The ID could not be synced.
+        if self.isOver { return false }
+        guard let mismatch = self.node.mismatch(with: welcome) else { return true }
+        self.foreignNodes.insert(welcome.node)
+        let isRepeated = self.dialFaults[address]?.reason == mismatch.description
+        // A member is not running just because a stranger answers at its address.
+        let isReplaced =
+            self.member(welcome.node) == nil && self.members.contains { $0.address == address && $0.state != .removed }
+        self.noteFault(at: address, isReplaced ? .absent : .refused, mismatch.description)
+        var level = Logger.Level.warning
+        if case .peerHasNone = mismatch { level = .info } else { self.counters.handshakesRefused += 1 }
+        if !isRepeated {
+            self.notice(
+                "peer is not in this cluster", ["address": "\(address)", "reason": "\(mismatch)"], level: level)
+        }
+        return false
+    }
+
+    /// Syncs the ID, and disconnects all nodes except `peers`. Blocks for one small file.
+    func keepClusterID(_ id: ClusterID?, peers: [NodeID]) {
+        do { try self.notes?.clusterID(id) } catch { return self.end("\(error)") }
+        if let id {
+            self.log.notice("node belongs to a cluster", metadata: ["cluster_id": "\(id)"])
+        } else {
+            self.log.notice("node gives up its empty cluster to rejoin one that has no ID yet")
+        }
+        for link in self.linksByAddress.values { link.disconnect(unlessTo: peers) }
+        for (connection, claim) in self.peerClaims where !peers.contains(claim.node) {
+            self.connections[connection]?.close()
+        }
+    }
+}

@@ -1,0 +1,121 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+import GyreNode
+import GyreRedis
+import Logging
+import NIOCore
+
+/// Opening and closing links, and the messages that travel over them.
+extension NodeShell {
+    /// Opens a link to `address`, unless one is open or being opened, or the address is this node's own.
+    func dial(_ address: PeerAddress) {
+        guard self.stop == nil, address != self.identity.address, self.linksByAddress[address] == nil else {
+            self.linksByAddress[address]?.checkHandshake(at: self.now.instant)
+            return
+        }
+        let link = PeerLink(address: address, shell: self)
+        self.linksByAddress[address] = link
+        self.connect(link, to: address, timeout: self.limits.connectTimeout) { error in
+            self.noteDialFailed(address, error)
+            link.end()
+        }
+    }
+
+    /// A peer has welcomed `link`. Of two links to one node the newer stays, because the older may be half dead.
+    func linkOpened(_ link: PeerLink, to node: NodeID) {
+        self.dialFaults[link.address] = nil
+        let older = self.links[node]
+        self.links = self.links.with(link, to: node)
+        self.log.debug("peer link open", metadata: ["peer": "\(node)", "address": "\(link.address)"])
+        self.deliver(.peerUp(node, link.address))
+        self.redis.onPeerUp(node)
+        older?.close()
+    }
+
+    /// Called once a second.
+    func continueDials() {
+        self.foreignNodes = []
+        self.dialClaims()
+        self.resolveSeedsAgain()
+    }
+
+    /// Dials peers that say they are elsewhere than where the link to them leads. Such a peer has moved, or it is two processes
+    /// of which one would hear nothing from here and so never learn of the other. Once a second, since two would take turns.
+    private func dialClaims() {
+        for (node, address) in self.peerClaims.values {
+            if let link = self.links[node], link.address != address { self.dial(address) }
+        }
+    }
+
+    /// `link` is gone; the node hears of it only if there is no newer one.
+    func linkClosed(_ link: PeerLink, to node: NodeID) {
+        guard self.links[node] === link else { return }
+        self.links = self.links.with(nil, to: node)
+        self.spans?.onLost(node)
+        self.log.debug("peer link lost", metadata: ["peer": "\(node)", "address": "\(link.address)"])
+        self.deliver(.peerDown(node))
+        self.redis.onPeerDown(node)
+    }
+
+    func send(_ message: PeerMessage, to node: NodeID) {
+        guard let spans = self.spans else { return self.pass(message, to: node) }
+        self.pass(spans.onSend(message, to: node, at: self.now.instant), to: node)
+    }
+
+    func pass(_ message: PeerMessage, to node: NodeID) {
+        let isTaken = if let link = self.links[node] { link.send(message) } else { self.hold(message, for: node) }
+        if !isTaken { self.counters.peerMessagesDropped += 1 }
+    }
+
+    /// Keeps a message for a peer that has dialled this node and is being dialled back; false when nobody is dialled for it.
+    func hold(_ message: PeerMessage, for node: NodeID) -> Bool {
+        for claim in self.peerClaims.values where claim.node == node {
+            if let link = self.linksByAddress[claim.address], link.hold(message, for: node) { return true }
+        }
+        return false
+    }
+
+    /// A peer has said something over a connection that it opened.
+    func receive(_ message: PeerMessage, from node: NodeID) {
+        if case .tombstones(.marker) = message, self.hasSeveralConnections(of: node) {
+            // A later one is of a later round.
+            self.markersHeld.removeAll { $0.node == node }
+            return self.markersHeld.append((node, message))
+        }
+        if case .published(let channel, let text) = message {
+            return self.redis.receive(text, on: channel, from: node)
+        }
+        if case .forward(let tag, let milliseconds, .admin(.relay(self.identity.node, let request))) = message {
+            return self.ask(request, timeout: .milliseconds(Int64(milliseconds))) {
+                self.pass(.forwarded(tag: tag, $0), to: node)
+            }
+        }
+        guard let spans = self.spans else { return self.deliver(.peer(node, message)) }
+        self.deliver(.peer(node, spans.onReceive(message, from: node, at: self.now.instant)))
+    }
+
+    /// Whether a peer has left a connection for another one, over which it may have said something that is not read yet.
+    private func hasSeveralConnections(of node: NodeID) -> Bool { self.peerClaims.values.count { $0.node == node } > 1 }
+
+    /// Takes in markers once all that was said before them has been.
+    func releaseMarkers() {
+        for (node, message) in self.markersHeld where !self.hasSeveralConnections(of: node) {
+            self.deliver(.peer(node, message))
+        }
+        self.markersHeld.removeAll { !self.hasSeveralConnections(of: $0.node) }
+    }
+
+    /// A peer has introduced itself at its own dial: without a link back it could be heard and not be answered.
+    func dialBack(_ node: NodeID, _ address: PeerAddress) {
+        if self.links[node] == nil, node != self.identity.node, !self.foreignNodes.contains(node) {
+            self.dial(address)
+        }
+    }
+
+    /// Whether a connection from `remote` is the other end of one of this node's own dials.
+    func isOwnDial(from remote: SocketAddress?) -> Bool {
+        guard let remote else { return false }
+        return self.linksByAddress.values.contains { $0.localAddress == remote }
+    }
+}
