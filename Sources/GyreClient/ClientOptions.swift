@@ -4,6 +4,11 @@ import GyreBase
 public struct ClientOptions: Hashable, Sendable {
     /// The cluster meant; empty accepts that of the seeds.
     public var cluster = ""
+    /// The ID of the cluster meant, as `gyre status` shows it. Nodes of other clusters get no login and no request.
+    ///
+    /// With nil the client keeps the first ID that it sees. It adopts another one only when all its addresses agree on that ID and no
+    /// known member of its cluster answers any more.
+    public var clusterID: String?
     /// What the nodes call this client in their logs.
     public var name = "gyre-client"
     /// How long an operation may take, retries included, unless the call says otherwise. A write that reads first has it twice.
@@ -25,6 +30,8 @@ public struct ClientOptions: Hashable, Sendable {
     #endif
     /// The most calls that wait for room at one node; far more than a program makes at once on purpose.
     package var waitingMax = 1 << 18
+    /// Whether a client without `clusterID` may adopt the ID of a cluster that has replaced its own.
+    package var adoptsNewCluster = true
 
     /// The defaults.
     public init() {}

@@ -19,16 +19,33 @@ package final class ClusterView {
     package private(set) var generation: UInt64 = 0
     /// Asks the keeper for a new report soon.
     var onStale: (() -> Void)?
+    /// The cluster that all of this describes.
+    private(set) var cluster: ExpectedCluster
 
     private var ringMembers: [RingMember] = []
     /// The cluster's time in the newest report that had one, and when that report arrived.
     private var reportedTime: (time: WallTime, at: NIODeadline)?
 
-    /// Knows nothing.
-    package init() {}
+    /// Knows nothing except, if it is given, the ID of the cluster.
+    package init(clusterID: ClusterID? = nil) { self.cluster = ExpectedCluster(id: clusterID) }
 
-    /// Takes in what a node said. Without a change of members or ring it costs a comparison.
+    /// Returns why the node that sent `welcome` is not of this cluster; nil if it is accepted.
+    func admit(_ welcome: Welcome) -> String? { self.cluster.admit(welcome.node, clusterID: welcome.clusterID) }
+
+    /// Discards everything that is known, and describes `cluster` from now on.
+    func reset(to cluster: ExpectedCluster) {
+        self.cluster = cluster
+        self.report = nil
+        self.reportedTime = nil
+        self.members = []
+        self.ringMembers = []
+        self.ring = nil
+        self.generation += 1
+    }
+
+    /// Takes in what a node said, unless it is of another cluster. The ring is computed again only if it has changed.
     package func learn(_ report: StatusReport) {
+        guard self.cluster.learn(report) else { return }
         self.report = report
         if let time = report.clusterTime { self.reportedTime = (time, .now()) }
         let members = report.members.map(\.record).filter { $0.state != .removed }.sorted { $0.node < $1.node }

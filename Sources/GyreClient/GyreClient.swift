@@ -38,7 +38,7 @@ public final class GyreClient: Sendable {
     ///     directory, over which that node is asked, with all rights.
     ///   - options: how the client behaves.
     ///   - group: where its one event loop comes from; nil for the process's shared group.
-    /// - Throws: `badRequest` when `nodes` is empty or one of them is not `host:port`.
+    /// - Throws: `badRequest` when `nodes` is empty, one of them is not `host:port`, or `options.clusterID` is not a cluster ID.
     public convenience init(
         nodes: [String], options: ClientOptions = ClientOptions(), group: (any EventLoopGroup)? = nil
     ) throws(GyreError) {
@@ -60,6 +60,11 @@ public final class GyreClient: Sendable {
         guard !seeds.isEmpty else {
             throw GyreError(
                 .badRequest, "no node given", try: "nodes: [\"127.0.0.1:7400\"]", command: "--node HOST:PORT")
+        }
+        if let text = options.clusterID, ClusterID(hexadecimal: text) == nil {
+            throw GyreError(
+                .badRequest, "not a cluster ID: \(text)",
+                try: "use the sixteen hexadecimal digits that gyre status shows")
         }
         let loop = (group ?? MultiThreadedEventLoopGroup.singleton).next()
         let core = NIOLoopBoundBox<RoutedClient?>.makeEmptyBox(valueType: RoutedClient.self, eventLoop: loop)

@@ -36,6 +36,9 @@ package final class NodeConnection {
     /// Receives the outcome of one call, on the loop.
     package typealias Completion = (Result<ClientResponse, CallFailure>) -> Void
 
+    /// Says why nothing may be sent to the node that sent a welcome, in words that follow its address; nil accepts the node.
+    package typealias Admission = (Welcome) -> String?
+
     /// The most calls in flight.
     package static let callsMax = 1_024
     /// The most bytes that wait to be written.
@@ -60,6 +63,7 @@ package final class NodeConnection {
     private let address: PeerAddress
     private let login: ClientLogin?
     private let encryption: ConnectionEncryption?
+    private let admission: Admission
     private var state = State.opening
     /// The protocol version that the handshake agreed on.
     private var format = FormatVersion.first
@@ -94,9 +98,11 @@ package final class NodeConnection {
 
     /// Starts to connect to `address`.
     package init(
-        to address: PeerAddress, options: ClientOptions, encryption: ConnectionEncryption? = nil, loop: any EventLoop
+        to address: PeerAddress, options: ClientOptions, encryption: ConnectionEncryption? = nil, loop: any EventLoop,
+        admission: @escaping Admission = { _ in nil }
     ) {
         self.loop = loop
+        self.admission = admission
         self.address = address
         // Whoever may open a node's socket is known by that, and nobody reads along.
         let encryption = address.socketPath == nil ? encryption : nil
@@ -291,6 +297,8 @@ package final class NodeConnection {
             guard (1...WireLimits.protocolVersion).contains(version) else {
                 return self.end("\(self.address.place) answers with protocol version \(version)")
             }
+            // This is not `wasRefused`: a node of another cluster does not show that the member at this address runs.
+            if let objection = self.admission(welcome) { return self.end("\(self.address.place) \(objection)") }
             self.decoder.completeHandshake()
             self.format = FormatVersion(rawValue: version)
             self.onWelcome()

@@ -44,8 +44,13 @@ final class NodeLine {
     private let options: ClientOptions
     private let encryption: ConnectionEncryption?
     private let loop: any EventLoop
+    private let admission: NodeConnection.Admission
 
-    init(address: PeerAddress, options: ClientOptions, encryption: ConnectionEncryption?, loop: any EventLoop) {
+    init(
+        address: PeerAddress, options: ClientOptions, encryption: ConnectionEncryption?, loop: any EventLoop,
+        admission: @escaping NodeConnection.Admission
+    ) {
+        self.admission = admission
         self.address = address
         self.options = options
         self.encryption = encryption
@@ -61,7 +66,8 @@ final class NodeLine {
         self.turn = (self.turn + 1) % self.connections.count
         if let connection = self.connections[self.turn], !connection.isClosed { return connection }
         let connection = NodeConnection(
-            to: self.address, options: self.options, encryption: self.encryption, loop: self.loop)
+            to: self.address, options: self.options, encryption: self.encryption, loop: self.loop,
+            admission: self.admission)
         self.connections[self.turn] = connection
         return connection
     }

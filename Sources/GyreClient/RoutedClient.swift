@@ -14,6 +14,8 @@ package import NIOCore
 /// **Limits.** An operation waits until there is room: for a turn on a connection, and after `overloaded` for a while that doubles.
 /// Only its deadline ends that, and more than `ClientOptions.waitingMax` that wait for one node.
 ///
+/// **Identity.** Nothing is sent to a node of another cluster (`ExpectedCluster`), unless that cluster has replaced this one (`ClusterSurvey`).
+///
 /// Not `Sendable`; confined to `loop`: every method is called there, and completions run there, never inside `submit`.
 package final class RoutedClient {
     /// Receives the outcome; a `failed` response arrives as the error it is.
@@ -35,6 +37,8 @@ package final class RoutedClient {
     private let options: ClientOptions
     private let encryption: ConnectionEncryption?
     private let keepsView: Bool
+    /// Nil if the client never changes its cluster.
+    private var survey: ClusterSurvey?
     private var lines: [PeerAddress: NodeLine] = [:]
     private var linesByNode: [NodeID: NodeLine] = [:]
     /// Every line, members first.
@@ -60,7 +64,11 @@ package final class RoutedClient {
         self.encryption = encryption ?? options.makeEncryption()
         self.loop = loop
         self.keepsView = view == nil
-        self.view = view ?? ClusterView()
+        self.view = view ?? ClusterView(clusterID: options.clusterID.flatMap { ClusterID(hexadecimal: $0) })
+        if options.clusterID == nil, options.adoptsNewCluster {
+            self.survey = ClusterSurvey(
+                seeds: seeds, view: self.view, options: options, encryption: self.encryption, loop: loop)
+        }
         if self.keepsView {
             self.view.onStale = { [weak self] in self?.nextRefresh = .distantPast }
         }
@@ -134,6 +142,7 @@ package final class RoutedClient {
         self.isClosed = true
         self.ticking?.cancel()
         self.ticking = nil
+        self.survey = nil
         for line in self.allLines { self.end(line, "closed by the client") }
     }
 
@@ -147,7 +156,10 @@ package final class RoutedClient {
             return self.fail(operation, error ?? GyreError(Failure.timeout))
         }
         guard operation.tried.count < Self.attemptsMax, let line = self.line(for: operation) else {
-            return self.fail(operation, error ?? self.nobody("no address is known"))
+            let error = error ?? self.nobody("no address is known")
+            // The nodes that were refused may be accepted in a moment.
+            if self.survey?.isRunning == true { return self.startOver(operation, after: error) }
+            return self.fail(operation, error)
         }
         operation.tried.append(line)
         self.send(operation, over: line)
@@ -261,6 +273,11 @@ package final class RoutedClient {
         if operation.tried.count < Self.attemptsMax, self.hasHealthyLine(besides: operation.tried) {
             return self.attempt(operation, after: error)
         }
+        self.startOver(operation, after: error)
+    }
+
+    /// Tries all nodes again after a pause. No attempt so far has had an effect.
+    private func startOver(_ operation: RoutedOperation, after error: GyreError) {
         operation.tried = []
         let most = Self.pauseLeastMilliseconds << min(operation.pauses, Self.pauseDoublingsMax)
         operation.pauses += 1
@@ -375,6 +392,8 @@ package final class RoutedClient {
             case .success(.status(let report)):
                 line.noteSuccess()
                 if self.keepsView, !self.isClosed { self.view.learn(report) }
+                // The node has joined another cluster since the handshake. The next handshake refuses it.
+                if let id = report.clusterID, id != self.view.cluster.id, self.keepsView { connection.close() }
                 completion(.success(report))
             case .success(.failed(.denied(let reason))): completion(.failure(.init(reason: reason, isRefusal: true)))
             case .success: completion(.failure(.init()))
@@ -418,6 +437,24 @@ package final class RoutedClient {
         var options = self.options
         // A node of another cluster may have got the address of a member.
         if let cluster = self.view.report?.cluster { options.cluster = cluster }
-        return NodeLine(address: address, options: options, encryption: self.encryption, loop: self.loop)
+        return NodeLine(address: address, options: options, encryption: self.encryption, loop: self.loop) {
+            [weak self] welcome in
+            guard let self else { return "answered after the client was closed" }
+            guard let objection = self.view.admit(welcome) else { return nil }
+            if self.seeds.contains(address) { self.survey?.start(onReplaced: self.adopt) }
+            return objection
+        }
+    }
+
+    /// Leaves the old cluster for the one that has replaced it.
+    private func adopt(_ cluster: ExpectedCluster) {
+        guard !self.isClosed else { return }
+        self.view.reset(to: cluster)
+        self.adoptView()
+        for line in self.allLines {
+            line.close()
+            line.noteSuccess()
+        }
+        self.view.onStale?()
     }
 }

@@ -42,6 +42,15 @@ package struct StatusReport: Hashable, Sendable {
     /// Operational counters of the answering node, by name, sorted.
     package var counters: [Counter]
 
+    /// The cluster ID of the answering node; nil if it has none.
+    package var clusterID: ClusterID? {
+        self.counters.first { $0.name.hasPrefix(Self.clusterIDPrefix) }
+            .flatMap { ClusterID(hexadecimal: $0.name.dropFirst(Self.clusterIDPrefix.count)) }
+    }
+
+    /// Followed by the cluster ID, a counter that is 1. The ID is in the name because counters become JSON numbers, which many
+    /// readers cannot hold at 64 bits.
+    package static let clusterIDPrefix = "cluster_id_"
     /// The counter that is 1 while another process shows itself under the answering node's identity, and for a minute after.
     package static let identityInUse = "identity_in_use_elsewhere"
     /// The counters that say how far the node's clock is ahead of the others', or behind, in milliseconds.

@@ -35,10 +35,16 @@ final class FakeNode: Sendable {
         var openCount = 0
         var refusal: String?
         var version: UInt16
+        var node: NodeID
+        var clusterID: ClusterID?
+        var frameCount = 0
+        var channels: [any Channel] = []
     }
 
     /// Requests seen, status requests left out.
     var requests: [ClientRequest] { self.state.withLockedValue { $0.requests } }
+    /// Requests of any kind, logins and status requests included.
+    var frameCount: Int { self.state.withLockedValue { $0.frameCount } }
     /// Connections accepted.
     var connectionCount: Int { self.state.withLockedValue { $0.connectionCount } }
     /// Connections that have not ended.
@@ -50,17 +56,18 @@ final class FakeNode: Sendable {
         async throws
     {
         let id = NodeID(rawValue: node)
-        let state = NIOLockedValueBox(State(script: script, refusal: refusal, version: version))
+        let state = NIOLockedValueBox(State(script: script, refusal: refusal, version: version, node: id))
         let listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelInitializer { channel in
                 state.withLockedValue {
                     $0.connectionCount += 1
                     $0.openCount += 1
+                    $0.channels.append(channel)
                 }
                 channel.closeFuture.whenComplete { _ in state.withLockedValue { $0.openCount -= 1 } }
                 return channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(FakeConnection(node: id, state: state))
+                    try channel.pipeline.syncOperations.addHandler(FakeConnection(state: state))
                 }
             }
             .bind(host: "127.0.0.1", port: port).get()
@@ -73,18 +80,33 @@ final class FakeNode: Sendable {
     /// Replaces the script.
     func follow(_ script: @escaping Script) { self.state.withLockedValue { $0.script = script } }
 
+    /// Ends all connections, and answers later handshakes as another process at the same address.
+    func restart(as node: UInt64, clusterID: ClusterID?, version: FormatVersion = .newest) async {
+        let channels = self.state.withLockedValue { state in
+            state.node = NodeID(rawValue: node)
+            state.clusterID = clusterID
+            state.version = version.rawValue
+            defer { state.channels = [] }
+            return state.channels
+        }
+        // A connection that the client has closed already cannot be closed again.
+        for channel in channels { try? await channel.close() }
+        self.state.withLockedValue { state in
+            state.requests = []
+            state.frameCount = 0
+        }
+    }
+
     /// Stops listening; connections stay.
     func stopListening() async throws { try await self.listener.close() }
 }
 
 private final class FakeConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
-    private let node: NodeID
     private let state: NIOLockedValueBox<FakeNode.State>
     private var decoder = FrameDecoder()
 
-    init(node: NodeID, state: NIOLockedValueBox<FakeNode.State>) {
-        self.node = node
+    init(state: NIOLockedValueBox<FakeNode.State>) {
         self.state = state
     }
 
@@ -108,11 +130,13 @@ private final class FakeConnection: ChannelInboundHandler {
                 return context.close(promise: nil)
             }
             self.decoder.completeHandshake()
-            let version = self.state.withLockedValue { $0.version }
-            let welcome = HelloReply.welcome(protocolVersion: version, cluster: "test", node: self.node)
-            try FrameEncoder.encode(welcome, into: &out)
+            let welcome = self.state.withLockedValue {
+                Welcome(protocolVersion: $0.version, cluster: "test", node: $0.node, clusterID: $0.clusterID)
+            }
+            try FrameEncoder.encode(HelloReply(welcome), into: &out)
         case .request(let tag, _, let request):
             let script = self.state.withLockedValue { state in
+                state.frameCount += 1
                 if request != .admin(.status) { state.requests.append(request) }
                 return state.script
             }

@@ -28,7 +28,7 @@ struct StatusCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await self.cluster.withClient { client in
+        try await self.cluster.withClient(adoptsNewCluster: self.watch) { client in
             if self.watch { return try await self.keepWatching(client) }
             let summary = try await self.look(client)
             if self.cluster.json {

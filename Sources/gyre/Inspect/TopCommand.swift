@@ -29,7 +29,7 @@ struct TopCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await self.cluster.withClient { client in
+        try await self.cluster.withClient(adoptsNewCluster: true) { client in
             // First in any case: a wrong address or a missing permission ends the command.
             let summary = try await self.look(client)
             if self.cluster.json { return StandardStreams.writeLine(summary.json.line) }

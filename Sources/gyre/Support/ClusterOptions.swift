@@ -17,10 +17,14 @@ struct ClusterOptions: ParsableArguments {
     @Option(help: "How long it may take, such as 500ms or 2s.") var timeout = TimeText(seconds: 1)
 
     /// Runs `body` with a client of the cluster, and closes it afterwards.
-    func withClient(_ body: (GyreClient) async throws -> Void) async throws {
+    ///
+    /// A command stays with the cluster in which it began, so that a backup or an import never continues in another one. Only
+    /// commands that show the current state again and again pass `adoptsNewCluster`.
+    func withClient(adoptsNewCluster: Bool = false, _ body: (GyreClient) async throws -> Void) async throws {
         try await reportingFailures(json: self.json) {
             var options = ClientOptions()
             options.name = "gyre"
+            options.adoptsNewCluster = adoptsNewCluster
             let target = try self.target()
             (options.tls, options.login) = (target.tls, target.login)
             options.timeout = self.timeout.duration

@@ -1,0 +1,83 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+import NIOCore
+
+/// Finds out whether a client's cluster was replaced by a new one, as after `cluster/down --wipe; cluster/up`.
+///
+/// It was if all configured addresses name the same other cluster, and no known member still answers for the old one. Without the
+/// second condition, a client with one address would leave a running cluster when that address is reused.
+///
+/// A survey only reads welcomes; it sends no login and no request. Confined to one event loop.
+final class ClusterSurvey {
+    /// The most members of the old cluster that are asked.
+    private static let membersMax = 16
+    /// The time between two surveys. It is longer than the pause of an operation that waits for one, so that wait ends.
+    private static let interval = TimeAmount.milliseconds(250)
+
+    /// Whether a survey is in progress.
+    private(set) var isRunning = false
+    private var nextStart = NIODeadline.distantPast
+    private let seeds: [PeerAddress]
+    private let view: ClusterView
+    private let options: ClientOptions
+    private let encryption: ConnectionEncryption?
+    private let loop: any EventLoop
+
+    init(
+        seeds: [PeerAddress], view: ClusterView, options: ClientOptions, encryption: ConnectionEncryption?,
+        loop: any EventLoop
+    ) {
+        self.seeds = seeds
+        self.view = view
+        self.options = options
+        self.encryption = encryption
+        self.loop = loop
+    }
+
+    /// Starts a survey, unless one is in progress or has just ended. Calls `onReplaced` if it finds a new cluster.
+    func start(onReplaced: @escaping (ExpectedCluster) -> Void) {
+        guard !self.isRunning, self.nextStart <= .now() else { return }
+        self.isRunning = true
+        self.readWelcomes(of: self.seeds) { welcomes in
+            guard let successor = self.view.cluster.successor(namedBy: welcomes) else { return self.finish() }
+            self.readWelcomes(of: self.otherMembers) { others in
+                self.finish()
+                if !others.compactMap(\.self).contains(where: self.view.cluster.includes) { onReplaced(successor) }
+            }
+        }
+    }
+
+    private func finish() {
+        self.isRunning = false
+        self.nextStart = .now() + Self.interval
+    }
+
+    /// The addresses of members that are not configured, those believed to be alive first. A client of a socket dials none.
+    private var otherMembers: [PeerAddress] {
+        guard self.seeds.allSatisfy({ $0.socketPath == nil }) else { return [] }
+        let others = self.view.members.filter { !self.seeds.contains($0.address) }
+        let ordered = others.filter { $0.liveness != .dead } + others.filter { $0.liveness == .dead }
+        return ordered.prefix(Self.membersMax).map(\.address)
+    }
+
+    /// Passes on the welcome from each address, or nil where none came.
+    private func readWelcomes(of addresses: [PeerAddress], then: @escaping ([Welcome?]) -> Void) {
+        guard !addresses.isEmpty else { return then([]) }
+        var welcomes = [Welcome?](repeating: nil, count: addresses.count)
+        var waiting = addresses.count
+        for (index, address) in addresses.enumerated() {
+            let connection = NodeConnection(
+                to: address, options: self.options, encryption: self.encryption, loop: self.loop
+            ) { welcome in
+                welcomes[index] = welcome
+                return "was only asked for its cluster ID"
+            }
+            // The connection never opens, so this call is not sent. It completes when the connection ends.
+            connection.send(.admin(.status), deadline: .distantFuture) { _ in
+                waiting -= 1
+                if waiting == 0 { then(welcomes) }
+            }
+        }
+    }
+}

@@ -1,0 +1,62 @@
+package import GyreBase
+import GyreMembership
+package import GyreMessages
+
+/// The cluster that a client talks to, and the rules by which it recognizes the nodes of that cluster. Pure value.
+///
+/// During an upgrade a cluster gets its ID node by node. So where only one side has an ID, the list of members decides.
+package struct ExpectedCluster: Sendable {
+    /// The cluster ID; nil until a node has told one.
+    package private(set) var id: ClusterID?
+    /// The members in the newest report of a founded cluster.
+    private var members: Set<NodeID> = []
+
+    /// Expects the cluster with this ID, or with nil the first one that answers.
+    package init(id: ClusterID?) { self.id = id }
+
+    /// Returns why nothing may be sent to `node`, which has `clusterID`; nil if it is accepted. The first accepted ID is remembered.
+    package mutating func admit(_ node: NodeID, clusterID: ClusterID?) -> String? {
+        switch (self.id, clusterID) {
+        case (nil, nil):
+            return nil
+        case (let own?, let other?):
+            return own == other
+                ? nil : "belongs to another cluster: its cluster ID is \(other), and this client expects \(own)"
+        case (let own?, nil):
+            return self.members.contains(node) ? nil : "has no cluster ID, and this client expects \(own)"
+        case (nil, let other?):
+            guard self.members.isEmpty || self.members.contains(node) else {
+                return "has cluster ID \(other), and is not a member of the cluster that this client knows"
+            }
+            self.id = other
+            return nil
+        }
+    }
+
+    /// Whether the node that sent `welcome` is known to belong to this cluster.
+    package func includes(_ welcome: Welcome) -> Bool {
+        guard let own = self.id, let other = welcome.clusterID else { return self.members.contains(welcome.node) }
+        return own == other
+    }
+
+    /// Takes the ID and the members from a report; false if it comes from a node that is not accepted.
+    package mutating func learn(_ report: StatusReport) -> Bool {
+        guard self.admit(report.me, clusterID: report.clusterID) == nil else { return false }
+        let records = report.members.map(\.record).filter { $0.state != .removed }
+        // A node that still waits for its seeds does not know who the members are.
+        if records.contains(where: { $0.state != .joining }) { self.members = Set(records.map(\.node)) }
+        return true
+    }
+
+    /// The cluster that all of `welcomes` name; nil if they differ, or if one is missing or comes from this cluster.
+    ///
+    /// Nodes without an ID agree only if their version has none. Others are about to found or join a cluster.
+    package func successor(namedBy welcomes: [Welcome?]) -> ExpectedCluster? {
+        let foreign = welcomes.compactMap(\.self).filter { welcome in
+            let isOlder = FormatVersion(rawValue: welcome.protocolVersion) < .clusterIdentity
+            return !self.includes(welcome) && (welcome.clusterID != nil || isOlder)
+        }
+        guard foreign.count == welcomes.count, Set(foreign.map(\.clusterID)).count == 1 else { return nil }
+        return ExpectedCluster(id: foreign[0].clusterID)
+    }
+}
