@@ -34,6 +34,8 @@ package struct LinkFault: Codable, Hashable, Sendable {
     package var kind: Kind
     /// For people.
     package var reason: String
+    /// The NodeID of the node that answered there, if it does not have this node's cluster ID.
+    package var foreignNode: UInt64?
 
     /// Whether something runs there.
     package var isRefusal: Bool { self.kind == .certificate || self.kind == .refused }

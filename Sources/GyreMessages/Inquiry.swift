@@ -30,6 +30,8 @@ package struct Inquiry: Hashable, Sendable {
         package static let report = Self(rawValue: 9)
         /// Which nodes cannot be reached, and why.
         package static let links = Self(rawValue: 10)
+        /// What a node without a cluster waits for.
+        package static let founding = Self(rawValue: 11)
         /// All users with the hashes of their secrets, for a backup.
         package static let userTable = Self(rawValue: 20)
         /// The names of all users, removed ones too, for a restore.
@@ -49,7 +51,7 @@ package struct Inquiry: Hashable, Sendable {
         /// What whoever asks must be allowed. Keys, clients and settings of all buckets are for administrators.
         package var accessNeed: AccessNeed {
             switch self {
-            case .links, .regions: .status
+            case .links, .founding, .regions: .status
             case .regionBarrier: .login
             case .usage, .jobs: .everywhere(.list)
             case .backupEnded: .everywhere(.read)
@@ -70,7 +72,7 @@ package struct Inquiry: Hashable, Sendable {
             case .settings: "settings"
             case .changeSettings: "settings set"
             case .report: "report"
-            case .links, .regions: "status"
+            case .links, .founding, .regions: "status"
             case .changeRegions: "region change"
             case .regionBarrier: "region wait"
             case .changes: "watch"

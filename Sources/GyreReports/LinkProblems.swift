@@ -13,19 +13,29 @@ struct LinkProblems {
     init(_ rows: [StatusSummary.Row]) { self.rows = rows.filter { $0.state != "removed" } }
 
     /// The sentences: seeds first, then members in the order of the rows.
-    var texts: [String] { self.rows.flatMap(self.seeds) + self.members }
+    var texts: [String] { self.rows.flatMap(self.seeds) + self.members + self.rows.compactMap(self.foreignNode) }
 
     /// A seed that is down is no news, unless the node waits for it.
     private func seeds(of row: StatusSummary.Row) -> [String] {
         let name = row.record.name
         return row.faults.filter { $0.node == nil }.compactMap { fault in
+            if fault.isRefusal, fault.foreignNode != nil {
+                return "\(name) ignores its seed \(fault.address) (\(fault.reason)): correct --seed, or stop that node"
+            }
             if fault.isRefusal {
                 let advice = fault.kind == .certificate ? Self.certificateAdvice : "correct the settings of \(name)"
                 return "\(name) is refused by its seed \(fault.address) (\(fault.reason)): \(advice), or its --seed"
             }
-            guard self.rows.count == 1, row.state == "joining" else { return nil }
+            guard self.rows.count == 1, row.state == "joining", row.foundingWait == nil else { return nil }
             return "\(name) cannot reach its seed \(fault.address) (\(fault.reason)): start that, or correct --seed"
         }
+    }
+
+    /// A node outside the cluster that has taken the address of a member.
+    private func foreignNode(atAddressOf row: StatusSummary.Row) -> String? {
+        let faults = self.rows.flatMap(\.faults).filter { $0.node == row.record.node.rawValue }
+        guard let fault = faults.first(where: \.isAddressTaken) else { return nil }
+        return "another node answers at \(fault.address), the address of \(row.record.name) (\(fault.reason))"
     }
 
     private static let certificateAdvice = "compare the certificates and CA files with gyre certs show"
@@ -47,7 +57,7 @@ struct LinkProblems {
         let answering = self.rows.count { $0.report != nil }
         var groups: [Group] = []
         for row in self.rows where row.state != "down" {
-            let failed = faults[row.record.node.rawValue] ?? []
+            let failed = faults[row.record.node.rawValue, default: []].filter { !$0.fault.isAddressTaken }
             // One that has stopped a moment ago is not held for dead yet, and the network is not to blame.
             if row.report == nil, !row.isLost, failed.count(where: { !$0.fault.isRefusal }) == answering { continue }
             let seen = Dictionary(grouping: failed) { $0.fault.isRefusal ? $0.fault.reason : nil }
@@ -82,8 +92,13 @@ struct LinkProblems {
         }
     }
 
-    private static func list(_ names: [String]) -> String {
+    static func list(_ names: [String]) -> String {
         names.prefix(Self.namesMax).joined(separator: ", ")
             + (names.count > Self.namesMax ? " and \(names.count - Self.namesMax) more" : "")
     }
+}
+
+extension LinkFault {
+    /// Whether a node outside the cluster answered in place of the member.
+    fileprivate var isAddressTaken: Bool { self.foreignNode != nil && self.foreignNode != self.node }
 }

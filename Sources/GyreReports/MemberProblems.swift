@@ -37,6 +37,7 @@ struct MemberProblems {
             }
             return row.verdict == .refusing && !isExplained ? self.silent(row) : nil
         case "joining":
+            if row.foundingWait != nil { return nil }
             if self.rows.count == 1, row.faults.contains(where: \.isRefusal) { return nil }
             if row.record.isHeld { return "\(name) waits to be let in: gyre join \(self.argument(for: row.record))" }
             if self.rows.contains(where: { $0.state == "down" && self.successor(of: $0)?.node == row.record.node }) {
@@ -99,7 +100,8 @@ struct MemberProblems {
         let owners = self.rows.count { $0.record.state.ownsRanges }
         // A node that its seed refuses lacks its cluster, and not more nodes.
         let isRefused = self.rows.contains { $0.faults.contains { $0.node == nil && $0.isRefusal } }
-        guard owners < self.replicas, !isRefused else { return [] }
+        let isFounding = self.rows.contains { $0.foundingWait != nil }
+        guard owners < self.replicas, !isRefused, !isFounding else { return [] }
         let seed = self.rows.first { $0.report != nil }?.record.address.description ?? "HOST:PORT"
         return [
             "only \(owners) \(owners == 1 ? "node" : "nodes"), but \(self.replicas) replicas need \(self.replicas): "

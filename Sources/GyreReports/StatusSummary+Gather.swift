@@ -12,9 +12,11 @@ extension StatusSummary {
         // When nobody answers these, the rest is worth showing all the same.
         async let links = client.answers(
             to: LinksQuestion(), of: status.members(with: LinksQuestion.counter), timeout: timeout)
+        async let waits = client.answers(
+            to: FoundingQuestion(), of: status.members(with: FoundingQuestion.counter), timeout: timeout)
         async let regions = RegionSummary(status, client, timeout: timeout)
         let change = status.isRingChanging ? try? await client.ringReport() : nil
-        return StatusSummary(status, change, links: await links, regions: await regions)
+        return StatusSummary(status, change, links: await links, foundingWaits: await waits, regions: await regions)
     }
 }
 

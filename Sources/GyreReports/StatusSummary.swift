@@ -26,6 +26,8 @@ package struct StatusSummary: Sendable {
         let verdict: Reachability.Verdict
         /// The members and seeds that it does not reach.
         let faults: [LinkFault]
+        /// What it waits for before it founds a cluster; nil if it does not wait.
+        let foundingWait: FoundingQuestion.Answer?
         /// Why it gave this client no report, if more is known than that.
         let silence: String?
 
@@ -67,6 +69,8 @@ package struct StatusSummary: Sendable {
     package let rows: [Row]
     /// What an operator should look at, a sentence each; empty when all is well.
     package let problems: [String]
+    /// The cluster ID; nil while no node that answered has one.
+    package let clusterID: ClusterID?
     /// The first report, for what is the same on all nodes; nil when none answered.
     private let first: StatusReport?
     private let agreesOnRing: Bool
@@ -83,12 +87,13 @@ package struct StatusSummary: Sendable {
     /// Looks at what every node said, at the change of the ring if one goes on, and at why nodes dial in vain.
     package init(
         _ status: ClusterStatus, _ change: RingReport? = nil, links: [NodeID: [LinkFault]] = [:],
-        regions: RegionSummary = RegionSummary()
+        foundingWaits: [NodeID: FoundingQuestion.Answer] = [:], regions: RegionSummary = RegionSummary()
     ) {
         self.regions = regions
         let reach = Reachability(status, links: links)
         let first = status.reports.first
         self.first = first
+        self.clusterID = status.reports.lazy.compactMap(\.clusterID).first
         self.agreesOnRing = status.agreesOnRing
         let slots = Double(first.map { UInt64($0.partitionCount) * UInt64($0.replicas) } ?? 1)
         self.rows = status.members.sorted { ($0.name, $0.node) < ($1.name, $1.node) }.map { record in
@@ -104,7 +109,9 @@ package struct StatusSummary: Sendable {
                 record: record, state: state, share: Double(owned) / max(1, slots),
                 report: status.report(of: record.node), backlog: Backlog(of: record.node, in: status.reports),
                 catchUpComparisons: Self.catchUpComparisons(of: record.node, in: status.reports),
-                verdict: verdict, faults: reach.faults[record.node] ?? [], silence: status.silences[record.node]?.reason
+                verdict: verdict, faults: reach.faults[record.node] ?? [],
+                foundingWait: foundingWaits[record.node].flatMap { $0.isWaiting ? $0 : nil },
+                silence: status.silences[record.node]?.reason
             )
         }
         self.openness = Self.openness(self.rows)
@@ -141,7 +148,7 @@ package struct StatusSummary: Sendable {
     }
 
     private static func problems(_ rows: [Row], _ status: ClusterStatus) -> [String] {
-        var problems = LinkProblems(rows).texts
+        var problems = Self.foundingWaits(rows) + LinkProblems(rows).texts
         problems += MemberProblems(rows, replicas: status.reports.first.map { Int($0.replicas) } ?? 0).texts
         let down = rows.filter { $0.state == "down" }.map(\.record.name)
         if rows.contains(where: \.isLost), rows.allSatisfy({ $0.isLost || ["joining", "removed"].contains($0.state) }) {
@@ -197,7 +204,8 @@ package struct StatusSummary: Sendable {
         let fields: [(String, JSONText)] = [
             ("healthy", .bool(self.problems.isEmpty)), ("problems", .list(self.problems.map(JSONText.text))),
             ("nodes", .list(self.rows.map(self.node))),
-            ("cluster", self.first.map { .text($0.cluster) } ?? .null), ("ring", self.ring),
+            ("cluster", self.first.map { .text($0.cluster) } ?? .null),
+            ("cluster_id", self.clusterID.map { .text($0.description) } ?? .null), ("ring", self.ring),
             ("format", FormatSummary(self.rows)?.json ?? .null), ("deleted", self.deletion.json),
             ("stale_settings", self.staleSettings.map { .text($0) } ?? .null),
             ("open", self.openness.map { .text($0) } ?? .null),

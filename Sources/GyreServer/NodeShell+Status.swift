@@ -1,5 +1,6 @@
 import GyreBase
 import GyreInquiries
+import GyreMembership
 import GyreMessages
 import GyreNode
 
@@ -14,6 +15,12 @@ extension NodeShell {
         if !self.node.regionName.isEmpty {
             report.counters.append(StatusReport.Counter(name: RegionsQuestion.counter, value: 1))
         }
+        if let id = self.node.clusterID {
+            report.counters.append(StatusReport.Counter(name: "\(StatusReport.clusterIDPrefix)\(id)", value: 1))
+        }
+        if self.foundingWait.isWaiting {
+            report.counters.append(StatusReport.Counter(name: FoundingQuestion.counter, value: 1))
+        }
         let isRecent = self.twinAt.map { self.now.instant.since($0) < .seconds(60) } ?? false
         report.counters.append(StatusReport.Counter(name: StatusReport.identityInUse, value: isRecent ? 1 : 0))
         let since = self.presence.since(at: self.now.wall)
@@ -23,5 +30,12 @@ extension NodeShell {
         report.counters += self.securityCounters + self.scriptCounters + self.usageCounters
         report.counters.sort { $0.name < $1.name }
         return report
+    }
+
+    /// What the node waits for before it founds a cluster.
+    var foundingWait: FoundingQuestion.Answer {
+        guard self.node.isFounder else { return FoundingQuestion.Answer(seeds: [], foundersMin: nil) }
+        return FoundingQuestion.Answer(
+            seeds: self.node.awaitedSeeds.map(\.description), foundersMin: self.node.awaitedFounderCount)
     }
 }

@@ -98,7 +98,7 @@ async function pollStatus() {
     view.nodes = status.nodes.filter((node) => node.state !== "removed");
     view.deleted = status.deleted;
     for (const node of view.nodes) colour(node.name);
-    $("cluster").textContent = "cluster " + status.cluster;
+    $("cluster").textContent = "cluster " + status.cluster + (status.cluster_id ? " · ID " + status.cluster_id : "");
     const own = view.nodes.find((node) => node.node === view.serving)?.name;
     if (own) $("serving").textContent = "· served by " + own;
     if (own) for (const place of document.querySelectorAll(".own")) place.textContent = own;

@@ -36,9 +36,13 @@ extension NodeShell {
         // A member is not running just because a stranger answers at its address.
         let isReplaced =
             self.member(welcome.node) == nil && self.members.contains { $0.address == address && $0.state != .removed }
-        self.noteFault(at: address, isReplaced ? .absent : .refused, mismatch.description)
-        var level = Logger.Level.warning
-        if case .peerHasNone = mismatch { level = .info } else { self.counters.handshakesRefused += 1 }
+        // Every new node is without an ID for a moment, so a seed in that state counts as one that has not started.
+        let isNew = if case .peerHasNone = mismatch { true } else { false }
+        let isAbsent = isReplaced || isNew && self.member(welcome.node) == nil
+        self.noteFault(at: address, isAbsent ? .absent : .refused, mismatch.description)
+        self.dialFaults[address]?.foreignNode = welcome.node.rawValue
+        let level: Logger.Level = isNew ? .info : .warning
+        if !isNew { self.counters.handshakesRefused += 1 }
         if !isRepeated {
             self.notice(
                 "peer is not in this cluster", ["address": "\(address)", "reason": "\(mismatch)"], level: level)

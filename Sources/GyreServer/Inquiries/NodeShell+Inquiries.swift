@@ -75,6 +75,7 @@ extension NodeShell {
         case .report: self.answer(inquiry, then) { (_: ReportQuestion, done) in done(.success(self.reportAnswer)) }
 
         case .links: self.answer(inquiry, then) { (_: LinksQuestion, done) in done(.success(self.linkFaults)) }
+        case .founding: self.answer(inquiry, then) { (_: FoundingQuestion, done) in done(.success(self.foundingWait)) }
 
         default: then(.failed(.badRequest("\(self.name) runs \(gyreVersion), which does not know this question")))
         }

@@ -46,7 +46,10 @@ extension NodeShell {
 
     private func fault(ofSeed address: PeerAddress, isAlone: Bool) -> LinkFault? {
         guard isAlone, self.peerClaims.isEmpty, self.linksByAddress[address]?.isOpen == true else {
-            return self.dialFaults[address]
+            let fault = self.dialFaults[address]
+            // A seed is dialled rarely. The node that answered there may have joined since, under another of its addresses.
+            let hasJoined = fault?.foreignNode.map { self.links[NodeID(rawValue: $0)] != nil } ?? false
+            return hasJoined ? nil : fault
         }
         return LinkFault(
             node: nil, address: address.description, kind: .refused,
@@ -62,7 +65,9 @@ extension NodeShell {
         guard let last = isTaken ? fault(.absent, "another node has its address") : self.dialFaults[member.address]
         else { return nil }
         guard last.kind == .absent, self.peerClaims.values.contains(where: { $0.node == member.node }) else {
-            return fault(last.kind, last.reason)
+            var result = fault(last.kind, last.reason)
+            result.foreignNode = last.foreignNode
+            return result
         }
         return fault(.refused, "it runs, but does not listen at \(member.address); look at its --advertise")
     }

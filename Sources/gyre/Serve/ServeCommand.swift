@@ -29,8 +29,11 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(help: "The directory that belongs to this node alone.", completion: .directory) var data: String?
     @Option(help: "HOST:PORT to listen on; port 0 takes a free one. Default 127.0.0.1:7400.") var listen: String?
     @Option(help: "HOST:PORT where others reach the node, when it is not the one it listens on.") var advertise: String?
-    @Option(help: "HOST:PORT of a node of the cluster; repeatable, may be down, may be this one.") var seed: [String] =
-        []
+    @Option(
+        help:
+            "HOST:PORT of a node of the cluster; repeatable, may be this one. A new cluster is founded when more than half of the seeds run."
+    )
+    var seed: [String] = []
     @Option(help: "The cluster's name; nodes of different names refuse each other. Default gyre.") var cluster: String?
     @Option(help: "The failure domain; replicas go to different ones first.") var zone: String?
     @Option(help: "The share of the ring, relative to the others. Default 1.") var weight: Int?

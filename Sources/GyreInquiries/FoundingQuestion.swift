@@ -1,0 +1,28 @@
+package import GyreMessages
+
+/// What a node without a cluster waits for before it founds one.
+package struct FoundingQuestion: Question {
+    /// What one node waits for.
+    package struct Answer: Codable, Hashable, Sendable {
+        /// The addresses of the seeds that are missing.
+        package let seeds: [String]
+        /// How many nodes must found the cluster; nil if enough have met.
+        package let foundersMin: Int?
+
+        /// Joins the two.
+        package init(seeds: [String], foundersMin: Int?) {
+            self.seeds = seeds
+            self.foundersMin = foundersMin
+        }
+
+        /// Whether the node waits for anything.
+        package var isWaiting: Bool { !self.seeds.isEmpty || self.foundersMin != nil }
+    }
+
+    package static let topic = Inquiry.Topic.founding
+    /// The counter of a status report that is 1 while the node waits. Only such nodes need to be asked.
+    package static let counter = "waits_for_founders"
+
+    /// The question has no parts.
+    package init() {}
+}

@@ -1,0 +1,31 @@
+import GyreInquiries
+import GyreMembership
+
+extension StatusSummary {
+    /// What nodes without a cluster wait for. Nodes that wait for the same thing share a sentence.
+    static func foundingWaits(_ rows: [Row]) -> [String] {
+        let waits = rows.compactMap { row in row.awaited.map { (name: row.record.name, awaited: $0) } }
+        return Dictionary(grouping: waits, by: \.awaited).map { awaited, alike in
+            "\(LinkProblems.list(alike.map(\.name))) \(alike.count == 1 ? "waits" : "wait") for \(awaited)"
+        }.sorted()
+    }
+}
+
+extension StatusSummary.Row {
+    /// Completes the sentence "NAME waits for". A seed that refuses the node has a sentence of its own.
+    fileprivate var awaited: String? {
+        guard let wait = self.foundingWait else { return nil }
+        if wait.seeds.isEmpty, let count = wait.foundersMin {
+            return "more nodes: when the only seed is a DNS name, at least \(count) nodes must found the cluster. "
+                + "Start them with the same --seed"
+        }
+        let seeds = wait.seeds.compactMap { address -> String? in
+            guard let fault = self.faults.first(where: { $0.address == address }) else { return address }
+            return fault.isRefusal ? nil : "\(address) (\(fault.reason))"
+        }
+        guard !seeds.isEmpty else { return nil }
+        return seeds.count == 1
+            ? "the seed \(seeds[0]) to found or join a cluster: start it, or correct --seed"
+            : "the seeds \(LinkProblems.list(seeds)) to found or join a cluster: start them, or correct --seed"
+    }
+}
