@@ -72,8 +72,8 @@ auth: on
 
 # --- The cluster
 
-# Some nodes of the cluster, in any order; this one may be among them. They may be down when this node starts: it asks
-# again until one answers.
+# Some nodes of the cluster; this one may be among them. Use the same list on all nodes. They may be down when this node
+# starts. A new cluster is founded when more than half of them run, or with 1 replica when the first one runs.
 seed:
   - 10.0.0.1:7400
   - 10.0.0.2:7400

@@ -99,7 +99,7 @@ spec:
             - { name: GYRE_HTTP, value: "0.0.0.0:7401" }
             - { name: GYRE_RESP, value: "0.0.0.0:7402" }
             - { name: GYRE_ADVERTISE, value: "$(GYRE_NAME).gyre-nodes.$(NAMESPACE).svc:7400" }
-            # Enough for any number of nodes. A new node asks them until one answers.
+            # Enough for any number of nodes. Two of them found the cluster, or the first alone if GYRE_REPLICAS is 1.
             - name: GYRE_SEED
               value: "gyre-0.gyre-nodes.$(NAMESPACE).svc:7400,gyre-1.gyre-nodes.$(NAMESPACE).svc:7400,gyre-2.gyre-nodes.$(NAMESPACE).svc:7400"
           ports:

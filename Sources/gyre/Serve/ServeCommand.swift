@@ -31,7 +31,7 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(help: "HOST:PORT where others reach the node, when it is not the one it listens on.") var advertise: String?
     @Option(
         help:
-            "HOST:PORT of a node of the cluster; repeatable, may be this one. A new cluster is founded when more than half of the seeds run."
+            "HOST:PORT of a node of the cluster; repeatable, may be this one. A new cluster is founded when more than half of the seeds run (with 1 replica: the first)."
     )
     var seed: [String] = []
     @Option(help: "The cluster's name; nodes of different names refuse each other. Default gyre.") var cluster: String?
