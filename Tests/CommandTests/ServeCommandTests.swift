@@ -144,7 +144,7 @@ struct ServeCommandTests {
         }
     }
 
-    @Test("waits, and says so, while no seed has an address; goes on when one has")
+    @Test("founds no cluster, and says so, while no seed has an address")
     func unknownSeeds() async throws {
         // A label of more than 63 letters is no name of a host, so that nobody is asked.
         let unknown = String(repeating: "x", count: 64) + ":7400"
@@ -158,16 +158,13 @@ struct ServeCommandTests {
                 kill -KILL $pid; wait $pid; cat out; cat log >&2
                 """)
         }
-        // A node that says it twice has waited in between.
-        async let waiting = serve(unknown, until: "test $(grep -c 'node waits until' log) -ge 2")
-        async let serving = serve(
-            "\(unknown) --seed 127.0.0.1:1", until: "test -s out && grep -q 'address cannot be resolved' log")
-        #expect(try await waiting.out.isEmpty)
-        #expect(try await waiting.error.contains("node waits until a seed can be resolved"))
-        #expect(try await serving.out.hasPrefix("ready "))
+        let waiting = try await serve(unknown, until: "test -s out && grep -q 'node waits for seeds' log")
+        #expect(waiting.out.hasPrefix("ready "))
+        #expect(waiting.error.contains("node waits for seeds"))
+        #expect(!waiting.error.contains("node belongs to a cluster"))
         // Said when it starts, and when it dials.
         for words in ["seed cannot be resolved", "address cannot be resolved"] {
-            #expect(try await serving.error.contains(words))
+            #expect(waiting.error.contains(words))
         }
     }
 

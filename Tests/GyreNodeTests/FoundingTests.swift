@@ -8,7 +8,7 @@ import Testing
 
 /// A cluster comes to be while more nodes arrive.
 @Suite struct Founding {
-    /// A node whose seed does not answer founds its cluster alone two seconds after its start; whatever it is at when another one
+    /// With N = 1, the first seed founds its cluster alone two seconds after its start; whatever it is at when another one
     /// comes, both share.
     @Test(arguments: 0..<40, 0..<2)
     func takesInWhoComesAtAnyMoment(step: Int, founder: Int) throws {

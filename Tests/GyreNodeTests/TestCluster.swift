@@ -74,9 +74,14 @@ final class TestCluster {
     var silent: Set<NodeID> = []
     /// Messages sent between nodes so far, as text, for claims about order.
     var sent: [(from: NodeID, to: NodeID, message: PeerMessage)] = []
+    /// Pairs of nodes without a connection because their cluster IDs differ. They try again with every tick.
+    private var refused: [[Int]] = []
+    /// Pairs whose connection one node closed when it took its cluster ID. Both hear of that with the next tick.
+    private var closed: [[Int]] = []
+    private var isConnected = false
 
     /// With a `founder` the nodes know nothing of each other and are not connected; the others have its address as their seed.
-    /// One that is `held` was started to wait, and one that is `old` runs the program of 8569ea5. With `waits` the founder has a seed as well, and does not begin alone at once.
+    /// One that is `held` was started to wait, and one that is `old` runs the program of 8569ea5. With `waits` the node after the founder is a second seed.
     init(
         count: Int, replicas: Int = 3, reads: Int = 2, writes: Int = 2, founder: Int? = nil, held: Int? = nil,
         waits: Bool = false, requestLogMax: Int = 16_384, old: Int? = nil, format: FormatVersion = .newest,
@@ -98,19 +103,19 @@ final class TestCluster {
         options.deletion.expiryDelay = expiryDelay
         // Where nodes know each other, their cluster has formed in an earlier life.
         var recovered = RecoveredState()
+        let clusterID = founder == nil && old == nil && format >= .clusterIdentity ? ClusterID(rawValue: 7) : nil
         if founder == nil {
             let base = records.map { RingMember(node: $0.node, place: $0.node, weight: $0.weight, zone: $0.zone) }
-            recovered.ring = RingState(version: 1, base: base, next: nil).document
+            recovered.ring = RingState(version: 1, base: base, next: nil, clusterID: clusterID).document
         }
         var nodes: [TestNode] = []
         for record in records {
             options.membership.formsCluster = !record.isHeld
             let node = try Node(
                 options: options, me: record,
-                seeds: founder.map { [records[$0].address, records[waits ? ($0 + 1) % count : $0].address] }?
-                    .filter { $0 != record.address } ?? [],
+                seeds: founder.map { [records[$0].address, records[waits ? ($0 + 1) % count : $0].address] } ?? [],
                 known: founder == nil ? records.filter { $0.node != record.node } : [],
-                recovered: recovered, now: self.now)
+                recovered: recovered, clusterID: clusterID, now: self.now)
             nodes.append(TestNode(node: node, seed: record.node.rawValue))
         }
         self.nodes = nodes
@@ -124,10 +129,43 @@ final class TestCluster {
 
     /// Links every node to every other one.
     func connect() {
+        self.isConnected = true
+        self.refused = []
         for a in self.nodes.indices {
-            for b in self.nodes.indices where a != b {
+            for b in self.nodes.indices where a < b && !self.shakeHands(a, b) { self.refused.append([a, b]) }
+        }
+        self.closed = []
+        for a in self.nodes.indices {
+            for b in self.nodes.indices where a != b && self.isOpen(a, b) {
                 self.deliver(a, .peerUp(self.ids[b], self.records[b].address))
             }
+        }
+    }
+
+    private func isOpen(_ a: Int, _ b: Int) -> Bool { !(self.refused + self.closed).contains([min(a, b), max(a, b)]) }
+
+    /// Lets each node read the other's welcome; true if they then have the same cluster ID.
+    private func shakeHands(_ a: Int, _ b: Int) -> Bool {
+        for (dialler, listener) in [(a, b), (b, a)] where self.nodes[a].node.clusterID != self.nodes[b].node.clusterID {
+            let welcome = Welcome(
+                protocolVersion: FormatVersion.newest.rawValue, cluster: "test", node: self.ids[listener],
+                clusterID: self.nodes[listener].node.clusterID)
+            self.deliver(dialler, .welcomed(self.records[listener].address, welcome))
+        }
+        return self.nodes[a].node.clusterID == self.nodes[b].node.clusterID
+    }
+
+    private func reconnect() {
+        while let pair = self.closed.popLast() {
+            self.refused.append(pair)
+            self.deliver(pair[0], .peerDown(self.ids[pair[1]]))
+            self.deliver(pair[1], .peerDown(self.ids[pair[0]]))
+        }
+        for pair in self.refused where !pair.contains(where: { self.silent.contains(self.ids[$0]) }) {
+            guard self.shakeHands(pair[0], pair[1]) else { continue }
+            self.refused.removeAll { $0 == pair }
+            self.deliver(pair[0], .peerUp(self.ids[pair[1]], self.records[pair[1]].address))
+            self.deliver(pair[1], .peerUp(self.ids[pair[0]], self.records[pair[0]].address))
         }
     }
 
@@ -139,7 +177,8 @@ final class TestCluster {
         if recovered.ring == nil { recovered.ring = self.nodes[index].node.ringState.document }
         self.nodes[index].node = try Node(
             options: self.options, me: self.records[index], seeds: [],
-            known: self.records.filter { $0.node != self.ids[index] }, recovered: recovered, now: self.now)
+            known: self.records.filter { $0.node != self.ids[index] }, recovered: recovered,
+            clusterID: self.nodes[index].node.clusterID, now: self.now)
         self.run(index) { node, now, effects in node.start(at: now, into: &effects) }
         self.flush(index)
         for other in self.nodes.indices where other != index && connects {
@@ -184,10 +223,15 @@ final class TestCluster {
             case .send(let target, let message):
                 self.sent.append((self.ids[index], target, message))
                 guard let other = self.ids.firstIndex(of: target), !self.silent.contains(target),
-                    !self.silent.contains(self.ids[index])
+                    !self.silent.contains(self.ids[index]), self.isOpen(index, other)
                 else { continue }
                 self.deliver(other, .peer(self.ids[index], message))
             case .keepFormat(let format): self.nodes[index].diskFormat = format
+            case .keepClusterID(_, let peers):
+                for other in self.nodes.indices
+                where self.isConnected && other != index && !peers.contains(self.ids[other]) {
+                    if self.isOpen(index, other) { self.closed.append([min(index, other), max(index, other)]) }
+                }
             case .dial, .persist, .notePlace, .visit, .link: break
             }
         }
@@ -210,6 +254,7 @@ final class TestCluster {
             self.now = Now(
                 instant: self.now.instant.advanced(by: step),
                 wall: WallTime(milliseconds: self.now.wall.milliseconds + 10))
+            self.reconnect()
             for index in self.nodes.indices where !self.silent.contains(self.ids[index]) { self.deliver(index, .tick) }
         }
     }

@@ -17,9 +17,8 @@ struct FormatServerTests {
     private func makeDirectory() async throws -> String {
         let directory = TestServer.makeDirectory()
         try await TestServer.start(directory: directory).stop(keepingData: true)
-        // Data directories keep format 16, because older programs can ignore what format 17 stores.
         let json = try self.identity(in: directory).replacing(
-            "\"format_version\":\(FormatVersion.regions),", with: "\"format_version\":900,")
+            "\"format_version\":\(FormatVersion.clusterIdentity),", with: "\"format_version\":900,")
         try json.write(toFile: directory + "/identity.json", atomically: true, encoding: .utf8)
         return directory
     }
@@ -40,7 +39,7 @@ struct FormatServerTests {
             switch try socket.receive() {
             case .helloReply(.refused(let reason)):
                 #expect(!isWelcome && SettingsRefusal.isOne(reason) && reason.contains("format 900"), "\(reason)")
-            case .helloReply(.welcome): #expect(isWelcome)
+            case .helloReply(.welcomeWithID): #expect(isWelcome)
             default: Issue.record("no answer to a hello")
             }
         }

@@ -74,7 +74,8 @@ struct HandshakeTests {
             let socket = try RawSocket(port: test.port)
             try socket.send(first.readableBytesView)
             let back = try listener.acceptFrames()
-            #expect(try back.welcome(as: NodeID(rawValue: 77), cluster: "gyre") != nil)
+            let id = try self.clusterID(of: test)
+            #expect(try back.welcome(as: NodeID(rawValue: 77), cluster: "gyre", clusterID: id) != nil)
             var answer: ClientResponse?
             let end = ContinuousClock.now + .seconds(60)
             while answer == nil, ContinuousClock.now < end, let frame = try back.receive() {
@@ -82,6 +83,25 @@ struct HandshakeTests {
             }
             #expect(answer == .notFound(context: VersionVector()))
         }
+    }
+
+    @Test("sends nothing to a peer with another cluster ID or none, not even early answers", arguments: [UInt64(0), 8])
+    func sendsNothingToOtherClusters(id: UInt64) async throws {
+        try await TestServer.with { test in
+            let listener = try TestListener(waitSeconds: 30)
+            let name = try ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "k"))
+            let socket = try RawSocket(port: test.port)
+            try socket.send(.hello(peer(port: listener.port)))
+            try socket.send(.peer(.forward(tag: 5, timeoutMilliseconds: 5_000, .get(GetRequest(name: name)))))
+            let back = try listener.acceptFrames()
+            #expect(
+                try back.welcome(as: NodeID(rawValue: 77), cluster: "gyre", clusterID: ClusterID(rawValue: id)) != nil)
+            #expect(try back.receive() == nil)
+        }
+    }
+
+    private func clusterID(of test: TestServer) throws -> ClusterID {
+        try #require(try RawSocket(port: test.port).introduce(version: WireLimits.protocolVersion)?.accepted?.clusterID)
     }
 
     @Test("refuses another process under this node's identity")
@@ -109,9 +129,10 @@ struct HandshakeTests {
             let socket = try RawSocket(port: test.port)
             let known = WireLimits.protocolVersion
             try socket.send(.hello(Hello(protocolVersion: known + 1, cluster: "gyre", role: .client(name: "new"))))
-            #expect(
-                try socket.receive()
-                    == .helloReply(.welcome(protocolVersion: known, cluster: "gyre", node: test.server.node)))
+            let welcome = Welcome(
+                protocolVersion: known, cluster: "gyre", node: test.server.node, clusterID: try self.clusterID(of: test)
+            )
+            #expect(try socket.receive() == .helloReply(.welcomeWithID(welcome)))
         }
     }
 

@@ -47,10 +47,11 @@ final class RawSocket {
     }
 
     /// Reads the hello of a node that dialled here, and welcomes it in the name of `node`.
-    func welcome(as node: NodeID, cluster: String) throws -> Hello? {
+    func welcome(as node: NodeID, cluster: String, clusterID: ClusterID?) throws -> Hello? {
         guard case .hello(let hello) = try self.receive() else { return nil }
-        try self.send(
-            .helloReply(.welcome(protocolVersion: WireLimits.protocolVersion, cluster: cluster, node: node)))
+        let welcome = Welcome(
+            protocolVersion: WireLimits.protocolVersion, cluster: cluster, node: node, clusterID: clusterID)
+        try self.send(.helloReply(HelloReply(welcome)))
         self.decoder.completeHandshake()
         return hello
     }

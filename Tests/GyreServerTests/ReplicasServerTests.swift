@@ -15,7 +15,7 @@ struct ReplicasServerTests {
             node: NodeID(rawValue: 77), address: PeerAddress(host: "127.0.0.1", port: 9), partitionCount: 8,
             replicas: replicas)
         try socket.send(.hello(Hello(protocolVersion: WireLimits.protocolVersion, cluster: "gyre", role: role)))
-        return if case .helloReply(.welcome) = try socket.receive() { true } else { false }
+        return if case .helloReply(.welcomeWithID) = try socket.receive() { true } else { false }
     }
 
     private func ring(_ request: RingRequest, as version: UInt16, at port: UInt16) throws -> RingState? {

@@ -111,7 +111,15 @@ struct RandomFrames {
     }
 
     mutating func helloReply() -> HelloReply {
-        self.coin()
+        if self.random.chance(1, in: 3) {
+            let id = ClusterID(rawValue: self.random.below(3))
+            return .welcomeWithID(
+                Welcome(
+                    protocolVersion: 19, cluster: self.text(max: 30), node: self.node(),
+                    region: self.coin() ? "eu" : nil,
+                    clusterID: id, missingOwner: self.coin() ? "n1" : nil))
+        }
+        return self.coin()
             ? .welcome(
                 protocolVersion: UInt16(self.random.below(65_536)), cluster: self.text(max: 30), node: self.node()
             )

@@ -50,6 +50,17 @@ struct DataDirectoryTests {
         #expect(opened.identity.node != before)
     }
 
+    @Test func theClusterIDSurvivesALostStore() throws {
+        let id = ClusterID(rawValue: 0xAB)
+        try self.open().note { $0.clusterID = id }
+        let json = try String(contentsOfFile: self.path + "/identity.json", encoding: .utf8)
+        #expect(json.hasSuffix(#","cluster_id":"00000000000000ab"}"# + "\n"))
+        try FileManager.default.removeItem(atPath: self.path + "/store")
+        let identity = try self.open().identity
+        #expect(identity.clusterID == id)
+        #expect(identity.format == .clusterIdentity)
+    }
+
     @Test func startsThatFailAfterALostStoreDoNotForgetWhosePlaceItIs() throws {
         let before = try self.open().identity.node
         let store = self.path + "/store"
@@ -174,6 +185,7 @@ struct DataDirectoryTests {
         #"{"format_version":1,"node":"0000000000000000","cluster":"c","name":"n"}"#,
         #"{"format_version":1,"node":"00000000000000a1","cluster":"c","name":"n"} x"#,
         #"{"format_version":1,"node":"00000000000000a1","cluster":"c","name":"n","replicas":3}"#,
+        #"{"format_version":1,"node":"00000000000000a1","cluster":"c","name":"n","cluster_id":"7"}"#,
     ])
     func damagedIdentitiesAreRefused(_ json: String) {
         #expect(throws: NodeIdentity.ParseError.self) { try NodeIdentity(json: Array(json.utf8)) }

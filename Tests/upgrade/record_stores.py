@@ -69,6 +69,13 @@ def format16(node):
     assert client("HEXPIREAT", "short", YEAR_2100, "FIELDS", 1, "a") == [1]
 
 
+def format18(node):
+    """0.12.0: a counter and a transaction, in a cluster without an ID."""
+    client = node.client()
+    assert client("INCRBY", "count", 7) == 7
+    assert client("MSET", "a", 1, "b", 2) == "OK"
+
+
 def store(cluster):
     """8569ea5: one of three nodes, killed in the middle of a write. Also replaces store.json, which has that version's answers.
 
@@ -153,7 +160,7 @@ def pack(node, name):
 
 
 def main():
-    single_nodes = {write.__name__: write for write in (format6, format11, format13, format14, format15, format16)}
+    single_nodes = {write.__name__: write for write in (format6, format11, format13, format14, format15, format16, format18)}
     if len(sys.argv) != 3 or sys.argv[1] not in [*single_nodes, "store"]:
         sys.exit(__doc__)
     name, binary = sys.argv[1:]

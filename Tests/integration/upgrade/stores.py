@@ -7,8 +7,8 @@ import subprocess
 from harness.cli import ROOT
 
 RECORDINGS = ROOT / "Tests/upgrade"
-# The newest format that a data directory takes automatically. Later formats change nothing on disk.
-DISK_FORMAT = 16
+# The newest format that a data directory takes automatically.
+DISK_FORMAT = 19
 
 # The values that the recordings hold.
 TEXT = "0123456789" * 10
@@ -29,6 +29,11 @@ def serve(cluster, data, **options):
 def disk_format(data):
     """The format that a program must support to open the directory."""
     return json.loads((data / "identity.json").read_text())["format_version"]
+
+
+def cluster_id(data):
+    """The cluster ID that the directory records, or None."""
+    return json.loads((data / "identity.json").read_text()).get("cluster_id")
 
 
 def job(number):

@@ -9,6 +9,7 @@ from stores import (
     RECORDINGS,
     TEXT,
     YEAR_2100,
+    cluster_id,
     describe,
     disk_format,
     extract,
@@ -30,8 +31,8 @@ def differences(old, new):
 
 
 def crash_and_restart(node):
+    until(lambda: disk_format(node.data) == DISK_FORMAT, "the only member has raised its format")
     node.kill()
-    assert disk_format(node.data) == DISK_FORMAT
     node.start()
     return node.client()
 
@@ -60,8 +61,6 @@ def test_format_6_large_values_and_collections_are_read_and_changed(cluster):
         values = json.loads(client("EVAL", script, 6, "text", "count", "list", "set", "sorted", "hash"))
         assert values == [TEXT * count, str(count), names, names, names[::-1], names]
         grow_values(client, range(count, end))
-        # The first round has no writes.
-        until(lambda: disk_format(node.data) == DISK_FORMAT, "the only member has raised its format")
         client = crash_and_restart(node)
 
 
@@ -146,3 +145,15 @@ def test_format_16_counters_sets_and_expiry_times_are_kept(cluster):
         assert client("HEXPIRETIME", "short", "FIELDS", 1, "a") == [YEAR_2100]
         assert client("INCR", "count") == count
         client = crash_and_restart(node)
+
+
+def test_format_18_store_gets_a_cluster_id_and_keeps_it(cluster):
+    data = extract("format18", cluster.directory)
+    assert cluster_id(data) is None
+    node = serve(cluster, data)
+    first_id = until(lambda: cluster_id(data), "the node has a cluster ID")
+    for count in 8, 9:
+        client = crash_and_restart(node)
+        assert client("INCR", "count") == count
+        assert client("MGET", "a", "b") == ["1", "2"]
+        assert cluster_id(data) == first_id

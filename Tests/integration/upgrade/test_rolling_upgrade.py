@@ -8,10 +8,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness import StartupError, gyre, is_error, until
-from stores import DISK_FORMAT, disk_format
+from stores import DISK_FORMAT, cluster_id, disk_format
 from upgrade_clients import HTTP, Bank, Counter, Heritage, Members, Pairs, Redis, Shell, Wrong
 
 TRANSACTIONS_FORMAT = 10
+REGIONS_FORMAT = 16
 # How long the clients work with each combination of versions.
 LOAD_SECONDS = 3
 
@@ -31,6 +32,9 @@ class Upgrade:
         self.old_is_atomic = old_format >= TRANSACTIONS_FORMAT
         # Whether the old program can still open the data directories after the last node was upgraded.
         self.is_reversible = old_format >= DISK_FORMAT
+        # The earliest versions lack the interfaces that the clients of counters and sets use.
+        self.old_has_collections = old_format >= REGIONS_FORMAT
+        self.cluster_id = None
         self.completed = threading.Event()
         self.stopping = threading.Event()
 
@@ -77,8 +81,15 @@ class Upgrade:
         time.sleep(LOAD_SECONDS)
         if old_nodes and not self.is_reversible:
             assert max(self.disk_formats()) < DISK_FORMAT
+            assert self.cluster_ids() == {None}
         else:
             until(lambda: self.disk_formats() == {DISK_FORMAT}, f"all data directories have format {DISK_FORMAT}")
+            until(lambda: None not in self.cluster_ids(), "all nodes have a cluster ID")
+            self.cluster_id = self.cluster_id or cluster_id(node.data)
+            assert self.cluster_ids() == {self.cluster_id}
+
+    def cluster_ids(self):
+        return {cluster_id(node.data) for node in self.nodes}
 
     def disk_formats(self):
         return {disk_format(node.data) for node in self.nodes}
@@ -126,8 +137,7 @@ def test_rolling_upgrade_and_rollback_lose_no_write(cluster):
     upgrade = Upgrade(cluster, os.path.abspath(os.environ["GYRE_OLD_BINARY"]))
     # There are so many banks that a kill interrupts some of them in the middle of a transfer.
     counts = {Redis: 2, HTTP: 2, Shell: 1, Pairs: 2, Bank: 12}
-    if upgrade.is_reversible:
-        # The earliest versions lack these interfaces.
+    if upgrade.old_has_collections:
         counts |= {Counter: 1, Members: 1}
     clients = [kind(upgrade, f"{kind.__name__.lower()}{number}") for kind, count in counts.items() for number in range(count)]
     heritage = Heritage(upgrade, "heritage")
