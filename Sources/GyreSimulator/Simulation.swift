@@ -20,6 +20,7 @@ package enum Simulation {
 
     /// Runs one seed to its end, or to the first broken promise.
     package static func run(_ options: SimulationOptions) -> SimulationResult {
+        if options.faults.contains(.addresses) { return IdentityWorld.run(options) }
         if options.regions > 1 { return RegionRun.run(options) }
         let world = SimWorld(options: options)
         var violation: Violation?
@@ -85,6 +86,7 @@ extension SimWorld {
         try self.heal()
         try self.run(until: self.queue.now.advanced(by: .seconds(8)))
         try self.awaitAgreement("after all faults")
+        try self.awaitClusterID()
         if self.plan.setsBuckets { try self.convergeBuckets() }
         if self.plan.managesUsers { try self.convergeAccess() }
         try self.awaitHandoff()
@@ -122,6 +124,22 @@ extension SimWorld {
                 } ?? "down")
         }
         throw Violation("INV 8", "no agreement \(when): \(rings), wishes \(self.wishes)")
+    }
+
+    /// INV 33: a cluster whose nodes all read IDs has exactly one, within bounded time. After an upgrade that takes a ring change.
+    private func awaitClusterID() throws(Violation) {
+        guard self.members.allSatisfy({ $0.format >= .clusterIdentity }) else { return }
+        let hasOneID = {
+            guard let id = self.witness?.clusterID else { return false }
+            return self.members.allSatisfy { $0.clusterID == id && $0.life?.node.ringState.clusterID == id }
+        }
+        try self.run(until: self.queue.now.advanced(by: Simulation.agreementMost), isDone: hasOneID)
+        guard hasOneID() else {
+            let ids = self.members.map { "\($0.index): \($0.clusterID?.description ?? "none")" }
+            throw Violation("INV 33", "the nodes do not have one cluster ID after all faults: \(ids)")
+        }
+        if self.plan.format < .clusterIdentity { self.mark(.gainedClusterID) }
+        try self.awaitAgreement("after the cluster got its ID")
     }
 
     /// INV 10: every hint goes home within bounded time.

@@ -57,5 +57,11 @@ package struct SimulationBatch: Sendable {
     }
 
     /// Rare things that no run met, in the order of their names: holes in what was tested.
-    package var unmetMarks: [CoverageMark] { CoverageMark.allCases.filter { self.marks[$0] == nil }.sorted() }
+    package func unmetMarks(of faults: Set<FaultClass>) -> [CoverageMark] {
+        let hasAddresses = faults.contains(.addresses)
+        return CoverageMark.allCases.filter {
+            CoverageMark.ofAddresses.contains($0) == hasAddresses && self.marks[$0] == nil
+        }
+        .sorted()
+    }
 }

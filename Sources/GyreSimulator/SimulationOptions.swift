@@ -19,6 +19,11 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     case replicas
     /// Nodes start at an older format and are restarted one by one with the newest. Sometimes one is rolled back.
     case upgrade
+    /// Two clusters swap addresses, are founded, wiped and upgraded. These runs have their own world and draw their own faults.
+    case addresses
+
+    /// The families that can be combined in one run. `--faults all` names these.
+    package static let ofOneCluster = Self.allCases.filter { $0 != .addresses }
 
     /// What goes wrong with links and machines while the cluster stays the same, in a fixed order.
     package static let ofMachines: [FaultClass] = [.network, .crash, .power, .clock, .disk]
@@ -177,6 +182,42 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case passMissingRecord
     /// A node that is not upgraded yet tells the others that it reads the newest format.
     case overstateFormat
+    /// A node whose seeds do not answer founds a cluster without them.
+    case foundAfterTimeout
+    /// Half of the seeds suffice to found a cluster.
+    case foundWithHalfOfSeeds
+    /// A founder ignores its own seeds if the seeds of another founder have answered.
+    case countSeedsOfProposerOnly
+    /// A founder syncs the proposed cluster ID with its first mark, when the proposal can still change.
+    case storeIDWithFirstMark
+    /// Clients are served as soon as the founders are agreed, before they have the ID.
+    case serveBeforeCommit
+    /// A founder does not take the ID of its own proposal from a peer that has synced it.
+    case ignoreIDOfOwnProposal
+    /// A member without an ID does not take that of an owner in its ring.
+    case ignoreIDOfOwner
+    /// A member without an ID takes that of a node that is only proposed as an owner.
+    case takeIDOfProposedOwner
+    /// A new node takes the ID of any node that dials it.
+    case takeIDOfAnyDialler
+    /// A node that has a ring and no ID takes the ID of a seed.
+    case takeIDOfSeedDespiteRing
+    /// A node with an ID sends to a program that is older than IDs.
+    case acceptOlderListener
+    /// A node that loses its store also loses its cluster ID.
+    case loseIDWithStore
+    /// A wiped node without seeds does not return to the cluster that misses it.
+    case keepIDOfUnusedNode
+    /// A wiped node without seeds returns to its cluster although it has taken writes since.
+    case giveUpIDDespiteData
+    /// An unused node without seeds joins any cluster that dials it.
+    case rejoinUnderAnyName
+    /// Each node draws a cluster ID when it is upgraded.
+    case drawIDAtUpgrade
+    /// Each node derives a cluster ID from its ring when it is upgraded.
+    case deriveIDFromRing
+    /// Two nodes connect if one knows the other, whatever their cluster IDs are.
+    case compareMembersInsteadOfIDs
 
     /// Whether it takes several regions.
     package var isOfRegions: Bool {
@@ -341,6 +382,26 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case messageDowngraded
     /// A run ended with nodes of two formats.
     case endedMixed
+    /// A cluster that began without an ID had one at the end.
+    case gainedClusterID
+    /// Nodes of two clusters started at each other's addresses.
+    case addressesSwapped
+    /// A node dialled a node with another cluster ID, and closed the connection.
+    case foreignClusterRefused
+    /// A node crashed after it had synced a cluster ID and before it had stored the ring.
+    case crashedAfterID
+    /// A node lost its whole data directory.
+    case directoryWiped
+    /// A wiped node without seeds gave up the empty cluster that it had founded.
+    case unusedClusterGivenUp
+    /// A node with a mistyped seed waited, and named that seed.
+    case seedAwaited
+
+    /// The marks that only runs of the family `addresses` can meet.
+    package static let ofAddresses: [CoverageMark] = [
+        .addressesSwapped, .foreignClusterRefused, .crashedAfterID, .directoryWiped, .unusedClusterGivenUp,
+        .seedAwaited,
+    ]
 
     /// In the order of their names.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }

@@ -38,6 +38,7 @@ extension SimWorld {
         case .membership: try self.changeMembership()
         case .replicas: self.changeReplicas()
         case .upgrade: try self.continueUpgrade()
+        case .addresses: preconditionFailure("addresses are swapped only in an IdentityWorld")
         }
     }
 

@@ -147,7 +147,7 @@ struct ScenarioStage {
         case .blank(let node):
             guard self.mayLose(node), !self.world.hasLostDisk else { return ScenarioText.oneDisk }
             try self.world.loseDisk(of: node)
-            self.world.nodes[node].notePlace(of: nil)
+            self.world.nodes[node].forgetIdentityFile()
         case .copy(let node): self.world.copyDisk(of: node)
         case .putBack(let node):
             guard self.mayLose(node), !self.world.hasLostDisk else { return ScenarioText.oneDisk }

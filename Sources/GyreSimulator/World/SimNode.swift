@@ -93,6 +93,13 @@ final class SimNode {
         self.id = newID
     }
 
+    /// What the node has noted beside its store is gone too: its cluster, its format and its earlier identity.
+    func forgetIdentityFile() {
+        self.replaces = nil
+        self.clusterID = nil
+        self.diskFormat = .first
+    }
+
     /// The machine has the place of an identity that is dead; nil for its own.
     func notePlace(of old: NodeID?) { self.replaces = old }
 

@@ -115,7 +115,7 @@ final class SimWorld {
         var replicaRandom = root.split("replicas")
         // Among all families it is one run in three, since it needs a cluster that is whole now and then.
         if options.faults.contains(.replicas), options.plantedBug?.isOfReplicas ?? true,
-            options.faults.count < FaultClass.allCases.count || replicaRandom.chance(1, in: 3)
+            options.faults.count < FaultClass.ofOneCluster.count || replicaRandom.chance(1, in: 3)
         {
             plan.drawReplicas(options, &replicaRandom)
         }

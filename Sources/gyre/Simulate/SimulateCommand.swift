@@ -28,7 +28,11 @@ struct SimulateCommand: AsyncParsableCommand {
     @Option(help: "How much virtual time clients and faults get, such as 60s, 5m or 1h.")
     var time = "60s"
 
-    @Option(help: "all, none, or a list of network, crash, power, clock, disk, membership, replicas, upgrade.")
+    @Option(
+        help: """
+            all, none, or a list of network, crash, power, clock, disk, membership, replicas, upgrade. \
+            Or addresses alone, for two clusters that reuse each other's addresses.
+            """)
     var faults = "all"
 
     @Option(
@@ -66,7 +70,20 @@ struct SimulateCommand: AsyncParsableCommand {
             throw ValidationError("--seeds must be at least 1 and the last seed below 2^64")
         }
         guard (1...3).contains(self.regions) else { throw ValidationError("--regions must be 1 to 3") }
-        _ = try self.options(for: self.seed)
+        let options = try self.options(for: self.seed)
+        guard options.faults.contains(.addresses) else {
+            if options.plantedBug?.isOfIdentity ?? false {
+                throw ValidationError("this --plant needs --faults addresses")
+            }
+            return
+        }
+        guard options.faults.count == 1, self.nodes == nil, self.format == nil, self.regions == 1,
+            options.plantedBug?.isOfIdentity ?? true
+        else {
+            throw ValidationError(
+                "--faults addresses draws its own clusters and faults; leave out other families, --nodes, --format and --regions"
+            )
+        }
     }
 
     func run() async throws {
@@ -89,7 +106,7 @@ struct SimulateCommand: AsyncParsableCommand {
         if self.json {
             StandardStreams.writeLine(self.document(batch, seconds: seconds).line)
         } else {
-            self.report(batch, seconds: seconds)
+            self.report(batch, faults: first.faults, seconds: seconds)
         }
         if !batch.total.failed.isEmpty { throw ExitCode(1) }
     }
@@ -176,7 +193,7 @@ struct SimulateCommand: AsyncParsableCommand {
 
     private func families() throws -> Set<FaultClass> {
         switch self.faults {
-        case "all": return Set(FaultClass.allCases)
+        case "all": return Set(FaultClass.ofOneCluster)
         case "none": return []
         default:
             return Set(
@@ -201,7 +218,7 @@ struct SimulateCommand: AsyncParsableCommand {
         return words.joined(separator: " ")
     }
 
-    private func report(_ outcome: Outcome, seconds: Double) {
+    private func report(_ outcome: Outcome, faults: Set<FaultClass>, seconds: Double) {
         let batch = outcome.total
         for result in batch.failed {
             StandardStreams.writeLine("seed \(result.seed) broke a promise: \(result.violation?.description ?? "")")
@@ -216,8 +233,9 @@ struct SimulateCommand: AsyncParsableCommand {
         StandardStreams.writeLine(
             "\(self.seeds) seeds: \(batch.passed) passed, \(batch.failed.count) failed; \(batch.virtualSeconds) virtual "
                 + "seconds, \(batch.events) events in \(tenths / 10).\(tenths % 10) s")
-        if self.seeds >= 100, self.regions == 1, !batch.unmetMarks.isEmpty {
-            StandardStreams.writeLine("never met: \(batch.unmetMarks.map(\.rawValue).joined(separator: ", "))")
+        let unmetMarks = batch.unmetMarks(of: faults)
+        if self.seeds >= 100, self.regions == 1, !unmetMarks.isEmpty {
+            StandardStreams.writeLine("never met: \(unmetMarks.map(\.rawValue).joined(separator: ", "))")
         }
         if self.seeds >= 100, self.regions == 1, self.faults == "all" || self.faults.contains("membership") {
             let (unmet, uncrashed) = (batch.unmetSteps, batch.uncrashedSteps)

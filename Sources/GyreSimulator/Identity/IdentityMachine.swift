@@ -1,0 +1,101 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+import GyreNode
+import GyreStorage
+
+/// A machine of an `IdentityWorld`. Unlike a `SimNode`, it has its own seeds and can change its address.
+final class IdentityMachine {
+    /// What a running server holds in memory.
+    final class Process {
+        var node: Node
+        var random: SeededRandom
+        let startedAt: Instant
+        /// The connections that this process has dialled, at most one for each address.
+        var outbound: [DialledLink] = []
+        /// The connections that it has accepted.
+        var inbound: [DialledLink] = []
+        /// The nodes of other clusters that it has dialled in this second. It does not dial them back.
+        var foreignNodes: [NodeID] = []
+        var ticks = 0
+
+        init(node: consuming Node, random: SeededRandom, startedAt: Instant) {
+            self.node = node
+            self.random = random
+            self.startedAt = startedAt
+        }
+
+        /// The clocks of the node when the world's clock shows `time`.
+        func clocks(at time: Instant) -> Now { IdentityMachine.clocks(at: time, startedAt: self.startedAt) }
+
+        /// The connection that carries messages to `node`.
+        func link(to node: NodeID) -> DialledLink? { self.outbound.first { $0.peer == node } }
+    }
+
+    let index: Int
+    /// How it is set up at present.
+    var setup: IdentityPlan.Machine
+    var id: NodeID
+    /// The identity whose place it has taken.
+    var replaces: NodeID?
+    var disk: SimDisk
+    /// The format and the cluster ID that are synced beside the store.
+    var diskFormat = FormatVersion.first
+    var clusterID: ClusterID?
+    /// Nil while the machine is down.
+    var process: Process?
+    /// Whether it stays down until the faults end.
+    var isEvicted = false
+    /// When clients begin to use it.
+    var servesFrom = Instant.start
+    /// The points of a ring change at which it has crashed.
+    var stepsCrashed: [RingStep] = []
+    var hasCrashedAfterID = false
+    /// The clusters whose writes its store has received.
+    var dataOrigins: Set<IntendedCluster> = []
+
+    init(index: Int, setup: IdentityPlan.Machine, id: NodeID, disk: SimDisk) {
+        self.index = index
+        self.setup = setup
+        self.id = id
+        self.disk = disk
+    }
+
+    /// Whether its store has objects or hints.
+    var holdsData: Bool { !self.disk.engine.allPlaces.isEmpty }
+
+    /// The clocks of a process. The monotonic one begins at its start.
+    static func clocks(at time: Instant, startedAt: Instant) -> Now {
+        Now(
+            instant: Instant(nanoseconds: time.since(startedAt).nanoseconds),
+            wall: WallTime(milliseconds: UInt64(1_700_000_000_000 + time.nanoseconds / 1_000_000)))
+    }
+}
+
+/// A connection between two machines. After the handshake it carries messages only from the dialler to the listener.
+///
+/// Each end is open as long as its process lists the link, so a connection can be half open.
+final class DialledLink {
+    let dialler: Int
+    /// What the dialler says about itself in the handshake.
+    let origin: (node: NodeID, address: PeerAddress)
+    /// The address that was dialled.
+    let address: PeerAddress
+    /// The machine that has accepted the connection.
+    var listener: Int?
+    /// The node that has answered, once the dialler has accepted its welcome.
+    var peer: NodeID?
+    var format = FormatVersion.first
+    /// Messages for a node that is being dialled back. They are sent only if that node answers.
+    var held: [(node: NodeID, message: PeerMessage)] = []
+    /// When the last frame arrives. Frames do not overtake each other.
+    var lastArrival = Instant.start
+    /// Whether the dialler lost power before its last frames had left.
+    var dropsFrames = false
+
+    init(from machine: IdentityMachine, to address: PeerAddress) {
+        self.dialler = machine.index
+        self.origin = (machine.id, machine.setup.address)
+        self.address = address
+    }
+}

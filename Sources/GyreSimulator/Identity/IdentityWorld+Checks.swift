@@ -1,0 +1,159 @@
+import GyreBase
+import GyreMembership
+import GyreNode
+import GyreRing
+import GyreStorage
+
+/// INV 32 to 34: clusters stay apart, each has one ID, and none gets stuck.
+extension IdentityWorld {
+    /// How long nodes may take to settle without faults.
+    private static let settleTimeout = TimeSpan.seconds(60)
+
+    // MARK: - After each step
+
+    /// INV 32: the members, the ring and the data of a node belong to one cluster, which is the one that it was started for.
+    ///
+    /// This check does not rely on cluster IDs, which are what is being tested.
+    func checkSeparation(of machine: IdentityMachine) throws(Violation) {
+        guard self.clusters(knownTo: machine).count > 1 else { return }
+        throw Violation(
+            "INV 32", "node \(machine.index) has members, a ring or data of both clusters: \(self.stateOfMachines)")
+    }
+
+    /// INV 32: no message passes between nodes with different IDs.
+    func checkMessage(from sender: Int, of id: ClusterID?, to machine: IdentityMachine) throws(Violation) {
+        guard let id, let own = machine.clusterID, id != own else { return }
+        throw Violation(
+            "INV 32", "node \(machine.index) with ID \(own) reads a message of node \(sender) with ID \(id)")
+    }
+
+    /// INV 32 and 33: a node stores only writes of its own cluster, and has an ID by then unless the cluster is older than IDs.
+    func checkStored(_ request: StorageRequest, at machine: IdentityMachine) throws(Violation) {
+        let name: ObjectName
+        switch request {
+        case .update(_, let object, _), .merge(_, let object, _, _, _), .hint(_, .keep(_, let object, _, _)):
+            name = object
+        default: return
+        }
+        guard let index = self.writeIndices[name] else { return }
+        if machine.clusterID == nil, self.plan.machines.allSatisfy({ $0.format >= .clusterIdentity }) {
+            throw Violation("INV 33", "node \(machine.index) stores k\(index) before it has a cluster ID")
+        }
+        let known = self.clusters(knownTo: machine)
+        guard let origin = self.writes[index].origin ?? IntendedCluster.allCases.first(where: known.contains) else {
+            return
+        }
+        self.writes[index].origin = origin
+        machine.dataOrigins.insert(origin)
+        try self.checkSeparation(of: machine)
+    }
+
+    /// INV 32 and 33: a node takes neither the ID of the other cluster nor a second ID of its own, and keeps the ID of its data.
+    func checkChangeOfID(to id: ClusterID?, at machine: IdentityMachine) throws(Violation) {
+        if let old = machine.clusterID, old != id {
+            guard !machine.holdsData else {
+                throw Violation("INV 32", "node \(machine.index) holds data of cluster ID \(old) and gives up that ID")
+            }
+            self.mark(.unusedClusterGivenUp)
+        }
+        guard let id, let cluster = machine.setup.cluster else { return }
+        if let other = IntendedCluster.allCases.first(where: { $0 != cluster && self.clusterIDs[$0] == id }) {
+            throw Violation("INV 32", "node \(machine.index) of \(cluster) is captured by \(other)")
+        }
+        if let first = self.clusterIDs[cluster], first != id {
+            throw Violation("INV 33", "\(cluster) has the ID \(first), and node \(machine.index) takes the ID \(id)")
+        }
+        self.clusterIDs[cluster] = id
+    }
+
+    private func clusters(knownTo machine: IdentityMachine) -> Set<IntendedCluster> {
+        guard let process = machine.process else { return machine.dataOrigins }
+        let nodes = process.node.membership.members.map(\.node) + process.node.ringState.participants
+        return machine.dataOrigins.union(nodes.compactMap { self.intendedClusters[$0] })
+    }
+
+    // MARK: - At the end
+
+    /// INV 33: a node whose only seed never answers has founded nothing, and names that seed.
+    func checkWaitsForSeeds(_ machine: IdentityMachine) throws(Violation) {
+        guard let process = machine.process else { return }
+        guard !process.node.isFormed, process.node.awaitedSeeds == machine.setup.seeds else {
+            throw Violation("INV 33", "node \(machine.index) does not wait for its seed: \(self.stateOfMachines)")
+        }
+        self.mark(.seedAwaited)
+    }
+
+    /// Checks what must hold once the faults have ended.
+    func checkOutcome() throws(Violation) {
+        if self.plan.mustSettle {
+            try self.awaitSettled(self.machines, "after all faults")
+        } else {
+            try self.run(for: .seconds(10))
+        }
+        if self.plan.keepsWrites { try self.readAcknowledgedWrites() }
+    }
+
+    /// INV 34: within bounded time, each of `machines` is in a complete cluster with one ring and one ID.
+    func awaitSettled(_ machines: [IdentityMachine], _ when: String) throws(Violation) {
+        let limit = self.queue.now.advanced(by: Self.settleTimeout)
+        while let machine = machines.first(where: { !self.isSettled($0, among: machines) && !self.needsOperator($0) }) {
+            guard self.queue.now < limit else {
+                throw Violation("INV 34", "node \(machine.index) is stuck \(when): \(self.stateOfMachines)")
+            }
+            try self.run(for: .milliseconds(100))
+        }
+    }
+
+    private func isSettled(_ machine: IdentityMachine, among machines: [IdentityMachine]) -> Bool {
+        guard let process = machine.process else { return false }
+        let ring = process.node.ringState
+        guard ring.version > 0, ring.next == nil, ring.clusterID == machine.clusterID,
+            machine.clusterID != nil || machine.setup.format < .clusterIdentity
+        else { return false }
+        let members = machines.filter { $0.clusterID == machine.clusterID }
+        if let cluster = machine.setup.cluster {
+            guard machines.allSatisfy({ $0.setup.cluster != cluster || $0.clusterID == machine.clusterID }) else {
+                return false
+            }
+        } else if members.allSatisfy({ $0.setup.cluster == nil }), !machine.holdsData {
+            return false
+        }
+        return members.allSatisfy { $0.process?.node.ringState == ring }
+            && process.node.ringOwners.map(\.node).sorted() == members.filter { !$0.setup.isHeld }.map(\.id).sorted()
+    }
+
+    /// Whether a member of the machine's cluster now belongs to another cluster, as the design allows, and has to be removed.
+    ///
+    /// That is a new node with seeds in both clusters, or a wiped node without seeds that took a write before it was found.
+    private func needsOperator(_ machine: IdentityMachine) -> Bool {
+        guard machine.setup.cluster == .shop, machine.process != nil else { return false }
+        let shop = self.machines.filter { $0.setup.cluster == .shop }
+        return self.machines.contains { other in
+            guard other.setup.cluster == nil, let id = other.clusterID, id != self.clusterIDs[.shop] else {
+                return false
+            }
+            if self.plan.scenario == .wipedNodeWithoutSeeds { return other.holdsData }
+            return shop.contains { $0.process?.node.membership.record(of: other.id) != nil }
+        }
+    }
+
+    /// The state of all machines, for the message of a violation.
+    var stateOfMachines: String {
+        self.machines.map { machine in
+            let setup = machine.setup
+            let head =
+                "node \(machine.index) (\(setup.cluster?.rawValue ?? "any cluster"), \(setup.address.host),"
+                + " ID \(machine.clusterID?.description ?? "none"))"
+            guard let process = machine.process else { return "\(head) is down" }
+            let ring = process.node.ringState
+            let members = process.node.membership.members.map { "\(self.label($0.node)) \($0.state) \($0.liveness)" }
+            let marks = ring.marks.map { "\(self.label($0.node)) \($0.stage)" }
+            return "\(head) has ring \(ring.version) of \(ring.base.map { self.label($0.node) }),"
+                + " next \((ring.next ?? []).map { self.label($0.node) }), marks \(marks), members \(members)"
+        }.joined(separator: "; ")
+    }
+
+    private func label(_ node: NodeID) -> String {
+        self.machines.first { $0.id == node }.map { "\($0.index)" } ?? "gone"
+    }
+}

@@ -1,0 +1,185 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+import GyreNode
+import GyreWire
+import NIOCore
+
+/// Connections as the server has them: each carries messages one way, only its dialler checks the cluster ID, and the listener
+/// dials back.
+extension IdentityWorld {
+    enum LinkEvent {
+        /// The dialler's hello arrives at the address.
+        case hello
+        case welcome(Welcome)
+        /// The listener has refused the dialler's format.
+        case refusal
+        /// A message arrives. The ID is the one that its sender had.
+        case frame(ByteBuffer, ClusterID?)
+        /// The dialler notices that the connection is gone.
+        case endsAtDialler
+        /// The listener notices that the connection is gone.
+        case endsAtListener
+    }
+
+    private static let connectTimeout = TimeSpan.seconds(2)
+
+    func take(_ event: LinkEvent, on link: DialledLink) throws(Violation) {
+        switch event {
+        case .hello: self.onHello(link)
+        case .welcome(let welcome): try self.onWelcome(welcome, on: link)
+        case .refusal:
+            guard self.isOpenAtDialler(link) else { return }
+            self.closeAtDialler(link)
+            try self.feed(self.machines[link.dialler], .peerRefused(link.address))
+        case .frame(let bytes, let id): try self.onFrame(bytes, of: id, on: link)
+        case .endsAtDialler:
+            guard self.isOpenAtDialler(link) else { return }
+            self.closeAtDialler(link)
+            if let peer = link.peer { try self.feed(self.machines[link.dialler], .peerDown(peer)) }
+        case .endsAtListener:
+            if let index = link.listener { self.machines[index].process?.inbound.removeAll { $0 === link } }
+        }
+    }
+
+    // MARK: - The handshake
+
+    func dial(_ address: PeerAddress, from machine: IdentityMachine) {
+        guard let process = machine.process, address != machine.setup.address,
+            !process.outbound.contains(where: { $0.address == address })
+        else { return }
+        let link = DialledLink(from: machine, to: address)
+        process.outbound.append(link)
+        self.queue.schedule(.link(link, .hello), after: self.links.drawLatency() * 3)
+    }
+
+    /// Once a second, forgets the foreign nodes, and dials peers that have connected from another address than their link has.
+    func continueDials(of machine: IdentityMachine, _ process: IdentityMachine.Process) {
+        process.foreignNodes = []
+        for origin in process.inbound.map(\.origin) {
+            guard let link = process.link(to: origin.node), link.address != origin.address else { continue }
+            self.dial(origin.address, from: machine)
+        }
+    }
+
+    private func onHello(_ link: DialledLink) {
+        guard self.isOpenAtDialler(link) else { return }
+        let dialler = self.machines[link.dialler]
+        guard let listener = self.machines.first(where: { $0.process != nil && $0.setup.address == link.address }),
+            let process = listener.process
+        else { return self.queue.schedule(.link(link, .endsAtDialler), after: self.links.drawLatency()) }
+        guard self.links.joins(dialler.index, listener.index) else {
+            return self.queue.schedule(.link(link, .endsAtDialler), after: Self.connectTimeout)
+        }
+        let replyAt = self.queue.now.advanced(by: self.links.drawLatency())
+        guard dialler.setup.format >= listener.diskFormat else {
+            return self.queue.schedule(.link(link, .refusal), at: replyAt)
+        }
+        link.listener = listener.index
+        link.format = min(dialler.setup.format, listener.setup.format)
+        process.inbound.append(link)
+        if process.link(to: dialler.id) == nil, !process.foreignNodes.contains(dialler.id) {
+            self.dial(link.origin.address, from: listener)
+        }
+        let reply = HelloReply(
+            Welcome(
+                protocolVersion: link.format.rawValue, cluster: "simulated", node: listener.id,
+                clusterID: process.node.clusterID,
+                missingOwner: process.node.missingOwner(at: link.origin.address, for: dialler.id)))
+        if let welcome = reply.accepted { self.queue.schedule(.link(link, .welcome(welcome)), at: replyAt) }
+    }
+
+    private func onWelcome(_ welcome: Welcome, on link: DialledLink) throws(Violation) {
+        let machine = self.machines[link.dialler]
+        guard self.isOpenAtDialler(link), let process = machine.process else { return }
+        if let input = self.presented(welcome, from: link.address, to: machine, process) {
+            try self.feed(machine, input)
+        }
+        guard machine.process === process else { return }
+        if let mismatch = process.node.mismatch(with: welcome), !self.overlooks(mismatch, on: link, welcome, process) {
+            if case .different = mismatch { self.mark(.foreignClusterRefused) }
+            process.foreignNodes.append(welcome.node)
+            return self.closeAtDialler(link)
+        }
+        // Of two links to one node the newer stays, and the node is not told of the older one's end.
+        if let older = process.link(to: welcome.node) { self.closeAtDialler(older) }
+        link.peer = welcome.node
+        for (node, message) in link.held where node == welcome.node { try self.send(message, on: link) }
+        link.held = []
+        try self.feed(machine, .peerUp(welcome.node, link.address))
+    }
+
+    // MARK: - Messages
+
+    func send(_ message: PeerMessage, from machine: IdentityMachine, to node: NodeID) throws(Violation) {
+        guard let process = machine.process else { return }
+        if let link = process.link(to: node) { return try self.send(message, on: link) }
+        guard let origin = process.inbound.last(where: { $0.origin.node == node })?.origin,
+            let link = process.outbound.first(where: { $0.address == origin.address && $0.peer == nil }),
+            let message = message.downgraded(to: .first)
+        else { return }
+        link.held.append((node, message))
+    }
+
+    private func send(_ message: PeerMessage, on link: DialledLink) throws(Violation) {
+        guard let listener = link.listener, self.links.passes(from: link.dialler, to: listener),
+            let message = message.downgraded(to: link.format)
+        else { return }
+        var bytes = ByteBuffer()
+        do { try FrameEncoder.encode(message, into: &bytes) } catch {
+            throw Violation("wire", "node \(link.dialler) made a message that cannot be encoded: \(error)")
+        }
+        self.hash.record(bytes)
+        link.lastArrival = max(link.lastArrival, self.queue.now.advanced(by: self.links.drawLatency()))
+        self.queue.schedule(.link(link, .frame(bytes, self.machines[link.dialler].clusterID)), at: link.lastArrival)
+    }
+
+    private func onFrame(_ bytes: ByteBuffer, of id: ClusterID?, on link: DialledLink) throws(Violation) {
+        guard let index = link.listener, !link.dropsFrames,
+            self.machines[index].process?.inbound.contains(where: { $0 === link }) ?? false
+        else { return }
+        var decoder = FrameDecoder(handshakeDone: true)
+        decoder.append(bytes)
+        guard case .peer(let message) = try? decoder.next() else {
+            throw Violation("wire", "node \(index) cannot decode a message of node \(link.dialler)")
+        }
+        try self.checkMessage(from: link.dialler, of: id, to: self.machines[index])
+        try self.feed(self.machines[index], .peer(link.origin.node, message))
+    }
+
+    // MARK: - Closing
+
+    /// Closes the connections to and from all nodes except `peers`. The node hears of it after its current step.
+    func disconnect(_ machine: IdentityMachine, except peers: [NodeID]) {
+        guard let process = machine.process else { return }
+        for link in process.outbound {
+            link.held.removeAll { !peers.contains($0.node) }
+            guard let peer = link.peer, !peers.contains(peer) else { continue }
+            self.closeAtDialler(link)
+            self.schedule(.input(.peerDown(peer)), at: machine, after: .zero)
+        }
+        for link in process.inbound where !peers.contains(link.origin.node) {
+            self.queue.schedule(.link(link, .endsAtDialler), after: self.links.drawLatency())
+        }
+        process.inbound.removeAll { !peers.contains($0.origin.node) }
+    }
+
+    /// Lets both ends notice, each after a time drawn from `milliseconds`, that a connection is gone.
+    func breakLink(_ link: DialledLink, within milliseconds: ClosedRange<Int64>) {
+        for event in [LinkEvent.endsAtDialler, .endsAtListener] {
+            let time = self.queue.now.advanced(by: .milliseconds(self.faultRandom.within(milliseconds)))
+            self.queue.schedule(.link(link, event), at: max(time, link.lastArrival))
+        }
+    }
+
+    private func isOpenAtDialler(_ link: DialledLink) -> Bool {
+        self.machines[link.dialler].process?.outbound.contains { $0 === link } ?? false
+    }
+
+    /// The listener still reads the frames that were sent before.
+    private func closeAtDialler(_ link: DialledLink) {
+        self.machines[link.dialler].process?.outbound.removeAll { $0 === link }
+        let time = self.queue.now.advanced(by: self.links.drawLatency())
+        self.queue.schedule(.link(link, .endsAtListener), at: max(time, link.lastArrival))
+    }
+}

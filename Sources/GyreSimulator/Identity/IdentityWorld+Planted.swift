@@ -1,0 +1,104 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+import GyreNode
+import GyreRing
+import GyreStorage
+
+/// Mistakes about cluster identity, made on purpose between a node and its world. The node itself has no switch for any of them.
+extension IdentityWorld {
+    /// Weakens the seed rule: restarts a node that has no ring yet, without seeds that have not answered.
+    func dropSilentSeeds(of machine: IdentityMachine, _ process: IdentityMachine.Process) {
+        guard let bug = self.options.plantedBug, self.isFaulty, !process.node.isFormed else { return }
+        let others = machine.setup.seeds.filter { $0 != machine.setup.address }
+        var silent = others.filter { seed in !process.outbound.contains { $0.address == seed && $0.peer != nil } }
+        switch bug {
+        case .foundAfterTimeout: break
+        case .foundWithHalfOfSeeds:
+            // Half of an even number of seeds is a majority of one seed fewer. The node counts as a seed.
+            silent = self.plan.replicas > 1 && others.count % 2 == 1 ? Array(silent.prefix(1)) : []
+        case .countSeedsOfProposerOnly:
+            let hasProposer = self.machines.contains { other in
+                guard let peer = other.process, process.link(to: other.id) != nil else { return false }
+                return !peer.node.isFormed && peer.node.membership.includesRequiredSeeds([machine.id, other.id])
+            }
+            if !hasProposer { return }
+        default: return
+        }
+        guard !silent.isEmpty else { return }
+        machine.setup.seeds.removeAll(where: silent.contains)
+        self.restart(machine, losingPower: false)
+    }
+
+    /// Lets a founder skip steps, after its disk has synced something.
+    func hurryFounding(at machine: IdentityMachine) throws(Violation) {
+        guard let bug = self.options.plantedBug, let process = machine.process, machine.clusterID == nil else { return }
+        let ring = process.node.ringState
+        guard ring.version == 0, let founders = ring.next, ring.stage(of: machine.id) != nil,
+            let other = founders.first(where: { $0.node != machine.id })?.node
+        else { return }
+        if bug == .storeIDWithFirstMark {
+            // A node takes the ID of its own proposal from any peer that claims to have it.
+            let welcome = Welcome(
+                protocolVersion: FormatVersion.newest.rawValue, cluster: "simulated", node: other,
+                clusterID: ring.nextClusterID)
+            try self.feed(machine, .welcomed(IdentityPlan.spareAddress, welcome))
+        } else if bug == .serveBeforeCommit, self.isFaulty, ring.marks.count == founders.count {
+            // The node serves clients once it believes in a committed ring, which here comes before the ID.
+            let early = RingState(version: 1, base: founders, next: nil)
+            try self.feed(machine, .peer(other, .ring(.state(early, wantsRest: false))))
+        }
+    }
+
+    /// Gives a node an ID of its own when it is upgraded.
+    func inventID(at machine: IdentityMachine) {
+        var id: ClusterID?
+        if self.options.plantedBug == .drawIDAtUpgrade {
+            id = ClusterID(drawing: &self.faultRandom)
+        } else if self.options.plantedBug == .deriveIDFromRing, let document = machine.disk.recovered.ring {
+            var reader = ByteReader(document)
+            let owners = (try? RingState(decoding: &reader))?.base ?? []
+            id = ClusterID(rawValue: owners.reduce(0) { $0 &+ $1.node.rawValue })
+        }
+        if let id { machine.clusterID = id }
+    }
+
+    /// The input that tells a node of a welcome; nil if it is withheld. Without a planted bug, that is the welcome as it came.
+    func presented(
+        _ welcome: Welcome, from address: PeerAddress, to machine: IdentityMachine, _ process: IdentityMachine.Process
+    ) -> NodeInput? {
+        guard let bug = self.options.plantedBug, let id = welcome.clusterID else { return .welcomed(address, welcome) }
+        let ring = process.node.ringState
+        let isProposed = ring.nextClusterID == id
+        let isOwner = ring.base.contains { $0.node == welcome.node }
+        let isSeed = machine.setup.seeds.contains(address)
+        // A node with a ring takes the ID of a peer that claims to be an owner.
+        let owner = ring.base.first { $0.node != machine.id }?.node ?? welcome.node
+        var welcome = welcome
+        var address = address
+        switch bug {
+        case .ignoreIDOfOwnProposal: if isProposed, !isOwner, !isSeed { return nil }
+        case .ignoreIDOfOwner: if isOwner, !isProposed { return nil }
+        case .takeIDOfProposedOwner: if ring.participants.contains(welcome.node) { welcome.node = owner }
+        case .takeIDOfSeedDespiteRing: if isSeed { welcome.node = owner }
+        case .takeIDOfAnyDialler: address = machine.setup.seeds.first { $0 != machine.setup.address } ?? address
+        case .keepIDOfUnusedNode: welcome.missingOwner = nil
+        case .rejoinUnderAnyName: welcome.missingOwner = machine.setup.name
+        case .compareMembersInsteadOfIDs: return nil
+        default: break
+        }
+        return .welcomed(address, welcome)
+    }
+
+    /// Whether a link is opened although its dialler objects.
+    func overlooks(
+        _ mismatch: ClusterMismatch, on link: DialledLink, _ welcome: Welcome, _ process: IdentityMachine.Process
+    ) -> Bool {
+        if self.options.plantedBug == .acceptOlderListener, case .peerIsOlder = mismatch { return true }
+        guard self.options.plantedBug == .compareMembersInsteadOfIDs else { return false }
+        let listener = link.listener.flatMap { self.machines[$0].process }
+        return process.node.membership.record(of: welcome.node) != nil
+            || listener?.node.membership.record(of: link.origin.node) != nil
+            || !process.node.isFormed && process.node.membership.isSeed(link.address)
+    }
+}
