@@ -24,6 +24,9 @@ listen: 127.0.0.1:7400
 # The address that other regions use, where it is not the one above.
 # advertise-region:
 
+# Set to off on all nodes of a copy of a region. The copy then never links again.
+# region-links: on
+
 # The most bytes of changed names that are kept for other regions and for "gyre watch".
 # change-log: 256MiB
 

@@ -1,5 +1,6 @@
 import GyreBase
 import GyreCausality
+import GyreMessages
 package import NIOCore
 
 /// Which keys of a backup are meant; all of them unless something is set. Pure value.

@@ -1,6 +1,7 @@
 import GyreBase
 import GyreCausality
 import GyreData
+import GyreMessages
 import NIOCore
 
 /// Says whether what a cluster has of a key is the backup's, older than that, or newer. Pure value.

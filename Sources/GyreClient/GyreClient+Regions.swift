@@ -1,4 +1,6 @@
-import GyreMessages
+import GyreBase
+package import GyreMessages
+import NIOCore
 
 extension GyreClient {
     /// Returns when every region has all that any region had acknowledged before the call. That needs all nodes of all regions.
@@ -14,6 +16,24 @@ extension GyreClient {
         throw GyreError(
             .timeout, "the regions do not have each other's writes yet, or a node of some region is down",
             try: "see gyre region list and gyre status in each region")
+    }
+
+    /// Adds or removes a region. The check before a first link can outlast a request. It then continues on the node that was asked,
+    /// so the request is repeated, always at the same node, until `limit` has passed.
+    package func changeRegions(_ change: RegionChange, timeout: Duration, limit: Duration) async throws(GyreError) {
+        let end = ContinuousClock.now + limit
+        var node: NodeID?
+        while true {
+            do {
+                if let node {
+                    _ = try await self.ask(node, change.request, until: .now() + self.amount(timeout))
+                } else {
+                    _ = try await self.call(change.request, timeout: timeout)
+                }
+                return
+            } catch { guard error.code == .timeout, ContinuousClock.now < end else { throw error } }
+            if node == nil { node = try await self.freshReport(until: .now() + self.amount(timeout)).me }
+        }
     }
 
     /// Lets only one region write a bucket, or with nil all. When the home moves, nobody writes it until the new one has the old one's writes.

@@ -7,9 +7,20 @@ package struct RegionsQuestion: Question {
         /// Empty for none.
         package let region: String
         package let links: [LinkFigures]
+        /// Whether the node runs with `--region-links off`; nil before 0.13.0.
+        package let hasLinksOff: Bool?
+        private let removalCode: UInt64?
 
-        /// Joins the two.
-        package init(region: String, links: [LinkFigures]) { (self.region, self.links) = (region, links) }
+        /// Joins the parts.
+        package init(region: String, links: [LinkFigures], removal: RemovalCause?, hasLinksOff: Bool) {
+            self.region = region
+            self.links = links
+            self.hasLinksOff = hasLinksOff
+            self.removalCode = removal?.rawValue
+        }
+
+        /// Why the region is no longer linked. A cause of a later version counts as a plain removal.
+        package var removal: RemovalCause? { self.removalCode.map { RemovalCause(rawValue: $0) ?? .removed } }
     }
 
     package static let topic = Inquiry.Topic.regions

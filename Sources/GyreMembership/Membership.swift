@@ -55,7 +55,7 @@ package struct Membership: Sendable {
     /// How far the disk has come; `me` has what the others were told of it.
     var leaseCeiling: UInt64 = 0
     /// Whether another node has said in this life what it knows.
-    var hasMet = false
+    package internal(set) var hasMet = false
     /// When an address at which somebody claims to be this node is dialled next.
     var claimDialAt = Instant.start
     /// Foreign descriptions of this very node that outbid its own; an earlier life explains a few of them.

@@ -61,6 +61,7 @@ extension Failure {
 extension BucketHome {
     /// Why a write in another region is refused.
     package var refusalText: String {
-        "the bucket is read-only here: its home \(self.isMoving ? "is moving to" : "is") region \(self.region)"
+        if self.isRemoved { return "the bucket is read-only here: its home is the removed region \(self.region)" }
+        return "the bucket is read-only here: its home \(self.isMoving ? "is moving to" : "is") region \(self.region)"
     }
 }

@@ -398,6 +398,7 @@ package struct Node: ~Copyable {
         case .clear(let tag, let place):
             self.clearAnswers.append(ClearAnswer(tag: tag, place: place, response: response))
         case .region(let tag, let place): self.onInboxAnswer(tag, place, response)
+        case .survey(let number): self.regions.connections[number]?.survey?.onResponse(response)
         case .client(let address):
             if case .failed(.diskFull) = response { self.counters.diskFull += 1 }
             self.effects.append(.reply(address, response))
@@ -435,7 +436,9 @@ package struct Node: ~Copyable {
             case .keepFormat(let format):
                 self.diskFormat = format
                 self.effects.append(.keepFormat(format))
-            case .diskIsBehind: self.event(.diskIsBehind)
+            case .diskIsBehind:
+                self.regions.standing.isDiskBehind = true
+                self.event(.diskIsBehind)
             }
         }
         self.noteReachable()

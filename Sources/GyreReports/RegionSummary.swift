@@ -14,6 +14,10 @@ package struct RegionSummary: Sendable {
     package private(set) var isUnknown = false
     /// By name.
     package private(set) var links: [LinkFigures] = []
+    /// Why this region is no longer linked; nil if it is linked or never was.
+    package private(set) var removal: RemovalCause?
+    /// Whether all nodes run with `--region-links off`, by which the operator accepts the removal.
+    private var isRemovalAccepted = false
     /// Of buckets whose home was removed.
     private var homeProblems: [String] = []
 
@@ -35,14 +39,16 @@ package struct RegionSummary: Sendable {
             both.fullInSeconds = [first.fullInSeconds, second.fullInSeconds].compactMap(\.self).min()
             return both
         }.values.sorted { $0.region < $1.region }
+        self.removal = answers.compactMap(\.removal).max()
+        self.isRemovalAccepted = answers.allSatisfy { $0.hasLinksOff ?? false }
         guard let own = self.region else { return }
+        let homes = self.removal == nil ? [own] + self.links.map(\.region) : []
+        let remedy = self.removal == nil ? "give it another with gyre bucket set" : "run gyre bucket set with home=none"
         for bucket in (try? await client.buckets(timeout: timeout)) ?? [] {
-            guard let home = bucket.home, home != own, !self.links.contains(where: { $0.region == home }) else {
-                continue
-            }
+            guard let home = bucket.home, !homes.contains(home) else { continue }
             let name = bucket.name.debugDescription
             self.homeProblems.append(
-                "bucket \(name) takes no writes, as its home \(home) is no longer linked; give it another with gyre bucket set"
+                "bucket \(name) takes no writes, as its home \(home) is no longer linked; \(remedy)"
             )
         }
     }
@@ -50,15 +56,24 @@ package struct RegionSummary: Sendable {
     /// One line for people.
     package var text: String? {
         self.region.map {
-            (["region \($0)"] + self.links.map { "\($0.region) is \($0.state), lag \($0.lagText)" }).joined(
-                separator: "; ")
+            ([self.removal?.text(for: $0) ?? "region \($0)"]
+                + self.links.map { "\($0.region) is \($0.state), lag \($0.lagText)" }).joined(
+                    separator: "; ")
         }
     }
 
     /// What an operator should look at.
     package var problems: [String] {
-        self.isUnknown
-            ? ["no node has answered about its region in time"] : self.links.flatMap(Self.problems) + self.homeProblems
+        if self.isUnknown { return ["no node has answered about its region in time"] }
+        return self.removalProblems + self.links.flatMap(Self.problems) + self.homeProblems
+    }
+
+    private var removalProblems: [String] {
+        guard let removal = self.removal, let region = self.region, !self.isRemovalAccepted else { return [] }
+        return [
+            "\(removal.text(for: region)); its writes reach no other region. To link it again, start it with empty data "
+                + "directories. To keep it as a separate cluster, restart its nodes with --region-links off"
+        ]
     }
 
     private static func problems(of link: LinkFigures) -> [String] {
@@ -87,7 +102,10 @@ package struct RegionSummary: Sendable {
 
     /// For programs.
     package var fields: [(String, JSONText)] {
-        [("region", self.region.map(JSONText.text) ?? .null), ("regions", .list(self.links.map(\.json)))]
+        [
+            ("region", self.region.map(JSONText.text) ?? .null), ("regions", .list(self.links.map(\.json))),
+            ("region_removed", self.removal.map { .text($0.word) } ?? .null),
+        ]
     }
 }
 

@@ -393,6 +393,7 @@ extension GyreServer {
             labels.append(MemberLabel(name: MemberRecord.replacesLabel, value: old.description))
         }
         if options.isHeld { labels.append(MemberLabel(name: MemberRecord.holdLabel, value: "yes")) }
+        if !options.hasRegionLinks { labels.append(MemberLabel(name: MemberRecord.linksOffLabel, value: "yes")) }
         if let address = options.regionAdvertise {
             labels.append(MemberLabel(name: MemberRecord.regionAddressLabel, value: address.description))
         }

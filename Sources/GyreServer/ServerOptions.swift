@@ -69,6 +69,8 @@ package struct ServerOptions: Sendable {
     package var region = ""
     /// Where other regions reach it, when that is not where its peers do.
     package var regionAdvertise: PeerAddress?
+    /// False for a copy of a region, which must never connect to the regions that its original is linked with.
+    package var hasRegionLinks = true
     /// The most bytes of the change log.
     package var changeLogBytes = Int(RegionOptions().logBytesMax)
     /// The failure domain.

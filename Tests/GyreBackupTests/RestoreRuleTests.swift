@@ -1,5 +1,6 @@
 import GyreBase
 import GyreCausality
+import GyreMessages
 import NIOCore
 import Testing
 

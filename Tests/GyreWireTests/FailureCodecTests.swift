@@ -38,6 +38,10 @@ struct FailureCodecTests {
                 .readOnly(BucketHome("eu", isMoving: true)),
                 .badRequest("the bucket is read-only here: its home is moving to region eu")
             ),
+            (
+                .readOnly(BucketHome("eu", isRemoved: true)),
+                .badRequest("the bucket is read-only here: its home is the removed region eu")
+            ),
         ])
     func frozenForms(cause: Failure, form: Failure) throws {
         #expect(try self.bytes(of: cause) == self.bytes(of: form))

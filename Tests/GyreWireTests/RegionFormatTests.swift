@@ -98,6 +98,48 @@ struct RegionFormatTests {
         }
     }
 
+    @Test func messagesAboutCopiesAndFirstLinksHaveTheirBytesAndReachNoOlderPeer() throws {
+        var inventory = LinkInventory()
+        inventory.nodes = [Self.node]
+        inventory.restoredFrom = [Self.node]
+        inventory.users = [try UserName("a")]
+        inventory.removedUsers = [try UserName("b")]
+        inventory.buckets = [try Self.bucket()]
+        let nodes = "01 \(Self.nodeBytes)"
+        let position = try #require(ListPosition(rawValue: 300))
+        let messages: [(RegionMessage, String, older: RegionMessage?)] = [
+            (.copyRefused(reason: "no", by: 7, .copy), "0e 026e6f 07 02", .refused(reason: "no", by: nil)),
+            (.check(.working), "0f 01", nil),
+            (.check(.inventory(inventory)), "0f 02 \(nodes) \(nodes) 01 0161 01 0162 01 \(Self.bucketBytes)", nil),
+            (.check(.list(from: position)), "0f 03 ac02", nil),
+            (.check(.keys([try Self.name()], next: position)), "0f 04 01 0162016b 01 ac02", nil),
+            (.askBacklog(tag: 2), "10 02", nil),
+            (.backlog(tag: 2, LinkBacklog(lagMilliseconds: 3, uncompared: 4, sentBytes: 5)), "11 02 03 04 05", nil),
+        ]
+        for (message, payload, older) in messages {
+            try self.expect(.peer(.region(message)), kind: 0x3F, payload)
+            #expect(PeerMessage.region(message).downgraded(to: .keyOperations) == older.map(PeerMessage.region))
+            #expect(PeerMessage.region(message).downgraded(to: .clusterIdentity) == .region(message))
+        }
+    }
+
+    @Test(arguments: zip(RemovalCause.allCases, ["01", "02", "03", "04"]))
+    func aRemovedRegionHasItsBytesAndStaysRemoved(cause: RemovalCause, hex: String) throws {
+        let linked = RegionRecord(name: 7, region: "eu", seeds: [])
+        var removed = linked
+        removed.removal = cause
+        try self.expect(removed, "07 026575 \(hex) 00 00 00")
+        #expect([linked.merged(with: removed), removed.merged(with: linked)] == [removed, removed])
+    }
+
+    @Test func aForcedChangeHasItsBytesAndNeedsANewNode() throws {
+        let change = RegionChange(region: "us", seeds: [], isForced: true)
+        #expect(change.fieldBytes == ByteBuffer(bytes: Self.bytes("027573 00 01")))
+        #expect(try RegionChange(fieldBytes: change.fieldBytes) == change)
+        #expect(change.request.formatNeeded?.format == .clusterIdentity)
+        #expect(RegionChange(region: "us", seeds: []).request.formatNeeded?.format == .regions)
+    }
+
     @Test func theHandshakeHasItsBytes() throws {
         try self.expect(.hello(Hello(protocolVersion: 16, cluster: "c", role: .region)), kind: 1, "0010 0163 03")
         let welcome = HelloReply.welcomeInRegion(protocolVersion: 16, cluster: "c", node: Self.node, region: "eu")
@@ -141,7 +183,9 @@ struct RegionFormatTests {
     }
 
     @Test(arguments: [
-        ("no message of that kind", "0e"), ("a flag that is none", "02 00 02 07"),
+        ("no message of that kind", "7f"), ("an unknown cause of removal", "0e 00 07 05"),
+        ("an unknown cause in a record", "03 00 01 07 026575 05 00 00 00"), ("no check of that kind", "0f 05"),
+        ("a position beyond the ring", "0f 03 8080808080808010"), ("a flag that is none", "02 00 02 07"),
         ("a forged count", "07 01 ffffffff0f"),
         ("a region in capitals", "03 00 01 07 024555 00 00 00 00"),
         ("nine seeds", "03 00 01 07 026575 00 09 000000000000000000 00 00"),

@@ -150,6 +150,31 @@ package struct LinkShare: Field, Hashable, Sendable {
     }
 }
 
+/// What one node still has to send to a region that is about to remove the node's region.
+package struct LinkBacklog: Field, Hashable, Sendable {
+    /// The age of its oldest unacknowledged change.
+    package var lagMilliseconds: UInt64
+    /// The partitions that it has to compare.
+    package var uncompared: UInt64
+    /// The bytes of records that it has sent since it started.
+    package var sentBytes: UInt64
+
+    /// Joins the parts.
+    package init(lagMilliseconds: UInt64, uncompared: UInt64, sentBytes: UInt64) {
+        self.lagMilliseconds = lagMilliseconds
+        self.uncompared = uncompared
+        self.sentBytes = sentBytes
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(self.lagMilliseconds, self.uncompared, self.sentBytes)
+    }
+
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        try self.init(lagMilliseconds: reader.read(), uncompared: reader.read(), sentBytes: reader.read())
+    }
+}
+
 /// What members tell each other every second while the change log runs.
 package struct RegionBeat: Field, Hashable, Sendable {
     /// A hash.

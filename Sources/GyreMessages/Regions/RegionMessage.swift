@@ -28,6 +28,15 @@ package enum RegionMessage: Field, Hashable, Sendable {
     case readLog(tag: UInt64, FeedRequest)
     /// Its answer; no names where some are lost.
     case logRead(tag: UInt64, FeedPlace, names: [ObjectName]?)
+    /// The last message to a copy: the receiver's region must unlink itself. This and the following ones need
+    /// `FormatVersion.clusterIdentity`.
+    case copyRefused(reason: String, by: UInt64, RemovalCause)
+    /// A part of the check before a first link.
+    case check(LinkCheckMessage)
+    /// Asks what the receiver has not yet sent to the sender's region.
+    case askBacklog(tag: UInt64)
+    /// Its answer.
+    case backlog(tag: UInt64, LinkBacklog)
 
     package func encode(into writer: inout ByteWriter) {
         // On the wire; never renumber.
@@ -45,6 +54,10 @@ package enum RegionMessage: Field, Hashable, Sendable {
         case .beat(let beat): writer.write(UInt64(11), beat)
         case .readLog(let tag, let request): writer.write(UInt64(12), tag, request)
         case .logRead(let tag, let place, let names): writer.write(UInt64(13), tag, place, names)
+        case .copyRefused(let reason, let region, let cause): writer.write(UInt64(14), reason, region, cause)
+        case .check(let message): writer.write(UInt64(15), message)
+        case .askBacklog(let tag): writer.write(UInt64(16), tag)
+        case .backlog(let tag, let backlog): writer.write(UInt64(17), tag, backlog)
         }
     }
 
@@ -63,6 +76,10 @@ package enum RegionMessage: Field, Hashable, Sendable {
         case 11: self = try .beat(reader.read())
         case 12: self = try .readLog(tag: reader.read(), reader.read())
         case 13: self = try .logRead(tag: reader.read(), reader.read(), names: reader.read())
+        case 14: self = try .copyRefused(reason: reader.read(), by: reader.read(), reader.read())
+        case 15: self = try .check(reader.read())
+        case 16: self = try .askBacklog(tag: reader.read())
+        case 17: self = try .backlog(tag: reader.read(), reader.read())
         default: throw .invalid(field: "region message")
         }
     }

@@ -13,7 +13,8 @@ package struct RegionRecord: GossipedRecord, Field {
     package let name: UInt64
     /// What people call it.
     package let region: String
-    package var isRemoved = false
+    /// Nil while the region is linked.
+    package var removal: RemovalCause?
     /// Where it is looked for while none of its nodes answers, and how often that was said.
     package var (seeds, seedsVersion): ([String], UInt64)
     /// Its removed members, sorted: nobody may listen to them.
@@ -23,6 +24,9 @@ package struct RegionRecord: GossipedRecord, Field {
     package init(name: UInt64, region: String, seeds: [String]) {
         (self.name, self.region, self.seeds, self.seedsVersion) = (name, region, seeds, 0)
     }
+
+    /// Whether the region is unlinked for good.
+    package var isRemoved: Bool { self.removal != nil }
 
     /// Why a text cannot name a region; nil where it can.
     package static func objection(toName text: String) -> String? {
@@ -38,17 +42,21 @@ package struct RegionRecord: GossipedRecord, Field {
             (one.seedsVersion, one.region, one.seeds.joined(separator: " "))
         }
         var later = rank(self) < rank(other) ? other : self
-        later.isRemoved = self.isRemoved || other.isRemoved
+        later.removal = [self.removal, other.removal].compactMap(\.self).max()
         later.banned = later.isRemoved ? [] : Set(self.banned + other.banned).sorted()
         return later
     }
 
     package func encode(into writer: inout ByteWriter) {
-        writer.write(self.name, self.region, self.isRemoved, self.seeds, self.seedsVersion, self.banned)
+        writer.write(self.name, self.region, self.removal?.rawValue ?? 0, self.seeds, self.seedsVersion, self.banned)
     }
 
     package init(decoding reader: inout ByteReader) throws(DecodeError) {
-        (self.name, self.region, self.isRemoved) = try (reader.read(), reader.read(), reader.read())
+        self.name = try reader.read()
+        self.region = try reader.read()
+        let removal: UInt64 = try reader.read()
+        self.removal = RemovalCause(rawValue: removal)
+        guard removal == 0 || self.removal != nil else { throw .invalid(field: "removal cause") }
         (self.seeds, self.seedsVersion, self.banned) = try (reader.read(), reader.read(), reader.read())
         guard Self.objection(toName: self.region) == nil, self.seeds.count <= Self.seedsMax else {
             throw .invalid(field: "region")

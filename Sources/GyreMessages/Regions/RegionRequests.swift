@@ -6,16 +6,24 @@ package struct RegionChange: Field, Hashable, Sendable {
     package var region: String
     /// Addresses of its nodes; none to remove it.
     package var seeds: [String]
+    /// `--merge` when adding and `--force` when removing; since `FormatVersion.clusterIdentity`.
+    package var isForced: Bool
 
     /// Joins the parts.
-    package init(region: String, seeds: [String]) {
-        (self.region, self.seeds) = (region, seeds)
+    package init(region: String, seeds: [String], isForced: Bool = false) {
+        self.region = region
+        self.seeds = seeds
+        self.isForced = isForced
     }
 
-    package func encode(into writer: inout ByteWriter) { writer.write(self.region, self.seeds) }
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(self.region, self.seeds)
+        if self.isForced { writer.write(true) }
+    }
 
     package init(decoding reader: inout ByteReader) throws(DecodeError) {
         try self.init(region: reader.read(), seeds: reader.read())
+        if reader.readableBytes > 0 { self.isForced = try reader.read() }
     }
 
     /// The request that asks it.
@@ -62,9 +70,15 @@ package struct BucketHome: Field, Hashable, Sendable {
     package let region: String
     /// Whether that region still waits for the last writes of the one before.
     package let isMoving: Bool
+    /// Whether the home is the local region, and that was removed. Only a `Failure` has such a home; it is never stored.
+    package let isRemoved: Bool
 
-    /// Joins the two.
-    package init(_ region: String, isMoving: Bool = false) { (self.region, self.isMoving) = (region, isMoving) }
+    /// Joins the parts.
+    package init(_ region: String, isMoving: Bool = false, isRemoved: Bool = false) {
+        self.region = region
+        self.isMoving = isMoving
+        self.isRemoved = isRemoved
+    }
 
     package func encode(into writer: inout ByteWriter) { writer.write(self.region, self.isMoving) }
 

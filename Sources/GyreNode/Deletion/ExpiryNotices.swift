@@ -37,7 +37,7 @@ extension Node {
         switch target {
         case .lock(let tag) where self.locks.index(of: tag).flatMap({ self.locks[$0].chore }) != nil: break
         case .client, .lock: self.event(.changed(Change(write)))
-        case .peer, .clear, .region, .nobody: break
+        case .peer, .clear, .region, .survey, .nobody: break
         }
     }
 

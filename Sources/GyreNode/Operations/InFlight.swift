@@ -134,7 +134,7 @@ extension Node {
         case .explain: self.explains.count > 0
         // A barrier that moves the homes of buckets has no client.
         case .region:
-            !self.feeds.isEmpty || self.regions.invitation != nil
+            !self.feeds.isEmpty || self.regions.invitation != nil || self.regions.pendingRemoval != nil
                 || self.regions.barriers.contains(where: \.homes.isEmpty)
         // These wait only for the local disk, and the shell waits for the disk before it closes connections.
         case .diskWork, .served, .inspection: false

@@ -135,14 +135,18 @@ extension Node {
 
     /// Why that bucket cannot be written here, if so.
     package mutating func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? {
-        guard let home = self.buckets.table.properties(of: bucket)?.home,
-            home.isMoving || home.region != self.regions.name
-        else { return nil }
-        return .readOnly(home)
+        guard let home = self.buckets.table.properties(of: bucket)?.home else { return nil }
+        if home.isMoving || home.region != self.regions.name { return .readOnly(home) }
+        // The remaining regions may have given the bucket another home.
+        if self.regions.isRemoved { return .readOnly(BucketHome(home.region, isRemoved: true)) }
+        return self.isAwaitingLinks ? .notMember : nil
     }
 
     /// The home that a bucket gets for the one that an operator wants.
     func home(_ wanted: BucketHome, after known: BucketHome?) throws(Failure) -> BucketHome {
+        if let cause = self.regions.removal {
+            throw .badRequest("\(cause.text(for: self.regions.name)), so no bucket can have a home; use home=none")
+        }
         let regions =
             self.regions.table.records.isEmpty ? [] : [self.regions.name] + self.regions.remoteRecords.map(\.region)
         guard regions.contains(wanted.region) else {

@@ -30,7 +30,7 @@ extension Node {
         }.sorted { $0.region < $1.region }
     }
 
-    private func share(of remote: RemoteRegion) -> LinkShare {
+    func share(of remote: RemoteRegion) -> LinkShare {
         let now = self.now.wall.milliseconds
         let end = self.changeLog.extent.end
         let left =
@@ -49,8 +49,8 @@ extension Node {
         guard let address = missing?.address ?? (remote.connections.isEmpty ? remote.record.seeds.first : nil) else {
             return nil
         }
-        return
-            "\(missing?.name.prefix(64) ?? "a node") at \(address.prefix(270)): \(self.regions.faults[address] ?? "no answer")"
+        let reason = self.linkObstacle ?? self.regions.faults[address] ?? "no answer"
+        return "\(missing?.name.prefix(64) ?? "a node") at \(address.prefix(270)): \(reason)"
     }
 
     mutating func noteOutages() {

@@ -4,27 +4,29 @@ import GyreMessages
 import GyreRing
 import NIOCore
 
-/// An operator waits for another region to accept a link.
-struct Invitation {
-    let change: RegionChange
-    let target: ReplyTarget
-    let deadline: Instant
-}
-
 /// Adding and removing regions, and whom a node takes for a node of one.
 extension Node {
     mutating func change(_ change: RegionChange, _ target: ReplyTarget, until deadline: Instant) {
         let state = self.regions
         if let reason = self.objection(to: change) { return self.answer(target, .failed(.badRequest(reason))) }
         if self.isOut || self.ringChange.state.version == 0 { return self.answer(target, .failed(.notMember)) }
-        guard state.invitation == nil, state.operators.count < 16 else {
+        if let invitation = state.invitation, invitation.target == nil {
+            guard invitation.change != change else {
+                invitation.target = target
+                invitation.deadline = deadline
+                return
+            }
+            self.endInvitation("the check was interrupted")
+        }
+        guard state.invitation == nil, state.pendingRemoval == nil, state.operators.count < 16 else {
             return self.answer(target, .failed(.overloaded))
         }
         guard !change.seeds.isEmpty else {
-            self.remove(state.staged.records.filter { $0.region == change.region })
-            return self.answerWhenKept(target)
+            if change.isForced { return self.removeRegion(change.region, target) }
+            state.pendingRemoval = RegionRemoval(change.region, target, until: deadline)
+            return
         }
-        state.invitation = Invitation(change: change, target: target, deadline: deadline)
+        state.invitation = Invitation(change, target, until: deadline)
         for seed in change.seeds {
             state.faults[seed] = nil
             self.dialRegion(at: seed)
@@ -48,6 +50,7 @@ extension Node {
 
     private var objectionToLinks: String? {
         if self.regions.isRemoved { return LinkHello.objection(toRemoved: self.regions.name) }
+        if let obstacle = self.linkObstacle { return obstacle }
         // A new region of that name would be the home before it has the keys.
         let linked = self.regions.staged.records.filter { !$0.isRemoved }.map(\.region)
         return self.buckets.table.records.compactMap(\.properties.home?.region).first { !linked.contains($0) }.map {
@@ -55,20 +58,9 @@ extension Node {
         }
     }
 
-    private mutating func answerWhenKept(_ target: ReplyTarget) {
+    mutating func answerWhenKept(_ target: ReplyTarget) {
         if self.regions.table == self.regions.staged { return self.answer(target, .inquired(ByteBuffer())) }
         self.regions.operators.append(target)
-    }
-
-    mutating func continueInvitation() {
-        guard let invitation = self.regions.invitation else { return }
-        let seeds = invitation.change.seeds
-        let faults = self.regions.faults
-        guard self.now.instant >= invitation.deadline || seeds.allSatisfy({ faults[$0] != nil }) else { return }
-        self.regions.invitation = nil
-        let reasons = seeds.map { "\($0): \(faults[$0] ?? "no answer")" }.joined(separator: "; ")
-        self.answer(
-            invitation.target, .failed(.badRequest("region \(invitation.change.region) was not added: \(reasons)")))
     }
 
     // MARK: - The handshake
@@ -83,11 +75,11 @@ extension Node {
                 seeds: members.prefix(RegionRecord.seedsMax).map(\.asRemoteMember.address))
     }
 
-    private func hello(over connection: RemoteConnection, invites: String = "") -> LinkHello {
+    private func hello(over connection: RemoteConnection, invites: String = "", isNewLink: Bool = false) -> LinkHello {
         let own = self.ownRecord
         let access = self.access.spread.table.linkAccess
-        // An older program would accept a new link without looking at `--auth`.
-        let needed = invites.isEmpty || access.least == .off ? self.diskFormat : max(self.diskFormat, .safeguards)
+        // An older program would accept a new link without the check for conflicts.
+        let needed = isNewLink && self.checksNewLinks ? max(self.diskFormat, .clusterIdentity) : self.diskFormat
         return LinkHello(
             node: self.me, region: own.name,
             table: self.regions.staged.records + (self.regions.own == nil ? [own] : []),
@@ -97,20 +89,25 @@ extension Node {
             lives: self.regions.lives, tieBreaker: connection.tieBreaker)
     }
 
+    /// False only where the simulator stands in for an older program.
+    private var checksNewLinks: Bool { self.membership.me.format >= .clusterIdentity }
+
     mutating func greet(_ connection: RemoteConnection) {
         let change = self.regions.invitation?.change
         let isInvited = change?.seeds.contains { $0 == connection.dialled?.description } ?? false
-        self.say(
-            .region(.hello(self.hello(over: connection, invites: isInvited ? change?.region ?? "" : ""))),
-            over: connection)
+        let invites = isInvited ? change?.region ?? "" : ""
+        let hello = self.hello(
+            over: connection, invites: invites, isNewLink: isInvited && !self.isLinked(with: invites))
+        self.say(.region(.hello(hello)), over: connection)
     }
 
     mutating func onHello(_ hello: LinkHello, over connection: RemoteConnection) {
         let state = self.regions
         guard hello.invites.isEmpty else { return self.onInvitation(hello, over: connection) }
+        guard connection.survey == nil else { return self.close(connection) }
         // The member that accepted the link may have ended before its disk had that.
         let own = self.ownRecord
-        if state.staged.records.isEmpty,
+        if state.staged.records.isEmpty, self.linkObstacle == nil,
             hello.table.contains(where: { ($0.name, $0.region, $0.isRemoved) == (own.name, own.region, false) })
         {
             self.learn(hello.table)
@@ -118,10 +115,8 @@ extension Node {
         guard self.admits(hello, over: connection), let remote = state[hello.region] else { return }
         if connection.dialled == nil { self.greet(connection) }
         if let other = remote.connection(to: hello.node), let known = other.hello {
-            // Both ends choose the same.
-            if known.lives.last == hello.lives.last,
-                known.tieBreaker ^ other.tieBreaker < hello.tieBreaker ^ connection.tieBreaker
-            {
+            // Both connections lead to the same process, and both ends keep the same one.
+            if known.tieBreaker ^ other.tieBreaker < hello.tieBreaker ^ connection.tieBreaker {
                 return self.close(connection)
             }
             self.close(other)
@@ -132,20 +127,24 @@ extension Node {
     /// Closes the connection unless the node at its other end may be listened to.
     mutating func admits(_ hello: LinkHello, over connection: RemoteConnection) -> Bool {
         let record = self.regions.table[hello.region]
-        let known = self.regions[hello.region]?.note.nodes.first { $0.member.node == hello.node }
-        var reason = self.hello(over: connection).difference(from: hello) ?? self.objection(toAccessOf: hello)
-        if self.regions.isRemoved {
-            reason = "region \(self.regions.name) was removed"
+        var reason: String?
+        if let obstacle = self.linkObstacle {
+            self.refuse(connection, obstacle)
+            return false
         } else if let record, record.isRemoved {
             reason = "region \(record.region) was removed"
         } else if self.regions[hello.region] == nil || self.regions.kept == nil || self.isBanned {
             reason = "\(self.membership.me.name) does not know this link"
         } else if record?.banned.contains(hello.node) ?? false {
             reason = "node \(hello.node) was removed from its region"
-        } else if let record, let known, known.isAhead(of: hello.lives) {
-            reason =
-                "the disk of \(known.member.name) in region \(record.region) was put back from a copy; remove the region and add it empty"
-            self.regions.faults[known.member.address] = reason
+        } else if let objection = self.copyObjection(to: hello) {
+            self.refuse(connection, objection)
+            return false
+        } else if let difference = self.hello(over: connection).difference(from: hello) {
+            reason = difference
+        } else if let objection = self.objection(toAccessOf: hello) {
+            reason = objection
+            self.regions[hello.region]?.accessRefusedAt = self.now.instant
         }
         if let reason { self.refuse(connection, reason, isRemoved: record?.isRemoved ?? false) }
         return reason == nil
@@ -175,7 +174,8 @@ extension Node {
 
     private mutating func onInvitation(_ hello: LinkHello, over connection: RemoteConnection) {
         let state = self.regions
-        let own = self.hello(over: connection, invites: hello.invites)
+        let isNewLink = state[hello.region] == nil
+        let own = self.hello(over: connection, invites: hello.invites, isNewLink: isNewLink)
         guard connection.dialled == nil else {
             self.close(connection)
             guard let invitation = state.invitation, invitation.change.region == hello.invites,
@@ -185,10 +185,12 @@ extension Node {
             record.seedsVersion = record.seedsVersion &+ 1
             state.invitation = nil
             self.learn(hello.table + [record])
-            return self.answerWhenKept(invitation.target)
+            return self.answerWhenKept(invitation.target ?? .nobody)
         }
         var reason = own.difference(from: hello) ?? own.objection(toJoining: hello) ?? self.objection(toAccessOf: hello)
-        if reason == nil { reason = self.objectionToLinks ?? self.refusalOfRegions }
+        if reason == nil {
+            reason = self.objectionToLinks ?? self.refusalOfRegions ?? self.copyObjection(to: hello)?.reason
+        }
         if self.isNoMember || self.isOut || self.ringChange.state.version == 0 {
             reason = "it is no member of a cluster that has formed"
         }
@@ -199,18 +201,16 @@ extension Node {
                 : "it is in region \(state.name)"
         }
         if let reason { return self.refuse(connection, reason) }
+        if isNewLink, self.checksNewLinks, !self.isChecked(connection) { return }
         self.learn(own.table + hello.table)
         self.say(.region(.hello(self.hello(over: connection, invites: hello.invites))), over: connection)
         self.close(connection)
     }
 
-    private mutating func refuse(_ connection: RemoteConnection, _ reason: String, isRemoved: Bool = false) {
+    mutating func refuse(_ connection: RemoteConnection, _ reason: String, isRemoved: Bool = false) {
         self.say(.region(.refused(reason: reason, by: isRemoved ? self.regions.own?.name : nil)), over: connection)
         self.close(connection, fault: reason)
     }
-
-    /// A linked region has removed this one, which goes on alone. It must not mark the others as removed: one that has not heard would believe it.
-    mutating func onRemoved() { self.remove(self.regions.staged.records.filter { $0.region == self.regions.name }) }
 }
 
 extension LinkHello {

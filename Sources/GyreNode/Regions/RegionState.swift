@@ -49,7 +49,14 @@ final class RemoteConnection {
     let dialled: PeerAddress?
     /// A random number. If two nodes have two connections, both keep the one whose numbers combine to the lower value.
     let tieBreaker: UInt64
+    let openedAt: Instant
     var heardAt: Instant
+    /// When the latest ping that was answered had been sent.
+    var answeredPing = Instant.start
+    /// By life, when other processes of the same node first tried to connect.
+    var rivals: [UInt64: Instant] = [:]
+    /// Set while the connection carries the check before a first link.
+    var survey: ClusterSurvey?
     /// Once both have accepted each other.
     var hello: LinkHello?
     var view: RegionView?
@@ -63,6 +70,7 @@ final class RemoteConnection {
         self.number = number
         self.dialled = dialled
         self.tieBreaker = tieBreaker
+        self.openedAt = now
         self.heardAt = now
     }
 }
@@ -90,6 +98,10 @@ final class RemoteRegion {
     /// outage, and is nil until the region has answered once since this node started.
     private(set) var clockOrigin: Int64?
     var outage: Outage?
+    /// When each of its nodes last reported its ceiling of dots to this process.
+    var pingedAt: [NodeID: Instant] = [:]
+    /// When one of its nodes was last refused because of the authentication modes.
+    var accessRefusedAt: Instant?
 
     init(_ record: RegionRecord, _ note: RegionNote) {
         self.record = record
@@ -143,6 +155,8 @@ final class RegionState {
     /// Operators who are answered when the disk has the staged table.
     var operators: [ReplyTarget] = []
     var invitation: Invitation?
+    var pendingRemoval: RegionRemoval?
+    var standing: LinkStanding
 
     var connections: [UInt64: RemoteConnection] = [:]
     var dialling: Set<PeerAddress> = []
@@ -170,6 +184,7 @@ final class RegionState {
         self.losses = document.losses
         self.lastTag = life.number
         self.lives = document.lives.suffix(RegionDocument.livesMax - 1) + [life]
+        self.standing = LinkStanding(isSettled: document.table.count { !$0.isRemoved } < 2)
         self.table = RecordTable()
         _ = self.table.merge(sorted: document.table)
         self.staged = self.table
@@ -179,8 +194,14 @@ final class RegionState {
     }
 
     var own: RegionRecord? { self.staged.records.first { $0.region == self.name && !$0.isRemoved } }
-    /// Whether the others have removed this region.
+    /// Whether this region was unlinked for good.
     var isRemoved: Bool { !self.staged.records.isEmpty && self.own == nil }
+
+    /// Why it was.
+    var removal: RemovalCause? {
+        guard self.isRemoved else { return nil }
+        return self.staged.records.filter { $0.region == self.name }.compactMap(\.removal).max() ?? .removed
+    }
 
     /// None for a region that was removed.
     var remoteRecords: [RegionRecord] {

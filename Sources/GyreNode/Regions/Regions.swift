@@ -13,6 +13,8 @@ extension Node {
     /// Whether there is another region.
     package var isLinked: Bool { !self.regions.remotes.isEmpty }
 
+    func isLinked(with region: String) -> Bool { self.regions.remotes.contains { $0.record.region == region } }
+
     /// Says something to a node of any region.
     mutating func say(_ node: NodeID, _ message: PeerMessage) {
         guard let connection = self.regions.connection(to: node) else {
@@ -69,6 +71,7 @@ extension Node {
             if self.regions.name == region { self.learn(records) }
         case .beat(let beat):
             self.regions.shares[node] = beat.links
+            if beat.links.contains(where: \.fault.isEmpty) { self.regions.standing.isSettled = true }
             self.regions.losses = max(self.regions.losses, beat.losses)
             self.noteWatched(elsewhereFor: beat.watchedFor)
             if beat.table != self.regions.table.hash { self.tellTable(to: node) }
@@ -77,7 +80,8 @@ extension Node {
         case .flushed(let tag): self.onFlushed(tag, by: node)
         case .readLog(let tag, let request): self.readLog(FeedQuestion(asker: node, tag: tag, request: request))
         case .logRead(let tag, let place, let names): self.onLogRead(tag, place, names)
-        case .hello, .refused, .view, .ping, .pong, .records, .merged: self.counters.malformedMessages += 1
+        case .hello, .refused, .view, .ping, .pong, .records, .merged, .copyRefused, .check, .askBacklog, .backlog:
+            self.counters.malformedMessages += 1
         }
     }
 
@@ -112,7 +116,10 @@ extension Node {
         else { return }
         self.continueLog()
         self.continueFeeds()
+        self.continueStanding()
+        self.continueSurveys()
         self.continueInvitation()
+        self.continueRemoval()
         for remote in state.remotes {
             self.continueComparison(with: remote)
             self.continueOutbox(of: remote)
@@ -122,6 +129,7 @@ extension Node {
         if state.toldTables != self.buckets.table.hash ^ self.access.spread.table.hash { self.tellTables() }
         guard self.now.instant >= state.secondAt else { return }
         state.secondAt = self.now.instant.advanced(by: .seconds(1))
+        self.applyLinksOff()
         self.continueConnections()
         self.noteOutages()
         if var own = state.own, !self.ringChange.banned.allSatisfy(own.banned.contains) {
@@ -144,15 +152,6 @@ extension Node {
         if hasNews { self.keepRegions() }
     }
 
-    mutating func remove(_ records: [RegionRecord]) {
-        self.learn(
-            records.map {
-                var record = $0
-                record.isRemoved = true
-                return record
-            })
-    }
-
     /// Writes the document if it has changed.
     mutating func keepRegions() {
         let state = self.regions
@@ -166,7 +165,8 @@ extension Node {
             watchedFor: self.watchedParts,
             notes: state.remotes.map(\.note))
         guard document != state.kept else { return }
-        self.withMembership { membership, _, out in membership.keep(.regions, into: &out) }
+        let format: FormatVersion = state.removal ?? .removed > .removed ? .clusterIdentity : .regions
+        self.withMembership { membership, _, out in membership.keep(format, into: &out) }
         let tag = self.diskTag(.region(.kept(document)))
         state.keeping = tag.rawValue
         self.store(.keep(tag, document: .regions, document.fieldBytes))
@@ -194,7 +194,9 @@ extension Node {
             }
             if remote.record.isRemoved { self.event(.region(remote.record.region, "is removed")) }
         }
-        if state.isRemoved, !state.remotes.isEmpty { self.event(.region(state.name, "was removed, and goes on alone")) }
+        if let cause = state.removal, !state.remotes.isEmpty {
+            self.event(.region(state.name, "was removed, and goes on alone (cause: \(cause.word))"))
+        }
         for record in state.remoteRecords where state[record.name] == nil {
             self.event(.region(record.region, "is linked"))
         }

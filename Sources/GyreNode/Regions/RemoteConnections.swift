@@ -7,7 +7,7 @@ import GyreRing
 
 /// One connection to each node of each other region. Either end may open it.
 extension Node {
-    private static let remoteSilenceMost = TimeSpan.seconds(5)
+    static let remoteSilenceMost = TimeSpan.seconds(5)
 
     mutating func onLink(_ input: LinkInput, random: inout SeededRandom) {
         let state = self.regions
@@ -17,6 +17,7 @@ extension Node {
             state.connections[number] = connection
             guard let dialled else { return }
             state.dialling.remove(dialled)
+            if let reason = self.linkObstacle { return self.close(connection, fault: reason) }
             self.greet(connection)
         case .received(let number, let message):
             guard let connection = state.connections[number] else { return }
@@ -27,6 +28,7 @@ extension Node {
         case .failed(let address, let reason):
             state.dialling.remove(address)
             self.noteFault(reason, at: address)
+            self.noteUnreachable(address)
         case .publish(let channel, let message):
             for connection in self.partners {
                 self.say(.published(channel: channel, message: message), over: connection)
@@ -79,9 +81,14 @@ extension Node {
     mutating func continueConnections() {
         let state = self.regions
         let view = self.ownView
+        let obstacle = self.linkObstacle
         for connection in state.connections.values.sorted(by: { $0.number < $1.number }) {
             if self.now.instant.since(connection.heardAt) > Self.remoteSilenceMost {
                 self.close(connection, fault: "no answer")
+            } else if let obstacle {
+                self.refuse(connection, obstacle)
+            } else if connection.survey != nil {
+                self.say(.region(.check(.working)), over: connection)
             } else if connection.hello != nil {
                 if let view, view != state.toldView { self.say(.region(.view(view)), over: connection) }
                 self.ping(connection)
@@ -89,7 +96,7 @@ extension Node {
         }
         state.toldView = view
         self.tellTables()
-        guard state.kept != nil, !self.draining, !self.isBanned else { return }
+        guard state.kept != nil, obstacle == nil, !self.draining, !self.isBanned else { return }
         let open = Set(state.connections.values.compactMap { $0.dialled?.description })
         for remote in state.remotes {
             let missing = remote.members.filter { remote.connection(to: $0.node) == nil }.map(\.address)
@@ -133,10 +140,15 @@ extension Node {
 
     private mutating func onRemoteMessage(_ message: PeerMessage, over connection: RemoteConnection) {
         if case .region(.refused(let reason, let region)) = message {
-            if region.flatMap({ self.regions[$0] }) != nil { self.onRemoved() }
+            if region.flatMap({ self.regions[$0] }) != nil { self.unlinkOwnRegion(.removed) }
+            return self.close(connection, fault: reason)
+        }
+        if case .region(.copyRefused(let reason, let region, let cause)) = message {
+            if self.regions[region] != nil, self.linkObstacle == nil { self.unlinkOwnRegion(cause) }
             return self.close(connection, fault: reason)
         }
         guard let hello = connection.hello, let remote = self.regions[hello.region] else {
+            if case .region(.check(let message)) = message { return self.onLinkCheck(message, over: connection) }
             guard case .region(.hello(let hello)) = message else { return self.close(connection) }
             return self.onHello(hello, over: connection)
         }
@@ -177,7 +189,7 @@ extension Node {
         case .table(_, let records):
             guard let own = self.regions.own?.name else { return }
             if records.contains(where: { $0.name == own && $0.isRemoved }) {
-                self.onRemoved()
+                self.unlinkOwnRegion(.removed)
             } else {
                 self.learn(records)
             }
@@ -191,10 +203,13 @@ extension Node {
                 remote.note.nodes[index].ceiling = max(remote.note.nodes[index].ceiling, ceiling)
                 remote.note.nodes[index].life = hello.lives.last?.number ?? 0
                 remote.note.nodes[index].format = hello.format
+                remote.pingedAt[hello.node] = self.now.instant
             }
             self.tell(hello.node, .pong(sent: sent, wall: self.now.wall.milliseconds))
             if table != self.regions.table.hash { self.tellTable(to: hello.node) }
         case .pong(let sent, let wall):
+            connection.answeredPing = Instant(nanoseconds: Int64(clamping: sent))
+            self.regions.standing.isSettled = true
             remote.noteClock(
                 origin: ClusterClock.origin(of: WallTime(milliseconds: wall), at: self.now), of: hello.node)
             let trip = max(0, self.now.instant.nanoseconds - Int64(clamping: sent)) / 1_000_000
@@ -202,7 +217,14 @@ extension Node {
             // The other clock was read at some moment of the trip.
             remote.figures.roundTripMilliseconds = trip
             remote.figures.clockAheadMilliseconds = ahead > 0 ? ahead : min(0, ahead + trip)
-        case .hello, .refused, .beat, .readLog, .logRead: self.counters.malformedMessages += 1
+        case .askBacklog(let tag):
+            let share = self.share(of: remote)
+            let backlog = LinkBacklog(
+                lagMilliseconds: share.lag, uncompared: share.uncompared, sentBytes: remote.figures.sentBytes)
+            self.say(.region(.backlog(tag: tag, backlog)), over: connection)
+        case .backlog(let tag, let backlog):
+            if let removal = self.regions.pendingRemoval, removal.tag == tag { removal.answers[hello.node] = backlog }
+        case .hello, .refused, .copyRefused, .check, .beat, .readLog, .logRead: self.counters.malformedMessages += 1
         }
     }
 
@@ -224,5 +246,6 @@ extension Node {
             known.member = member
             return known
         }
+        remote.pingedAt = remote.pingedAt.filter { node, _ in view.members.contains { $0.node == node } }
     }
 }

@@ -51,7 +51,9 @@ extension Node {
         if operation.isFull || operation.rounds >= ListOperation.roundsMax {
             return self.endList(operation, next: operation.position)
         }
-        operation.needed = self.neededToList(operation.request.bucket)
+        operation.needed =
+            operation.isSurvey
+            ? min(self.quorum.replicas, self.ring.members.count) : self.neededToList(operation.request.bucket)
         let run = self.run(from: operation.position, needed: operation.needed, leftOut: operation.leftOut)
         guard run.nodes.count >= operation.needed else {
             return self.failList(operation, got: run.nodes.count)
@@ -174,7 +176,9 @@ extension Node {
                 merged.versions.count > 1 && self.mergesByRules(in: name.bucket)
                 ? Heads(merged.versions, at: self.now.wall).exists
                 : !merged.hidingExpired(at: self.now.wall).versions.isEmpty
-            findings.append(ListFinding(name: name, lives: lives, pages: pages))
+            // An expired value can still win against an older value of another cluster.
+            let isShown = operation.isSurvey ? merged.versions.contains { !$0.isEnded } : lives
+            findings.append(ListFinding(name: name, lives: isShown, pages: pages))
         }
         return findings
     }

@@ -17,13 +17,15 @@ enum ReplyTarget: Sendable {
     case clear(UInt64, place: Int)
     /// What another region has sent, and the place in it.
     case region(UInt64, place: Int)
+    /// The `ClusterSurvey` of a connection to another region.
+    case survey(connection: UInt64)
     /// The node itself, which does not wait for it.
     case nobody
 
     /// Whether the operation may still be forwarded; once is enough.
     var mayForward: Bool {
         switch self {
-        case .client, .lock, .clear, .nobody: true
+        case .client, .lock, .clear, .survey, .nobody: true
         case .peer, .region: false
         }
     }

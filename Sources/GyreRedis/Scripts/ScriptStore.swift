@@ -7,8 +7,7 @@ import NIOCore
 /// The scripts that clients have sent, under their hashes: in a bucket of the cluster, so that every node knows them, and here those that are in
 /// use.
 final class ScriptStore {
-    /// A bucket that no `SELECT` leads to.
-    static let bucket = ByteBuffer(string: "redis:scripts")
+    static let bucket = ScriptKeys.bucket
     /// The most that is kept here; more begins anew.
     private static let bytesMax = 16 << 20
     /// After so long a script is looked for in the bucket again: this node may have missed a `SCRIPT FLUSH`.

@@ -50,8 +50,7 @@ extension NodeShell {
         case .userTable: self.answer(inquiry, then, by: self.tellUserTable)
         case .knownUsers: self.answer(inquiry, then, by: self.tellKnownUsers)
 
-        case .regions:
-            then(RegionsQuestion.response(.success(.init(region: self.node.regionName, links: self.node.linkFigures))))
+        case .regions: then(RegionsQuestion.response(.success(self.regionsAnswer)))
         case .keyCounts, .changeRegions, .regionBarrier, .changes:
             self.calls.ask(.admin(.inquire(inquiry)), timeout: timeout, then: then)
         case .usage: self.answer(inquiry, then) { self.countUsage($0, timeout: timeout, then: $1) }

@@ -1,5 +1,6 @@
 import CoreMetrics
 import GyreBase
+import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreNode
@@ -20,6 +21,12 @@ struct ShellRegions {
 /// Links to other regions, and keeping their nodes out of the own ring.
 extension NodeShell {
     var isLinked: Bool { self.node.isLinked }
+
+    var regionsAnswer: RegionsQuestion.Answer {
+        RegionsQuestion.Answer(
+            region: self.node.regionName, links: self.node.linkFigures, removal: self.node.regionRemoval,
+            hasLinksOff: self.node.hasLinksOff)
+    }
 
     func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? { self.withNode { $0.refusal(ofWritesTo: bucket) } }
 

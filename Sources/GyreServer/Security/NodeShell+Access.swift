@@ -188,8 +188,10 @@ extension NodeShell {
         case .inquire(let inquiry) where inquiry.topic == .changeRegions:
             guard let change = try? RegionChange(fieldBytes: inquiry.body) else { break }
             event.subject = AuditText(change.region)
+            let words = [change.seeds.isEmpty ? "remove" : "add"] + change.seeds
+            let flag = change.isForced ? (change.seeds.isEmpty ? " --force" : " --merge") : ""
             event.change = AuditText(
-                change.seeds.isEmpty ? "remove" : "add " + change.seeds.joined(separator: " "),
+                words.joined(separator: " ") + flag,
                 bytesMax: AuditText.keyBytesMax)
         default: break
         }

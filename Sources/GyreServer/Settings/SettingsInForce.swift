@@ -108,6 +108,7 @@ package struct SettingsInForce: Sendable {
             ("advertise", (options.advertise ?? options.listen).description),
             ("resp-advertise", options.advertisedResp?.description),
             ("region", options.region), ("advertise-region", options.regionAdvertise?.description),
+            ("region-links", onOff(options.hasRegionLinks)),
             ("seed", Set(options.seeds).sorted().map(\.description).joined(separator: ",")),
         ]
         all += [

@@ -25,6 +25,7 @@ extension Failure {
         static let unexpectedResponse = "the node answered something else"
         static let home = "the bucket is read-only here: its home is region "
         static let movingHome = "the bucket is read-only here: its home is moving to region "
+        static let removedHome = "the bucket is read-only here: its home is the removed region "
     }
 
     /// Appends the kind, then its numbers; a reason that is too long is cut.
@@ -58,7 +59,8 @@ extension Failure {
         case .missingSegment: Self.badRequest(Reason.missingSegment).encode(into: &buffer)
         case .unexpectedResponse: Self.badRequest(Reason.unexpectedResponse).encode(into: &buffer)
         case .readOnly(let home):
-            Self.badRequest((home.isMoving ? Reason.movingHome : Reason.home) + home.region).encode(into: &buffer)
+            let prefix = home.isRemoved ? Reason.removedHome : home.isMoving ? Reason.movingHome : Reason.home
+            Self.badRequest(prefix + home.region).encode(into: &buffer)
         }
     }
 
@@ -103,6 +105,8 @@ extension Failure {
             self = .readOnly(BucketHome(region))
         } else if let region = region(after: Reason.movingHome) {
             self = .readOnly(BucketHome(region, isMoving: true))
+        } else if let region = region(after: Reason.removedHome) {
+            self = .readOnly(BucketHome(region, isRemoved: true))
         } else {
             self = .badRequest(reason)
         }

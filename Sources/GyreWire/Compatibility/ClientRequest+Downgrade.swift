@@ -25,6 +25,9 @@ extension ClientRequest {
         return switch request {
         case .transact: (.transactions, "transactions")
         case .operate: (.keyOperations, "key operations")
+        case .inquire(let inquiry)
+        where inquiry.topic == .changeRegions && (try? RegionChange(fieldBytes: inquiry.body))?.isForced ?? false:
+            (.clusterIdentity, "--merge or --force for regions")
         case .inquire(let inquiry) where [.changeRegions, .regionBarrier, .changes].contains(inquiry.topic):
             (.regions, "regions or the change feed")
         case .bucketSet(_, let changes) where changes.contains { if case .home = $0 { true } else { false } }:

@@ -25,6 +25,13 @@ extension PeerMessage {
         case .ring(let message) where format < message.format: return nil
         case .forward(_, _, .admin(.ring(.replicas))) where format < .replicas: return nil
         case .region where format < .regions: return nil
+        case .region(.copyRefused(let reason, _, _)) where format < .clusterIdentity:
+            // An older node links before it has met its region, so it must not unlink the region because of its own disk.
+            return .region(.refused(reason: reason, by: nil))
+        case .region(.check) where format < .clusterIdentity,
+            .region(.askBacklog) where format < .clusterIdentity,
+            .region(.backlog) where format < .clusterIdentity:
+            return nil
         case .transaction where format < .transactions: return nil
         case .transaction(let id, .locked(let round, let count, let grant, _, _?))
         where format < .safeguards:

@@ -14,12 +14,15 @@ struct RegionCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "add", abstract: "Link another region; once, at either end.",
             discussion:
-                "Both clusters need --region, and the same --cluster and --partitions. Their keys, users and bucket properties are merged."
+                "Both clusters need --region, and the same --cluster and --partitions. Their keys, users and bucket properties are merged. The command first compares the two clusters, which needs all nodes of both."
         )
 
         @OptionGroup var cluster: ClusterOptions
         @Argument(help: "The other region.") var region: String
         @Argument(help: "HOST:PORT of one of its nodes, or of several.") var address: [String]
+        @Flag(help: "Link the clusters even if both hold the same keys or have different properties for a bucket.")
+        var merge = false
+        @Option(name: .customLong("for"), help: "How long the comparison may take.") var most = TimeText(seconds: 3_600)
 
         func run() async throws {
             let seeds = try self.address.words.map { text in
@@ -30,7 +33,8 @@ struct RegionCommand: AsyncParsableCommand {
             }
             guard !seeds.isEmpty else { throw ValidationError("give HOST:PORT of a node of the other region") }
             try await RegionCommand.change(
-                RegionChange(region: self.region, seeds: seeds), self.cluster,
+                RegionChange(region: self.region, seeds: seeds, isForced: self.merge), self.cluster,
+                limit: self.most.duration,
                 "is linked; 'gyre region wait' ends when both have all keys")
         }
     }
@@ -43,9 +47,12 @@ struct RegionCommand: AsyncParsableCommand {
 
         @OptionGroup var cluster: ClusterOptions
         @Argument(help: "The other region.") var region: String
+        @Flag(help: "Remove a running region even if it has writes that it has not sent.") var force = false
 
         func run() async throws {
-            try await RegionCommand.change(RegionChange(region: self.region, seeds: []), self.cluster, "is removed")
+            try await RegionCommand.change(
+                RegionChange(region: self.region, seeds: [], isForced: self.force), self.cluster, limit: .zero,
+                "is removed")
         }
     }
 
@@ -87,7 +94,7 @@ struct RegionCommand: AsyncParsableCommand {
                 var table = TextTable(
                     [.init("REGION"), .init("STATE")]
                         + ["LAG", "WAITING", "SENT", "NODES", "RTT"].map { .init($0, isNumber: true) })
-                table.add([region, "here", "-", "-", "-", "-", "-"])
+                table.add([region, summary.removal == nil ? "here" : "removed", "-", "-", "-", "-", "-"])
                 for link in summary.links {
                     table.add([
                         link.region, link.state, link.lagText, byteText(link.waitingBytes), byteText(link.sentBytes),
@@ -109,10 +116,12 @@ struct RegionCommand: AsyncParsableCommand {
         return summary
     }
 
-    private static func change(_ change: RegionChange, _ cluster: ClusterOptions, _ result: String) async throws {
+    private static func change(_ change: RegionChange, _ cluster: ClusterOptions, limit: Duration, _ result: String)
+        async throws
+    {
         if let reason = RegionRecord.objection(toName: change.region) { throw ValidationError(reason) }
         try await cluster.withClient { client in
-            _ = try await client.call(change.request, timeout: max(.seconds(10), cluster.timeout.duration))
+            try await client.changeRegions(change, timeout: max(.seconds(10), cluster.timeout.duration), limit: limit)
             let document = JSONText.object([("region", .text(change.region)), ("linked", .bool(!change.seeds.isEmpty))])
             StandardStreams.writeLine(cluster.json ? document.line : "region \(change.region) \(result)")
         }

@@ -104,6 +104,10 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(help: "The region of this cluster, such as eu; 'gyre region add' links regions.") var region: String?
     @Option(help: "HOST:PORT where other regions reach the node, when it is not where its peers do.")
     var advertiseRegion: String?
+    @Option(
+        help: "on or off. Off starts a copy of a region; once all its nodes have it, it never links again. Default on.",
+        completion: .list(["on", "off"]))
+    var regionLinks: String?
     @Option(help: "The most bytes of changed names that are kept for other regions and 'gyre watch'. Default 256MiB.")
     var changeLog: String?
     @OptionGroup var tls: TLSServeFlags
@@ -290,6 +294,7 @@ struct ServeCommand: AsyncParsableCommand {
         options.region = settings.text(self.region, "region") ?? ""
         options.regionAdvertise = try settings.address(
             self.advertiseRegion, "advertise-region", port: options.listen.port)
+        options.hasRegionLinks = try settings.isOn(self.regionLinks, "region-links") ?? true
         options.weight = try settings.integer(self.weight, "weight") ?? options.weight
         options.partitionCount = try settings.integer(self.partitions, "partitions") ?? options.partitionCount
         try options.set(

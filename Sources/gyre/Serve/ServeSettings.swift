@@ -14,7 +14,7 @@ final class ServeSettings {
             "writes", "durability", "http", "resp", "log-level", "anti-entropy", "scrub", "hints", "sloppy", "slow",
             "trace-file", "trace-file-max", "away-max", "replace-after", "http-allowed-host", "expiry-delay", "auth",
             "memory", "cache", "io-threads", "scripts", "hold", "pace", "resp-advertise", "send-early", "region",
-            "advertise-region", "change-log",
+            "advertise-region", "region-links", "change-log",
         ] + TLSServeFlags.names + AuditFlags.names)
     /// Those that may have several values.
     private static let lists: Set<String> = ["seed", "http-allowed-host", "audit-bucket"]

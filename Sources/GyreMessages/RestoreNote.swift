@@ -1,13 +1,12 @@
-import GyreBase
-import GyreCausality
-import GyreMessages
-import NIOCore
+package import GyreBase
+package import GyreCausality
+package import NIOCore
 
 /// Says that a restore has written a version of a key, or was about to. It is the only ground on which a later restore removes the key.
 ///
 /// It is made only for a version that the cluster did not have. Since no client chooses the date of a write, whatever is found later with that
 /// date and value came from a restore. Frozen bytes; docs/internals/storage-format.md has them. Pure value.
-struct RestoreNote: Hashable, Sendable {
+package struct RestoreNote: Hashable, Sendable {
     /// "GYRN", then the version of the format.
     private static let magic: UInt32 = 0x4759_524E
     private static let version: UInt8 = 1
@@ -16,22 +15,31 @@ struct RestoreNote: Hashable, Sendable {
     private static let bucket = RestoreNoteKeys.bucket
     private static let keyStart = RestoreNoteKeys.prefix
     /// Its pages have the notes about properties of buckets. No ring has a partition of that number.
-    static let partitionOfBuckets = Int(UInt32.max)
+    package static let partitionOfBuckets = Int(UInt32.max)
 
-    var name: ObjectName
+    package var name: ObjectName
     /// Stands for the date and the value of the version.
-    var fingerprint: UInt64
+    package var fingerprint: UInt64
     /// A node of the cluster that the backup was of. Later backups of it name that node again, also when it was removed.
-    var source: NodeID
+    package var source: NodeID
     /// When that backup began.
-    var beganMilliseconds: UInt64
+    package var beganMilliseconds: UInt64
 
-    static func fingerprint(of version: Version) -> UInt64 {
+    /// Joins the parts.
+    package init(name: ObjectName, fingerprint: UInt64, source: NodeID, beganMilliseconds: UInt64) {
+        self.name = name
+        self.fingerprint = fingerprint
+        self.source = source
+        self.beganMilliseconds = beganMilliseconds
+    }
+
+    /// Stands for the date and the value of a version.
+    package static func fingerprint(of version: Version) -> UInt64 {
         StableHash.xxh3(version.value, seed: version.time.rawValue)
     }
 
     /// Stands for the properties of a bucket, and for which change of it has set them.
-    static func fingerprint(of properties: BucketProperties, counter: UInt64) -> UInt64 {
+    package static func fingerprint(of properties: BucketProperties, counter: UInt64) -> UInt64 {
         var out = ByteWriter()
         properties.encode(into: &out)
         return StableHash.xxh3(out.finish(), seed: counter)
@@ -40,13 +48,13 @@ struct RestoreNote: Hashable, Sendable {
     // MARK: - Pages
 
     /// The key of a page of the notes about a partition of a backup.
-    static func name(ofPage page: Int, partition: Int) throws -> ObjectName {
+    package static func name(ofPage page: Int, partition: Int) throws -> ObjectName {
         try ObjectName(
             bucket: ByteBuffer(string: Self.bucket), key: ByteBuffer(string: "\(Self.keyStart)\(partition)/\(page)"))
     }
 
     /// Whether it is the key of a page. Notes are true of their own cluster only, so no backup carries them into another.
-    static func isPage(_ name: ObjectName) -> Bool {
+    package static func isPage(_ name: ObjectName) -> Bool {
         guard name.bucket.readableBytesView.elementsEqual(Self.bucket.utf8),
             name.key.readableBytesView.starts(with: Self.keyStart.utf8)
         else { return false }
@@ -56,7 +64,7 @@ struct RestoreNote: Hashable, Sendable {
     }
 
     /// Each page is magic and version, and then notes up to its end: name, fingerprint (8), source (8), varint began.
-    static func pages(of notes: some Sequence<RestoreNote>) -> [ByteBuffer] {
+    package static func pages(of notes: some Sequence<RestoreNote>) -> [ByteBuffer] {
         let sorted = notes.sorted {
             ($0.name, $0.fingerprint, $0.source, $0.beganMilliseconds)
                 < ($1.name, $1.fingerprint, $1.source, $1.beganMilliseconds)
@@ -79,7 +87,7 @@ struct RestoreNote: Hashable, Sendable {
     }
 
     /// Reads one of `pages`.
-    static func list(decoding page: ByteBuffer) throws(DecodeError) -> [RestoreNote] {
+    package static func list(decoding page: ByteBuffer) throws(DecodeError) -> [RestoreNote] {
         var reader = ByteReader(page)
         guard try reader.readFixed(as: UInt32.self) == Self.magic else { throw .invalid(field: "magic") }
         guard try reader.readFixed(as: UInt8.self) == Self.version else { throw .invalid(field: "version") }

@@ -1,0 +1,70 @@
+package import GyreBase
+
+/// What a cluster holds besides keys, as far as it matters for a new link. Pure value; all lists are sorted.
+package struct LinkInventory: Field, Hashable, Sendable {
+    /// The present and former nodes of the cluster and of the regions that it is linked with.
+    package var nodes: [NodeID] = []
+    /// The nodes that its restore notes name.
+    package var restoredFrom: [NodeID] = []
+    package var users: [UserName] = []
+    package var removedUsers: [UserName] = []
+    package var buckets: [BucketRecord] = []
+
+    /// The inventory of a cluster that holds nothing.
+    package init() {}
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(self.nodes, self.restoredFrom, self.users, self.removedUsers, self.buckets)
+    }
+
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        self.nodes = try reader.read()
+        self.restoredFrom = try reader.read()
+        self.users = try reader.read()
+        self.removedUsers = try reader.read()
+        self.buckets = try reader.read()
+    }
+}
+
+/// The messages with which two clusters look for conflicts before their first link; since `FormatVersion.clusterIdentity`.
+package enum LinkCheckMessage: Field, Hashable, Sendable {
+    /// Both ends send this every second, because the connection has no pings yet.
+    case working
+    /// The invited node sends this once.
+    case inventory(LinkInventory)
+    /// The inviting node asks for a page of keys.
+    case list(from: ListPosition)
+    /// The keys of all buckets in storage order. `next` is nil after the last page.
+    case keys([ObjectName], next: ListPosition?)
+
+    package func encode(into writer: inout ByteWriter) {
+        // On the wire; never renumber.
+        switch self {
+        case .working: writer.write(UInt64(1))
+        case .inventory(let inventory): writer.write(UInt64(2), inventory)
+        case .list(let position): writer.write(UInt64(3), position)
+        case .keys(let names, let next): writer.write(UInt64(4), names, next)
+        }
+    }
+
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        switch try reader.readVarint() {
+        case 1: self = .working
+        case 2: self = try .inventory(reader.read())
+        case 3: self = try .list(from: reader.read())
+        case 4: self = try .keys(reader.read(), next: reader.read())
+        default: throw .invalid(field: "link check message")
+        }
+    }
+}
+
+extension ListPosition: Field {
+    package func encode(into writer: inout ByteWriter) { writer.write(self.rawValue) }
+
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        guard let position = Self(rawValue: try reader.read()) else { throw .invalid(field: "list position") }
+        self = position
+    }
+}
+
+extension UserName: Field {}

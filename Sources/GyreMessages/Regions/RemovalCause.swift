@@ -1,0 +1,45 @@
+package import GyreBase
+
+/// Why a region is no longer linked. On the wire and on disk; never renumber.
+///
+/// All causes except `removed` need `FormatVersion.clusterIdentity`, and are stored only in the region that they concern.
+package enum RemovalCause: UInt64, Field, Comparable, CaseIterable, Sendable {
+    /// An operator removed it in another region, or its format cannot store the actual cause.
+    case removed = 1
+    /// Another region was still connected to the nodes whose disks were copied.
+    case copy = 2
+    /// Another region had seen a later state of its disks.
+    case putBack = 3
+    /// Its nodes were started with `--region-links off`.
+    case linksOff = 4
+
+    /// The name in JSON documents.
+    package var word: String {
+        switch self {
+        case .removed: "removed"
+        case .copy: "copy"
+        case .putBack: "put_back"
+        case .linksOff: "links_off"
+        }
+    }
+
+    /// A sentence about `region` for people.
+    package func text(for region: String) -> String {
+        switch self {
+        case .removed: "region \(region) was removed"
+        case .copy: "region \(region) was removed because this cluster is a copy and the original is still linked"
+        case .putBack: "region \(region) was removed because it was put back from a copy of its disks"
+        case .linksOff: "region \(region) was removed because it was started with --region-links off"
+        }
+    }
+
+    package func encode(into writer: inout ByteWriter) { writer.write(self.rawValue) }
+
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        guard let cause = Self(rawValue: try reader.read()) else { throw .invalid(field: "removal cause") }
+        self = cause
+    }
+
+    /// Of two causes, all nodes keep the greater one.
+    package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+}

@@ -1,0 +1,148 @@
+import GyreBase
+import GyreCausality
+import GyreMembership
+import GyreMessages
+import NIOCore
+
+/// Reads the local cluster for the check before a first link: first its restore notes, then pages of its keys on request.
+final class ClusterSurvey {
+    /// A part of the listing of all buckets.
+    struct KeyPage {
+        let names: [ObjectName]
+        let next: ListPosition?
+    }
+
+    /// What the survey asks its node.
+    enum Work {
+        case list(ListRequest)
+        case read(ObjectName)
+    }
+
+    /// The most clusters that the restore notes may name.
+    private static let sourcesMax = 1_024
+    private static let readsMax = 32
+    private static let pageNames: UInt32 = 4_096
+
+    /// Why the cluster could not be read completely.
+    private(set) var failure: String?
+    private(set) var restoredFrom: Set<NodeID> = []
+    /// The inventory that the other node has received.
+    var sentInventory: LinkInventory?
+    private var nextNotes: ListPosition? = .start
+    private var unreadNotes: [ObjectName] = []
+    private var requestsInFlight = 0
+    private var isListingKeys = false
+    private var keys: KeyPage?
+
+    init(failure: String?) { self.failure = failure }
+
+    var hasReadNotes: Bool {
+        self.nextNotes == nil && self.unreadNotes.isEmpty && (self.requestsInFlight == 0 || self.isListingKeys)
+    }
+
+    /// The next request for restore notes, if one may begin now.
+    func nextWork() -> Work? {
+        guard self.failure == nil, self.requestsInFlight < Self.readsMax else { return nil }
+        if let name = self.unreadNotes.popLast() {
+            self.requestsInFlight += 1
+            return .read(name)
+        }
+        guard self.requestsInFlight == 0, let position = self.nextNotes else { return nil }
+        self.requestsInFlight += 1
+        return .list(
+            ListRequest(
+                bucket: ByteBuffer(string: RestoreNoteKeys.bucket), prefix: ByteBuffer(string: RestoreNoteKeys.prefix),
+                from: position, limit: Self.pageNames))
+    }
+
+    /// The request for a page of keys; nil while the notes or an earlier page are not done with.
+    func beginKeys(from position: ListPosition) -> Work? {
+        guard self.hasReadNotes, !self.isListingKeys else { return nil }
+        self.isListingKeys = true
+        self.requestsInFlight += 1
+        return .list(ListRequest(bucket: nil, from: position, limit: Self.pageNames))
+    }
+
+    /// The page of keys, once it has arrived.
+    func takeKeys() -> KeyPage? {
+        guard let page = self.keys.take() else { return nil }
+        self.isListingKeys = false
+        return page
+    }
+
+    /// Takes the answer to any `Work`.
+    func onResponse(_ response: ClientResponse) {
+        precondition(self.requestsInFlight > 0, "a survey got an answer without a request")
+        self.requestsInFlight -= 1
+        switch response {
+        case .listed(let page): self.onListed(page)
+        case .found(let record): self.onNotes(record)
+        case .notFound: break
+        case .failed(let failure): self.failure = "not all replicas could be read (\(failure))"
+        default: self.failure = "a node sent an unexpected answer"
+        }
+    }
+
+    private func onListed(_ page: ListedNames) {
+        guard let names = try? page.names.map(ObjectName.init(fieldBytes:)) else {
+            preconditionFailure("the listing of a survey has an invalid name")
+        }
+        guard self.isListingKeys else {
+            self.unreadNotes = names.filter(RestoreNote.isPage)
+            self.nextNotes = page.next
+            return
+        }
+        // Pages of notes may have siblings, and scripts with the same hash are equal.
+        let keys = names.filter { !RestoreNote.isPage($0) && $0.bucket != ScriptKeys.bucket }
+        self.keys = KeyPage(names: keys, next: page.next)
+    }
+
+    private func onNotes(_ record: ByteBuffer) {
+        do {
+            for version in try Siblings(encoded: record).versions where !version.isEnded {
+                self.restoredFrom.formUnion(try RestoreNote.list(decoding: version.value).lazy.map(\.source))
+            }
+        } catch {
+            self.failure =
+                "a key under \(RestoreNoteKeys.prefix) in bucket \(RestoreNoteKeys.bucket) is not a restore note"
+        }
+        if self.restoredFrom.count > Self.sourcesMax {
+            self.failure = "the restore notes name more than \(Self.sourcesMax) clusters"
+        }
+    }
+}
+
+extension Node {
+    /// A survey of this cluster. A node that is down may be the only one that has a key, a user or a bucket property.
+    func newSurvey() -> ClusterSurvey {
+        let missing = self.membership.members.first { $0.state != .removed && !self.isReachable($0.node) }
+        return ClusterSurvey(failure: missing.map { "node \($0.name) is down" })
+    }
+
+    /// Starts a request of the survey that belongs to `connection`.
+    mutating func perform(_ work: ClusterSurvey.Work, for connection: RemoteConnection) {
+        let target = ReplyTarget.survey(connection: connection.number)
+        switch work {
+        case .list(let request): self.startList(request, target, timeout: .seconds(30))
+        case .read(let name):
+            self.onRequest(.get(GetRequest(name: name, reads: .all)), target, timeout: .seconds(30))
+        }
+    }
+
+    /// What this cluster holds now, with the restore notes that `survey` has read.
+    func inventory(_ survey: ClusterSurvey) -> LinkInventory {
+        var inventory = LinkInventory()
+        let removed = self.regions.staged.records.flatMap(\.banned) + self.ringChange.banned
+        inventory.nodes = Set(self.membership.members.map(\.node) + self.remoteNodes + removed).sorted()
+        inventory.restoredFrom = survey.restoredFrom.sorted()
+        for case .user(let user) in self.access.spread.staged.records {
+            if user.rights.isRemoved {
+                inventory.removedUsers.append(user.name)
+            } else {
+                inventory.users.append(user.name)
+            }
+        }
+        inventory.buckets = self.buckets.staged.records
+        return inventory
+    }
+}

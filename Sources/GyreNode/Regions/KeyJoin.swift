@@ -1,0 +1,59 @@
+package import GyreBase
+package import GyreMessages
+
+/// Looks for keys that two clusters both hold, by a merge join of their listings. It keeps at most one page of each. Pure value.
+package struct KeyJoin: Sendable {
+    /// One of the two clusters.
+    package enum Side: Sendable {
+        case local
+        case remote
+    }
+
+    /// A page that the join needs.
+    package struct Request: Equatable, Sendable {
+        package let side: Side
+        package let from: ListPosition
+    }
+
+    private struct Cursor {
+        /// The names that are not compared yet.
+        var names: ArraySlice<ObjectName> = []
+        var next: ListPosition? = .start
+
+        /// No uncompared name comes before this position; nil if none is left.
+        var lowerBound: ListPosition? { self.names.first.map { ListPosition(of: $0.token) } ?? self.next }
+    }
+
+    private var local = Cursor()
+    private var remote = Cursor()
+    /// The common keys of the first two pages that had any.
+    package private(set) var collisions: [ObjectName] = []
+
+    /// A join that has seen no page.
+    package init() {}
+
+    /// The next page; nil when the result is known. Ranges in which one side has no keys are skipped on the other side.
+    package var request: Request? {
+        guard self.collisions.isEmpty, let local = self.local.lowerBound, let remote = self.remote.lowerBound else {
+            return nil
+        }
+        return Request(side: self.local.names.isEmpty ? .local : .remote, from: max(local, remote))
+    }
+
+    /// Takes the answer to `request`. Returns false if the page cannot be that answer.
+    package mutating func add(_ names: [ObjectName], next: ListPosition?, from side: Side) -> Bool {
+        guard let request = self.request, request.side == side, next.map({ $0 > request.from }) ?? true,
+            zip(names, names.dropFirst()).allSatisfy({ $0 < $1 })
+        else { return false }
+        switch side {
+        case .local: self.local = Cursor(names: names[...], next: next)
+        case .remote: self.remote = Cursor(names: names[...], next: next)
+        }
+        while let local = self.local.names.first, let remote = self.remote.names.first {
+            if local == remote { self.collisions.append(local) }
+            if local <= remote { self.local.names.removeFirst() }
+            if remote <= local { self.remote.names.removeFirst() }
+        }
+        return true
+    }
+}

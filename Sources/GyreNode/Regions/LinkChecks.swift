@@ -1,0 +1,182 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+
+/// A `gyre region add` on the node that was asked.
+final class Invitation {
+    /// How long a check continues after its request has timed out. The command repeats the request within this time.
+    static let unattendedMost = TimeSpan.seconds(10)
+
+    let change: RegionChange
+    /// Nil between two requests of a long check.
+    var target: ReplyTarget?
+    var deadline: Instant
+    /// The connection over which the clusters are compared.
+    var connection: RemoteConnection?
+    var remoteInventory: LinkInventory?
+    var join = KeyJoin()
+    var isAwaitingPage = false
+    /// Whether the check has passed, and the other node was asked to accept the link.
+    var isConfirmed = false
+
+    init(_ change: RegionChange, _ target: ReplyTarget, until deadline: Instant) {
+        self.change = change
+        self.target = target
+        self.deadline = deadline
+    }
+}
+
+/// The check for conflicts before two clusters are linked for the first time (docs/internals/regions.md).
+///
+/// The invited node answers the first hello with its inventory and with pages of its keys. The inviting node compares them with its own,
+/// and repeats its hello if the link may be made.
+extension Node {
+    /// The most checks that an invited node answers at a time.
+    private static let surveysMax = 4
+
+    mutating func onLinkCheck(_ message: LinkCheckMessage, over connection: RemoteConnection) {
+        guard let address = connection.dialled else { return self.answerLinkCheck(message, over: connection) }
+        guard let invitation = self.regions.invitation, invitation.change.seeds.contains(address.description),
+            (invitation.connection ?? connection) === connection
+        else { return self.close(connection) }
+        if invitation.connection == nil {
+            invitation.connection = connection
+            connection.survey = self.newSurvey()
+        }
+        switch message {
+        case .working: break
+        case .inventory(let inventory): invitation.remoteInventory = inventory
+        case .keys(let names, let next) where invitation.join.add(names, next: next, from: .remote):
+            invitation.isAwaitingPage = false
+        case .keys, .list: self.close(connection, fault: "it sent an invalid list of keys")
+        }
+    }
+
+    // MARK: - The invited node
+
+    /// Returns true if the inviting node has checked the present inventory. Otherwise this begins the check, or refuses the link.
+    mutating func isChecked(_ connection: RemoteConnection) -> Bool {
+        if let survey = connection.survey {
+            if survey.sentInventory == self.inventory(survey) { return true }
+            self.refuse(connection, "its members, users or bucket properties changed during the check; try again")
+        } else if self.regions.connections.values.count(where: { $0.survey != nil }) >= Self.surveysMax {
+            self.refuse(connection, "it is checking \(Self.surveysMax) other links; try again")
+        } else {
+            connection.survey = self.newSurvey()
+            self.say(.region(.check(.working)), over: connection)
+        }
+        return false
+    }
+
+    private mutating func answerLinkCheck(_ message: LinkCheckMessage, over connection: RemoteConnection) {
+        guard let survey = connection.survey else { return self.close(connection) }
+        switch message {
+        case .working: break
+        case .list(let position):
+            guard let work = survey.beginKeys(from: position) else { return self.close(connection) }
+            self.perform(work, for: connection)
+        case .inventory, .keys: self.close(connection)
+        }
+    }
+
+    /// Wanted with every tick.
+    mutating func continueSurveys() {
+        let connections = self.regions.connections.values.filter { $0.survey != nil }
+        for connection in connections.sorted(by: { $0.number < $1.number }) {
+            guard let survey = connection.survey else { continue }
+            while let work = survey.nextWork() { self.perform(work, for: connection) }
+            if let failure = survey.failure {
+                self.refuse(connection, "cannot check region \(self.regions.name) for conflicts: \(failure)")
+            } else if connection.dialled == nil, survey.hasReadNotes {
+                self.sendResults(of: survey, over: connection)
+            }
+        }
+    }
+
+    private mutating func sendResults(of survey: ClusterSurvey, over connection: RemoteConnection) {
+        if survey.sentInventory == nil {
+            let inventory = self.inventory(survey)
+            survey.sentInventory = inventory
+            self.say(.region(.check(.inventory(inventory))), over: connection)
+        }
+        if let page = survey.takeKeys() {
+            self.say(.region(.check(.keys(page.names, next: page.next))), over: connection)
+        }
+    }
+
+    // MARK: - The inviting node
+
+    /// Wanted with every tick.
+    mutating func continueInvitation() {
+        guard let invitation = self.regions.invitation else { return }
+        let faults = self.regions.faults
+        let isDue = self.now.instant >= invitation.deadline
+        guard let connection = invitation.connection else {
+            let seeds = invitation.change.seeds
+            guard isDue || seeds.allSatisfy({ faults[$0] != nil }) else { return }
+            return self.endInvitation(seeds.map { "\($0): \(faults[$0] ?? "no answer")" }.joined(separator: "; "))
+        }
+        guard self.regions.connections[connection.number] != nil else {
+            return self.endInvitation(
+                connection.dialled.flatMap { faults[$0.description] } ?? "the connection was closed")
+        }
+        if self.draining || isDue && invitation.target == nil { return self.endInvitation("the check was interrupted") }
+        if isDue, let target = invitation.target.take() {
+            invitation.deadline = self.now.instant.advanced(by: Invitation.unattendedMost)
+            self.answer(target, .failed(.timeout))
+        }
+        if !invitation.isConfirmed { self.continueCheck(of: invitation, over: connection) }
+    }
+
+    private mutating func continueCheck(of invitation: Invitation, over connection: RemoteConnection) {
+        guard let survey = connection.survey, survey.hasReadNotes, let theirs = invitation.remoteInventory else {
+            return
+        }
+        if let page = survey.takeKeys() {
+            let isValid = invitation.join.add(page.names, next: page.next, from: .local)
+            guard isValid else { return self.endInvitation("the local list of keys is invalid") }
+            invitation.isAwaitingPage = false
+        }
+        guard !invitation.isAwaitingPage else { return }
+        // The same link may have been made at another node meanwhile. The clusters then share their data by design.
+        if !self.isLinked(with: invitation.change.region) {
+            let conflicts = LinkConflicts(
+                local: .init(region: self.regions.name, inventory: self.inventory(survey)),
+                remote: .init(region: invitation.change.region, inventory: theirs))
+            if let reason = conflicts.refusal { return self.endInvitation(reason) }
+            if !invitation.change.isForced {
+                if let request = invitation.join.request { return self.fetchKeys(request, for: invitation, connection) }
+                if let reason = conflicts.collisions(keys: invitation.join.collisions) {
+                    return self.endInvitation(reason)
+                }
+            }
+        }
+        // No link is made for a command that was interrupted.
+        guard invitation.target != nil else { return }
+        invitation.isConfirmed = true
+        self.greet(connection)
+    }
+
+    private mutating func fetchKeys(
+        _ request: KeyJoin.Request, for invitation: Invitation, _ connection: RemoteConnection
+    ) {
+        invitation.isAwaitingPage = true
+        switch request.side {
+        case .remote: self.say(.region(.check(.list(from: request.from))), over: connection)
+        case .local:
+            guard let work = connection.survey?.beginKeys(from: request.from) else {
+                preconditionFailure("a survey is asked for two pages at a time")
+            }
+            self.perform(work, for: connection)
+        }
+    }
+
+    /// Ends the invitation without a link.
+    mutating func endInvitation(_ reason: String) {
+        guard let invitation = self.regions.invitation.take() else { return }
+        if let connection = invitation.connection { self.close(connection) }
+        self.answer(
+            invitation.target ?? .nobody,
+            .failed(.badRequest("region \(invitation.change.region) was not added: \(reason)")))
+    }
+}

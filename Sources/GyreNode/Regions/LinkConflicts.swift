@@ -1,0 +1,77 @@
+import GyreBase
+import GyreMessages
+import NIOCore
+
+/// Decides whether two clusters may be linked for the first time. Pure value.
+struct LinkConflicts {
+    /// One of the two clusters.
+    struct Party {
+        let region: String
+        let inventory: LinkInventory
+    }
+
+    private static let examplesMax = 3
+    private static let exampleBytesMax = 48
+
+    let local: Party
+    let remote: Party
+
+    /// Why the clusters must not be linked even with `--merge`; nil if nothing forbids it.
+    var refusal: String? {
+        if !Set(self.local.inventory.nodes).isDisjoint(with: self.remote.inventory.nodes) {
+            return "one cluster is a copy of the other's disks; start the new region with empty data directories"
+        }
+        return Self.restoreRefusal(self.local, self.remote) ?? Self.restoreRefusal(self.remote, self.local)
+            ?? self.userRefusal
+    }
+
+    /// Why the link needs `--merge`, given the keys that both hold; nil if nothing collides.
+    func collisions(keys: [ObjectName]) -> String? {
+        let theirs = Dictionary(self.remote.inventory.buckets.map { ($0.name, $0.properties) }) { first, _ in first }
+        let buckets = self.local.inventory.buckets.filter { theirs[$0.name] ?? $0.properties != $0.properties }
+        var parts: [String] = []
+        if !keys.isEmpty {
+            let examples = keys.prefix(Self.examplesMax).map { "\(Self.quoted($0.key)) in \(Self.quoted($0.bucket))" }
+            parts.append("hold the same keys, such as \(examples.joined(separator: ", "))")
+        }
+        if !buckets.isEmpty {
+            parts.append("have different properties for bucket \(Self.list(buckets.map(\.name.bytes)))")
+        }
+        guard !parts.isEmpty else { return nil }
+        return "\(self.local.region) and \(self.remote.region) \(parts.joined(separator: ", and ")). "
+            + "A link would overwrite or combine them in both regions; use --merge if that is intended"
+    }
+
+    /// A restore writes old values as new writes, which would then compete with the writes made since the backup.
+    private static func restoreRefusal(_ restored: Party, _ source: Party) -> String? {
+        guard !Set(restored.inventory.restoredFrom).isDisjoint(with: source.inventory.nodes) else { return nil }
+        return "\(restored.region) was restored from a backup of \(source.region), so a link would undo later writes "
+            + "and count others twice. Start \(restored.region) with empty data directories; the link copies all keys"
+    }
+
+    /// The removal of a user is a record too. It would cross the link and remove the other cluster's user of that name.
+    private var userRefusal: String? {
+        let local = self.local.inventory
+        let remote = self.remote.inventory
+        let names = Set(local.users).intersection(remote.users + remote.removedUsers)
+            .union(Set(remote.users).intersection(local.removedUsers))
+        guard !names.isEmpty else { return nil }
+        return "\(self.local.region) and \(self.remote.region) both have or had the user "
+            + "\(Self.list(names.sorted().map(\.bytes))), and a link would invalidate a secret. "
+            + "Remove each such user in both regions, and add it again after linking"
+    }
+
+    private static func list(_ names: [ByteBuffer]) -> String {
+        let rest = names.count - Self.examplesMax
+        return names.prefix(Self.examplesMax).map(Self.quoted).joined(separator: ", ")
+            + (rest > 0 ? " and \(rest) more" : "")
+    }
+
+    /// Printable ASCII only, so that any name fits into an error message.
+    private static func quoted(_ name: ByteBuffer) -> String {
+        let bytes = name.readableBytesView.prefix(Self.exampleBytesMax).map {
+            (0x20..<0x7F).contains($0) ? $0 : UInt8(ascii: "?")
+        }
+        return "'\(String(decoding: bytes, as: UTF8.self))\(name.readableBytes > bytes.count ? "..." : "")'"
+    }
+}

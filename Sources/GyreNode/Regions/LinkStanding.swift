@@ -1,0 +1,96 @@
+import GyreBase
+package import GyreMembership
+package import GyreMessages
+
+/// What a node has learned since its start about its right to use the stored links.
+struct LinkStanding {
+    /// How long a restarted node waits to hear whether its region is still linked.
+    static let confirmationMost = TimeSpan.seconds(5)
+
+    /// Whether another member had the chance to notice that this node's disk is an old copy, or there is no other member.
+    var hasMetRegion = false
+    /// Whether a member has noticed that.
+    var isDiskBehind = false
+    /// Whether the node has no stored link, has heard that a link works, or has failed to reach any other region.
+    var isSettled: Bool
+    /// When the node stops waiting for that; nil before the first tick.
+    var settleBy: Instant?
+    /// The addresses that a dial has failed to reach, until `isSettled`.
+    var unreachable: Set<String> = []
+}
+
+extension MemberRecord {
+    /// The name of the label of a node that runs with `--region-links off`.
+    package static let linksOffLabel = "links-off"
+
+    var hasLinksOff: Bool { self.labels.contains { $0.name == Self.linksOffLabel } }
+}
+
+/// When a node may link, and how its region unlinks itself (docs/internals/regions.md).
+extension Node {
+    /// Why this node's region is no longer linked; nil if it is linked or never was.
+    package var regionRemoval: RemovalCause? { self.regions.removal }
+
+    /// Whether this node runs with `--region-links off`.
+    package var hasLinksOff: Bool { self.membership.me.hasLinksOff }
+
+    /// Why this node neither opens nor accepts links now; nil if it does.
+    var linkObstacle: String? {
+        let name = self.membership.me.name
+        if let cause = self.regions.removal { return cause.text(for: self.regions.name) }
+        if let member = self.membership.members.first(where: { $0.state != .removed && $0.hasLinksOff }) {
+            return "\(member.name) runs with --region-links off"
+        }
+        if self.regions.standing.isDiskBehind { return "the disk of \(name) was put back from a copy" }
+        return self.regions.standing.hasMetRegion || self.hasMetRegion
+            ? nil : "\(name) has not met another node of region \(self.regions.name) since it started"
+    }
+
+    private var hasMetRegion: Bool {
+        self.membership.hasMet || self.membership.members.allSatisfy { $0.node == self.me || $0.state == .removed }
+    }
+
+    /// Whether this node has just started, and may be about to hear that its region was removed.
+    var isAwaitingLinks: Bool {
+        !self.regions.standing.isSettled && self.now.instant < self.regions.standing.settleBy ?? .distantFuture
+    }
+
+    /// Wanted with every tick.
+    mutating func continueStanding() {
+        let state = self.regions
+        let settleBy = self.now.instant.advanced(by: LinkStanding.confirmationMost)
+        if state.standing.settleBy == nil { state.standing.settleBy = settleBy }
+        guard !state.standing.hasMetRegion, self.hasMetRegion else { return }
+        state.standing.hasMetRegion = true
+        state.standing.settleBy = settleBy
+        state.secondAt = self.now.instant
+    }
+
+    /// A dial has failed. A node that can reach no other region serves its homes, as it does during any cut.
+    mutating func noteUnreachable(_ address: PeerAddress) {
+        let state = self.regions
+        guard self.isAwaitingLinks else { return }
+        state.standing.unreachable.insert(address.description)
+        let addresses = state.remotes.flatMap { $0.members.map(\.address) + $0.record.seeds }
+        if state.standing.unreachable.isSuperset(of: addresses) { state.standing.isSettled = true }
+    }
+
+    /// Makes `--region-links off` permanent once all running members have it. A single node of several never does, so a mistake in one
+    /// node's settings only suspends the links.
+    mutating func applyLinksOff() {
+        guard self.hasLinksOff, self.regions.own != nil, self.regions.standing.hasMetRegion else { return }
+        let members = self.membership.members.filter { $0.state != .removed }
+        let running = members.filter { $0.liveness != .dead }
+        if running.allSatisfy(\.hasLinksOff), running.count >= min(2, members.count) { self.unlinkOwnRegion(.linksOff) }
+    }
+
+    /// Marks this region's own record as removed, which reaches its present and future members. The other records stay as they are:
+    /// a region that has not heard of the removal would believe such a mark.
+    mutating func unlinkOwnRegion(_ cause: RemovalCause) {
+        guard var own = self.regions.own else { return }
+        // Members that run an older program cannot read the other causes.
+        own.removal = self.diskFormat >= .clusterIdentity ? cause : .removed
+        if own.removal != cause { self.event(.region(own.region, cause.text(for: own.region))) }
+        self.learn([own])
+    }
+}

@@ -1,0 +1,58 @@
+import GyreBase
+import GyreMessages
+
+/// Detects nodes of other regions that run on copies of disks (docs/internals/regions.md). A copy has the IDs of its original, so only
+/// the life of its process and the ceiling of its dots tell them apart.
+extension Node {
+    /// Why a node of a linked region is refused, and whether its whole region must unlink itself.
+    struct CopyObjection {
+        let reason: String
+        var cause: RemovalCause?
+    }
+
+    /// The most rival processes that are remembered for one connection.
+    private static let rivalsMax = 8
+
+    /// Nil if the sender of `hello` is the only process of its node, and its disk has all that it has reported.
+    mutating func copyObjection(to hello: LinkHello) -> CopyObjection? {
+        guard let remote = self.regions[hello.region] else { return nil }
+        let life = hello.lives.last?.number ?? 0
+        if let open = remote.connection(to: hello.node), open.hello?.lives.last?.number ?? 0 != life {
+            return self.objection(toRival: life, of: open)
+        }
+        guard let known = remote.note.nodes.first(where: { $0.member.node == hello.node }),
+            known.isAhead(of: hello.lives)
+        else { return nil }
+        let disk = "the disk of \(known.member.name) in region \(remote.record.region) was put back from a copy"
+        // A node that has stayed connected since the lost state was reported proves that the region as a whole was not put back.
+        let reportedAt = remote.pingedAt[hello.node]
+        let isAlone = remote.connections.contains { open in reportedAt.map { open.openedAt < $0 } ?? false }
+        let objection =
+            isAlone
+            ? CopyObjection(reason: "\(disk); restart that node without its store")
+            : CopyObjection(reason: "\(disk); remove the region and add it empty", cause: .putBack)
+        self.regions.faults[known.member.address] = objection.reason
+        return objection
+    }
+
+    /// The rival is a copy if the connected process has answered a ping that was sent after the rival's first hello: both ran at the
+    /// same time. If the node has merely restarted, the old connection falls silent and is closed.
+    private mutating func objection(toRival life: UInt64, of open: RemoteConnection) -> CopyObjection {
+        let reason = "region \(self.regions.name) is still connected to another process of this node"
+        if let firstHello = open.rivals[life] {
+            return CopyObjection(reason: reason, cause: open.answeredPing > firstHello ? .copy : nil)
+        }
+        if open.rivals.count >= Self.rivalsMax { open.rivals = [:] }
+        open.rivals[life] = self.now.instant
+        return CopyObjection(reason: reason)
+    }
+
+    /// Closes the connection of a copy, and tells it why.
+    mutating func refuse(_ connection: RemoteConnection, _ objection: CopyObjection) {
+        guard let cause = objection.cause, let own = self.regions.own else {
+            return self.refuse(connection, objection.reason)
+        }
+        self.say(.region(.copyRefused(reason: objection.reason, by: own.name, cause)), over: connection)
+        self.close(connection, fault: objection.reason)
+    }
+}
