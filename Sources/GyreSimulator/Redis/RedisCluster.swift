@@ -169,12 +169,12 @@ package final class RedisCluster {
 
     /// Ends all nodes and starts them again, with that format if there is one, and on the copies if they are `putBack`.
     package func restart(format: FormatVersion? = nil, putBack: Bool = false) throws {
-        for machine in self.world.nodes {
+        for machine in self.world.members {
             try self.kill(machine.index)
             machine.format = format ?? machine.format
             if putBack, let copy = machine.copy { machine.disk = copy }
         }
-        for node in self.world.nodes.indices { try self.start(node) }
+        for machine in self.world.members { try self.start(machine.index) }
     }
 
     /// Whether the first node may write a format, as far as other regions are concerned.
@@ -186,7 +186,7 @@ package final class RedisCluster {
     package var storedNames: [ObjectName] { self.world.storedNames }
 
     /// The change log of each node.
-    package var logs: [LogExtent] { self.world.nodes.map(\.disk.recovered.changes) }
+    package var logs: [LogExtent] { self.world.members.map(\.disk.recovered.changes) }
 
     /// Lets nodes that start from now on keep their log for so long after a reader has asked.
     package func keepLogs(for span: TimeSpan) { self.world.plan.regions.watchSpan = span }

@@ -27,8 +27,8 @@ package final class LinkedRegions {
         }
     }
 
-    /// By region.
-    package let clusters: [RedisCluster]
+    /// By region, followed by the copies that were started.
+    package private(set) var clusters: [RedisCluster] = []
     /// The bytes of all frames with records.
     package private(set) var recordBytes = 0
     private(set) var now: Instant
@@ -40,36 +40,46 @@ package final class LinkedRegions {
 
     init(_ worlds: [SimWorld]) throws(Violation) {
         for world in worlds { try world.boot() }
-        (self.clusters, self.now) = (worlds.map(RedisCluster.init), worlds.map(\.queue.now).max() ?? .start)
-        for (region, world) in worlds.enumerated() {
-            world.onLink = { [unowned self] node, effect throws(Violation) in
-                try self.carryOut(effect, of: node, in: region)
-            }
-        }
+        self.now = worlds.map(\.queue.now).max() ?? .start
+        for world in worlds { self.attach(world) }
         // A node grants no locks until those of an earlier life have run out.
         try self.wait(.seconds(4))
     }
 
     /// Regions with so many nodes each, not linked yet, and without faults but those that are asked for.
     package convenience init(
-        nodes: [Int], seed: UInt64 = 1, logBytes: UInt64 = 1 << 20, names: [String] = LinkedRegions.names
+        nodes: [Int], seed: UInt64 = 1, logBytes: UInt64 = 1 << 20, names: [String] = LinkedRegions.names,
+        format: FormatVersion = .newest
     ) throws {
         try self.init(
             nodes.enumerated().map { region, count in
                 var plan = RedisCluster.plan(nodes: count, collects: true)
                 (plan.regions.name, plan.regions.logBytesMax, plan.network) = (names[region], logBytes, region)
+                plan.spareCount = 1
+                plan.format = format
                 return try RedisCluster.world(plan, seed: seed &* 4 &+ UInt64(region))
             })
         for cluster in self.clusters { cluster.splitWork(false) }
     }
 
+    /// Connects a world to the others, and returns its index.
+    @discardableResult
+    func attach(_ world: SimWorld) -> Int {
+        let region = self.clusters.count
+        self.clusters.append(RedisCluster(world))
+        world.onLink = { [unowned self] node, effect throws(Violation) in
+            try self.carryOut(effect, of: node, in: region)
+        }
+        return region
+    }
+
     /// `gyre region add`.
     @discardableResult
-    package func add(_ region: Int, to asked: Int = 0) throws(Violation) -> ClientResponse {
+    package func add(_ region: Int, to asked: Int = 0, merges: Bool = false) throws(Violation) -> ClientResponse {
         let world = self.worlds[region]
-        return try self.ask(
-            RegionChange(region: world.plan.regions.name, seeds: [world.nodes[0].address.description]).request,
-            in: asked)
+        let change = RegionChange(
+            region: world.plan.regions.name, seeds: [world.nodes[0].address.description], isForced: merges)
+        return try self.ask(change.request, in: asked)
     }
 
     /// Asks the first node of a region that runs.
@@ -101,6 +111,11 @@ package final class LinkedRegions {
             self.clusters.indices.flatMap { other in
                 region.map { isOneWay ? [[$0, other]] : [[$0, other], [other, $0]] } ?? []
             })
+    }
+
+    /// Holds back all that is sent over the present connections, as when a machine loses power.
+    package func stallConnections(for span: TimeSpan) {
+        for way in self.ways { way.stalledUntil = self.now.advanced(by: span) }
     }
 
     /// Lets time pass.

@@ -7,6 +7,13 @@ import NIOCore
 
 /// One seed with several regions: all faults inside each, and links that are cut, slow, one-way or reset.
 final class RegionRun {
+    /// What one region's world is made of.
+    private struct Draft {
+        let options: SimulationOptions
+        var plan: SimulationPlan
+        let bucketRandom: SeededRandom
+    }
+
     private let options: SimulationOptions
     private let worlds: [SimWorld]
     private let workload: RegionWorkload
@@ -18,13 +25,25 @@ final class RegionRun {
 
     private init(_ options: SimulationOptions) {
         var random = SeededRandom(seed: options.seed).split("regions")
-        self.worlds = (0..<options.regions).map { Self.world($0, options, &random) }
+        var drafts = (0..<options.regions).map { Self.draft($0, options, &random) }
+        // A cluster that was founded with a cluster ID cannot link with an older program.
+        if drafts.contains(where: { $0.plan.format < .clusterIdentity }) {
+            for region in drafts.indices where drafts[region].plan.format >= .clusterIdentity {
+                var older = drafts[region].options
+                older.format = .keyOperations
+                var upgradeRandom = SeededRandom(seed: older.seed).split("upgrade", index: 2)
+                drafts[region].plan.drawUpgrade(older, oldest: .regions, &upgradeRandom)
+            }
+        }
+        self.worlds = drafts.map {
+            SimWorld(options: $0.options, plan: $0.plan, keys: ["unused"], bucketRandom: $0.bucketRandom)
+        }
         self.workload = RegionWorkload(
             random: random.split("clients"), expires: !self.worlds.contains { $0.plan.faults.contains(.clock) })
         (self.options, self.random, self.mirrors) = (options, random, self.worlds.map(FeedMirror.init))
     }
 
-    private static func world(_ region: Int, _ all: SimulationOptions, _ random: inout SeededRandom) -> SimWorld {
+    private static func draft(_ region: Int, _ all: SimulationOptions, _ random: inout SeededRandom) -> Draft {
         var options = all
         (options.seed, options.nodes) = (random.next(), all.nodes ?? [1, 3, 3, 4, 5][Int(random.below(5))])
         // In a calm region nothing makes the nodes compare, so the log alone has to be right.
@@ -49,7 +68,9 @@ final class RegionRun {
         if all.virtualSeconds >= 3_600 { plan.faultInterval = .seconds(Int64(all.virtualSeconds / 20)) }
         var upgradeRandom = SeededRandom(seed: options.seed).split("upgrade")
         if all.drawsUpgrade(&upgradeRandom) { plan.drawUpgrade(options, oldest: .regions, &upgradeRandom) }
-        return SimWorld(options: options, plan: plan, keys: ["unused"], bucketRandom: random.split("buckets"))
+        // A machine for the node that joins in a `CopyTrial`.
+        plan.spareCount = max(plan.spareCount, 1)
+        return Draft(options: options, plan: plan, bucketRandom: random.split("buckets"))
     }
 
     static func run(_ options: SimulationOptions) -> SimulationResult {
@@ -58,6 +79,7 @@ final class RegionRun {
             let regions = try LinkedRegions(run.worlds)
             try run.serve(regions)
             try run.converge(regions)
+            try run.tryCopies(regions)
         } catch { run.violation = run.violation ?? error }
         var hash = TraceHash()
         for world in run.worlds { hash.record(StableHash.xxh3("\(world.hash)")) }
@@ -154,8 +176,10 @@ final class RegionRun {
         try self.expect("INV 8", regions) {
             self.worlds.first { !$0.isAgreed }.map { "no agreement in \($0.plan.regions.name)" }
         }
-        // Forced leaves can leave fewer nodes than W. Such a region takes no write, from clients or from others.
-        guard self.worlds.allSatisfy({ $0.members.count >= $0.plan.writes(at: $0.replicas) }) else { return }
+        for region in self.worlds.indices where regions.removals(in: region).contains(where: { $0 != nil }) {
+            throw Violation("copies", "region \(LinkedRegions.names[region]) has unlinked itself without a cause")
+        }
+        guard self.takesWrites else { return }
         // No comparison has run but those that the nodes found due.
         guard case .inquired = try regions.ask(.regionBarrier, in: 0) else {
             throw Violation(
@@ -178,6 +202,19 @@ final class RegionRun {
             self.worlds.lazy.compactMap { world in world.storedNames.first { world.joined($0).isDroppable } }.first.map
             { "the tombstone of \($0) stays" }
         }
+    }
+
+    /// Forced leaves can leave fewer nodes than W. Such a region takes no write, from clients or from others.
+    private var takesWrites: Bool { self.worlds.allSatisfy { $0.members.count >= $0.plan.writes(at: $0.replicas) } }
+
+    private func tryCopies(_ regions: LinkedRegions) throws(Violation) {
+        var random = SeededRandom(seed: self.options.seed).split("copies")
+        let isUpgraded = self.worlds.flatMap(\.members).allSatisfy { $0.diskFormat >= .clusterIdentity }
+        guard random.chance(1, in: 2), self.options.plantedBug == nil, self.takesWrites, isUpgraded else { return }
+        // A region that is put back holds values whose tombstones were dropped.
+        for world in self.worlds { world.onWritten = nil }
+        var trial = CopyTrial(regions, random: random)
+        try trial.run()
     }
 
     private func expect(_ invariant: String, _ regions: LinkedRegions, _ objection: () -> String?) throws(Violation) {

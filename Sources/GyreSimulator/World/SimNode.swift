@@ -25,6 +25,8 @@ final class SimNode {
     var role: Role
     /// Whether it was started to wait for an operator.
     var isHeld = false
+    /// Whether it is started with `--region-links off`.
+    var hasLinksOff = false
     /// Whether it joins a cluster that is there, and must not begin one.
     let isLate: Bool
     /// Who it is, over all its lives until it loses its disk.

@@ -301,6 +301,7 @@ final class SimWorld {
             : [self.nodes[0].address, self.nodes[self.plan.nodeCount - 1].address].filter { $0 != machine.address }
         var labels: [MemberLabel] = []
         if machine.isHeld { labels.append(MemberLabel(name: MemberRecord.holdLabel, value: "yes")) }
+        if machine.hasLinksOff { labels.append(MemberLabel(name: MemberRecord.linksOffLabel, value: "yes")) }
         if let old = machine.replaces {
             labels.append(MemberLabel(name: MemberRecord.replacesLabel, value: old.description))
         }

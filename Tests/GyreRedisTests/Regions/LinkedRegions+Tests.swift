@@ -62,3 +62,12 @@ extension LinkedRegions {
         return try FeedPage(fieldBytes: #require(body, "\(response)"))
     }
 }
+
+extension ClientResponse {
+    /// The text of a failure; nil for success.
+    var refusal: String? {
+        guard case .failed(let failure) = self else { return nil }
+        if case .badRequest(let reason) = failure { return reason }
+        return "\(failure)"
+    }
+}

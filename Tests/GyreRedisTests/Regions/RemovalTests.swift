@@ -1,6 +1,7 @@
 import GyreBase
 import GyreMessages
 import GyreSimulator
+import GyreStorage
 import NIOCore
 import Testing
 
@@ -19,5 +20,65 @@ struct RegionRemovalTests {
         #expect(try regions.ask(.regionBarrier, in: 0) == .inquired(ByteBuffer()))
         #expect((0..<3).map { regions.links(of: $0).map(\.region) } == [["us"], ["eu"], []])
         try regions.expect(["GET last"], "$2 ap")
+    }
+
+    private func remove(from regions: LinkedRegions, isForced: Bool = false) throws -> String? {
+        try regions.ask(RegionChange(region: "us", seeds: [], isForced: isForced).request, in: 0, timeout: .seconds(10))
+            .refusal
+    }
+
+    @Test func aRunningRegionWithUnsentWritesNeedsForce() throws {
+        let regions = try LinkedRegions.linked([1, 1])
+        try regions.clusters[0].setDiskRoom(DiskRoom(freeBytes: 0, sizeBytes: 1 << 30), of: 0)
+        try regions.ask(["SET a 1"], in: 1)
+        #expect(try self.remove(from: regions)?.contains("writes that it has not sent") == true)
+        #expect(regions.links(of: 0).map(\.region) == ["us"])
+        #expect(try self.remove(from: regions, isForced: true) == nil)
+        #expect(regions.links(of: 0) == [])
+    }
+
+    @Test func aWriteJustBeforeTheRemovalArrives() throws {
+        let regions = try LinkedRegions.linked([1, 1])
+        try regions.ask(["SET a 1"], in: 1)
+        #expect(try self.remove(from: regions) == nil)
+        #expect(try regions.ask(["GET a"], in: 0) == "$1 1")
+    }
+
+    @Test func aRegionThatRunsOnlyInPartNeedsForce() throws {
+        let regions = try LinkedRegions.linked([1, 3])
+        try regions.clusters[1].kill(2)
+        #expect(try self.remove(from: regions)?.contains("not all of its nodes") == true)
+        try regions.stop(1)
+        #expect(try self.remove(from: regions) == nil)
+    }
+
+    @Test(arguments: [false, true])
+    func aRestartedRegionWritesItsHomeOnlyIfItWasNotRemoved(isRemoved: Bool) throws {
+        let regions = try LinkedRegions.linked([1, 1])
+        let bucket = try BucketName(ByteBuffer(string: "redis:1"))
+        _ = try regions.ask(.admin(.bucketSet(bucket, [.home(BucketHome("us"))])), in: 1)
+        try regions.settle()
+        try regions.stop(1)
+        if isRemoved { #expect(try self.remove(from: regions) == nil) }
+        try regions.start(1)
+        var replies: Set<Substring> = []
+        for _ in 0..<40 {
+            try regions.wait(.milliseconds(25))
+            replies.insert(try regions.ask(["SELECT 1", "SET lock me"], in: 1).split(separator: " ")[1])
+        }
+        #expect(replies == ["-NOTMEMBER", isRemoved ? "-READONLY" : "+OK"])
+        #expect(try regions.ask(["SET other 1"], in: 1) == "+OK")
+        _ = try regions.ask(.admin(.bucketSet(bucket, [.home(nil)])), in: 1)
+        #expect(try regions.ask(["SELECT 1", "SET lock me"], in: 1) == "+OK +OK")
+    }
+
+    @Test func aRegionThatRestartsDuringACutWritesItsHome() throws {
+        let regions = try LinkedRegions.linked([1, 1])
+        let bucket = try BucketName(ByteBuffer(string: "redis"))
+        _ = try regions.ask(.admin(.bucketSet(bucket, [.home(BucketHome("us"))])), in: 1)
+        regions.cut(1)
+        try regions.clusters[1].restart()
+        try regions.wait(.seconds(1))
+        #expect(try regions.ask(["SET lock me"], in: 1) == "+OK")
     }
 }

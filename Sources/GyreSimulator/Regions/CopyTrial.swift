@@ -1,0 +1,91 @@
+import GyreBase
+import GyreMessages
+
+/// The end of some runs with regions. A copy of one region is started, and then that region is put back from the copy. Both get writes,
+/// restarts and a new node. Both must unlink themselves, and neither may change anything in the other regions.
+struct CopyTrial {
+    private static let keys = (0..<8).map { "kept\($0)" }
+
+    private let regions: LinkedRegions
+    private let originals: Range<Int>
+    private let victim: Int
+    private var random: SeededRandom
+
+    init(_ regions: LinkedRegions, random: SeededRandom) {
+        self.regions = regions
+        self.originals = regions.clusters.indices
+        self.random = random
+        self.victim = Int(self.random.below(UInt64(regions.clusters.count)))
+    }
+
+    mutating func run() throws(Violation) {
+        try self.write(Self.keys.map { "SET \($0) v" })
+        // A copy that starts while its original is disconnected takes over the link.
+        try self.expect("the regions are not fully connected") { [regions, originals] in
+            originals.flatMap(regions.links).allSatisfy(\.fault.isEmpty)
+        }
+        self.regions.clusters[self.victim].copyDisks()
+        if self.random.chance(1, in: 2) { try self.write(["SET later v"]) }
+
+        let hasLinksOff = self.random.chance(1, in: 4)
+        let copy = try self.regions.startCopy(of: self.victim, hasLinksOff: hasLinksOff)
+        try self.disturb(copy, until: hasLinksOff ? .linksOff : .copy, commands: Self.keys.map { "DEL \($0)" })
+        try self.regions.stop(copy)
+        try self.check(Array(self.originals), keysExist: true)
+
+        try self.write(Self.keys.map { "DEL \($0)" })
+        // The other regions learn from pings how far the disks have come, and the tombstones are collected.
+        try self.regions.wait(.seconds(3))
+        try self.regions.putBack(self.victim)
+        try self.disturb(self.victim, until: .putBack, commands: [])
+        try self.check(self.originals.filter { $0 != self.victim }, keysExist: false)
+    }
+
+    /// Runs commands in the original of the copy, and waits until all regions have the result.
+    private func write(_ commands: [String]) throws(Violation) {
+        let replies = try self.regions.ask(commands, in: self.victim)
+        guard !replies.contains("-"), case .inquired = try self.regions.ask(.regionBarrier, in: self.victim) else {
+            throw Violation("copies", "writes do not reach all regions: \(replies)")
+        }
+    }
+
+    /// Writes to a cluster and restarts its nodes until it has unlinked itself. Then adds a node, which must not link either.
+    private mutating func disturb(_ cluster: Int, until cause: RemovalCause, commands: [String]) throws(Violation) {
+        let world = self.regions.worlds[cluster]
+        for _ in 0..<self.random.within(1...6) {
+            try self.regions.wait(.milliseconds(self.random.within(1...700)))
+            guard let machine = world.members.randomElement(using: &self.random) else { continue }
+            machine.life?.redis?.connect().send(commands + ["SET stray v"]) { _ in }
+            guard self.random.chance(1, in: 3) else { continue }
+            try world.stop(machine.index, losingPower: self.random.chance(1, in: 2))
+            try world.start(machine.index)
+        }
+        let isUnlinked = { [regions] in regions.removals(in: cluster).allSatisfy { $0 == cause } }
+        try self.expect("a region has not unlinked itself as '\(cause.word)'", isUnlinked)
+        try self.regions.ask(commands + ["SET stray v"], in: cluster)
+        guard try self.regions.join(cluster) else { return }
+        try self.expect("a new node has not learned that its region is unlinked", isUnlinked)
+        try self.regions.wait(.seconds(4))
+    }
+
+    private func expect(_ failure: String, _ condition: () -> Bool) throws(Violation) {
+        try self.regions.wait(.seconds(60), until: condition)
+        guard condition() else {
+            throw Violation("copies", "\(failure): \(self.regions.clusters.indices.map(self.regions.links))")
+        }
+    }
+
+    private func check(_ indices: [Int], keysExist: Bool) throws(Violation) {
+        for region in indices {
+            let name = LinkedRegions.names[region]
+            guard self.regions.removals(in: region).allSatisfy({ $0 == nil }) else {
+                throw Violation("copies", "region \(name) has unlinked itself, although it is not a copy")
+            }
+            let replies = try self.regions.ask(Self.keys.map { "EXISTS \($0)" } + ["EXISTS stray"], in: region)
+            let expected = Self.keys.map { _ in keysExist ? ":1" : ":0" } + [":0"]
+            guard replies == expected.joined(separator: " ") else {
+                throw Violation("copies", "a copy has changed keys in region \(name): \(replies)")
+            }
+        }
+    }
+}
