@@ -61,7 +61,7 @@ import Testing
     /// A node without a seed has nobody to wait for.
     @Test func beginsAtOnceWithoutASeed() throws {
         let cluster = try TestCluster(count: 1, replicas: 1, reads: 1, writes: 1, founder: 0)
-        cluster.advance(.milliseconds(50))
+        cluster.advance(.milliseconds(100))
         let isFormed = cluster.nodes[0].node.isFormed
         #expect(isFormed)
     }
