@@ -4,6 +4,7 @@ import GyreData
 import GyreMessages
 import GyreSimulator
 import NIOCore
+import TestSize
 import Testing
 
 /// The operations that HTTP, the command line and the Swift client send, as the executor applies them.
@@ -27,7 +28,9 @@ import Testing
         return listing.members.map { "\(String(buffer: $0.name))=\(String(buffer: $0.value))" }
     }
 
-    @Test(arguments: [600, -600] as [Int64], [false, true])
+    @Test(
+        arguments: TestSize.choose(
+            short: [(Int64(600), false), (-600, true)], long: [(600, false), (600, true), (-600, false), (-600, true)]))
     func aNodeWithAWrongClockKeepsValuesAndTheirExpiries(seconds: Int64, locks: Bool) throws {
         let cluster = try RedisCluster(nodes: 5)
         cluster.moveClock(of: 4, by: .seconds(seconds))

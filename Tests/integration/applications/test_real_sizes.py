@@ -80,6 +80,7 @@ def test_bullmq_due_together(ports, connections, count):
     asyncio.run(use())
 
 
+@pytest.mark.long
 def test_bullmq_flows(ports, connections):
     """The last child to end finds its parent's set of children empty, under a key that its script does not name."""
     from bullmq import FlowProducer, Worker
@@ -221,6 +222,7 @@ def test_huey_due_together(ports):
     assert keys(ports, "huey.*due") == []
 
 
+@pytest.mark.long
 def test_cacheops_invalidation(ports, urls):
     import django
     from django.conf import settings

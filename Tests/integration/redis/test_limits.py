@@ -389,7 +389,8 @@ def test_largest_input(observer, command_table, name, route):
     send_largest_inputs(observer, command_table[name], route)
 
 
-@pytest.mark.parametrize("route", ["alone", *(pytest.param(route, marks=pytest.mark.long) for route in ROUTES[1:])])
+@pytest.mark.long
+@pytest.mark.parametrize("route", ROUTES)
 def test_largest_input_of_commands_without_a_shape(observer, command_table, route):
     for name in sorted(command_table.keys() - SHAPES.keys() - {"quit"}):
         send_largest_inputs(observer, command_table[name], route)
