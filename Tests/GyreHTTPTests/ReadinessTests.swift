@@ -7,8 +7,12 @@ import Testing
 struct ReadinessTests {
     @Test("is ready when a write would be served, and not before")
     func readyMeansServed() async throws {
-        // Nobody is at the seed, so that the node is a member before its cluster has formed.
-        func seekNobody(_ options: inout ServerOptions) { options.seeds = [PeerAddress(host: "127.0.0.1", port: 1)] }
+        // The node is the first seed and nobody is at the second, so it is a member before its cluster has formed.
+        func seekNobody(_ options: inout ServerOptions) {
+            let own = PeerAddress(host: "127.0.0.1", port: 2)
+            options.advertise = own
+            options.seeds = [own, PeerAddress(host: "127.0.0.1", port: 1)]
+        }
         try await ListenerFixture.with(seekNobody) { listener in
             #expect(try await listener.ask("GET", "/readyz").status == 503)
             var isReady = false

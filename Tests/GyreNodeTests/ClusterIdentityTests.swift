@@ -166,6 +166,16 @@ struct ClusterIdentityTests {
         #expect(subject.clusterID != nil && subject.clusterID == subject.ring.clusterID)
     }
 
+    /// The server announces that it is ready when `isFormingAlone` ends.
+    @Test func aSingleFounderIsFormingUntilItsRingIsCommitted() throws {
+        let subject = try Subject()
+        for _ in 0..<20 {
+            let isFormingAlone = subject.node.isFormingAlone
+            #expect(isFormingAlone == (subject.ring.version == 0))
+            subject.advance(milliseconds: 10)
+        }
+    }
+
     @Test func aNewNodeTakesTheIDOfASeedAndForgetsOtherNodes() throws {
         let subject = try Subject(seeds: [2, 3])
         subject.meet(3)

@@ -190,10 +190,12 @@ struct RedisCommandTests {
 
     @Test("reads in INFO that the node is loading until it takes reads and writes")
     func loading() async throws {
-        // Nobody is at the seed, so that the node waits before it founds a cluster alone.
+        // The node is the first seed and nobody is at the second, so it waits before it founds a cluster alone.
         func seekNobody(_ options: inout ServerOptions) {
             options.resp = PeerAddress(host: "127.0.0.1", port: 0)
-            options.seeds = [PeerAddress(host: "127.0.0.1", port: 1)]
+            let own = PeerAddress(host: "127.0.0.1", port: 2)
+            options.advertise = own
+            options.seeds = [own, PeerAddress(host: "127.0.0.1", port: 1)]
         }
         try await TestServer.with(seekNobody) { test in
             let socket = try RedisSocket(port: test.resp)

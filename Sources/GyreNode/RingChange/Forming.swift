@@ -102,7 +102,8 @@ extension Node {
     package var isFormingAlone: Bool {
         self.ringChange.state.version == 0 && self.options.membership.formsCluster && !self.membership.hasSeeds
             && self.membership.me.replaces == nil && self.membership.members.count == 1
-            && self.identity.mayFound && self.membership.includesRequiredSeeds([self.me])
+            && (self.identity.mayFound || self.ringChange.isConfirmed)
+            && self.membership.includesRequiredSeeds([self.me])
     }
 
     // MARK: - Clients that come early
