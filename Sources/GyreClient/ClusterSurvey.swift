@@ -15,8 +15,9 @@ final class ClusterSurvey {
     /// The time between two surveys. It is longer than the pause of an operation that waits for one, so that wait ends.
     private static let interval = TimeAmount.milliseconds(250)
 
-    /// Whether a survey is in progress.
-    private(set) var isRunning = false
+    private var isRunning = false
+    /// Whether the last survey found a new cluster.
+    private var foundSuccessor = false
     private var nextStart = NIODeadline.distantPast
     private let seeds: [PeerAddress]
     private let view: ClusterView
@@ -35,15 +36,20 @@ final class ClusterSurvey {
         self.loop = loop
     }
 
+    /// Whether an operation that no node took should try again: a survey is in progress, or has just found a new cluster.
+    var isWorthRetrying: Bool { self.isRunning || self.foundSuccessor && .now() < self.nextStart }
+
     /// Starts a survey, unless one is in progress or has just ended. Calls `onReplaced` if it finds a new cluster.
     func start(onReplaced: @escaping (ExpectedCluster) -> Void) {
         guard !self.isRunning, self.nextStart <= .now() else { return }
         self.isRunning = true
+        self.foundSuccessor = false
         self.readWelcomes(of: self.seeds) { welcomes in
             guard let successor = self.view.cluster.successor(namedBy: welcomes) else { return self.finish() }
             self.readWelcomes(of: self.otherMembers) { others in
                 self.finish()
-                if !others.compactMap(\.self).contains(where: self.view.cluster.includes) { onReplaced(successor) }
+                self.foundSuccessor = !others.compactMap(\.self).contains(where: self.view.cluster.includes)
+                if self.foundSuccessor { onReplaced(successor) }
             }
         }
     }

@@ -157,8 +157,7 @@ package final class RoutedClient {
         }
         guard operation.tried.count < Self.attemptsMax, let line = self.line(for: operation) else {
             let error = error ?? self.nobody("no address is known")
-            // The nodes that were refused may be accepted in a moment.
-            if self.survey?.isRunning == true { return self.startOver(operation, after: error) }
+            if self.survey?.isWorthRetrying == true { return self.startOver(operation, after: error) }
             return self.fail(operation, error)
         }
         operation.tried.append(line)
