@@ -60,7 +60,7 @@ struct IdentityPlan {
     /// The mean time between two faults of one family.
     let faultInterval: TimeSpan
     /// The points at which each machine may crash once.
-    let armedSteps: [RingStep]
+    private(set) var armedSteps: [RingStep]
     /// Whether each machine may crash once after it has synced a cluster ID and before it has stored the ring.
     let crashesAfterID: Bool
     /// Whether the first node of each cluster keeps its address. If not, all addresses are restored when the faults end.
@@ -200,8 +200,12 @@ struct IdentityPlan {
             let staging = self.addCluster(.staging)
             let newcomer = self.addNewNode(nil, seeds: Self.addresses([0, staging[0]]), within: 0...500)
             self.schedule(.separate([newcomer], staging, self.drawTime(0...2_000)), within: 0...0)
+            // A node that crashes here is known to one cluster, and still free to join the other.
+            self.armedSteps.append(.newerRingLearned)
         } else if self.random.chance(1, in: 2) {
-            old.append(self.addNewNode(.shop, seeds: [Self.address(0)]))
+            old.append(self.addNewNode(.shop, seeds: [Self.address(0)], within: 0...1_500))
+            // A node that crashes here is upgraded with an older ring than the others.
+            self.armedSteps.append(.changeCommitted)
         } else {
             old.append(self.machines.count)
             self.machines.append(

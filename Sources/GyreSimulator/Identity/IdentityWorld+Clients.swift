@@ -33,7 +33,10 @@ extension IdentityWorld {
         self.writes.append(ClientWrite(name: name, origin: machine.setup.cluster))
         self.writeIndices[name] = index
         let id = RequestID(client: 1, sequence: UInt64(index + 1))
-        try self.ask(machine, .put(PutRequest(id: id, name: name, seen: .blind, value: name.key)), about: index)
+        // A wiped node that has founded its own cluster can take a write only with W = 1.
+        let isAlone = machine.setup.cluster == nil && machine.process?.node.ringOwners.count == 1
+        let request = PutRequest(id: id, name: name, seen: .blind, value: name.key, writes: isAlone ? .one : .standard)
+        try self.ask(machine, .put(request), about: index)
     }
 
     func onReply(_ response: ClientResponse, to address: ReplyAddress, from machine: IdentityMachine) {
