@@ -69,6 +69,8 @@ final class NodeShell {
     var regions = ShellRegions()
     /// Who each connection of a peer says it is, and where; never more than there are connections.
     var peerClaims: [UInt64: (node: NodeID, address: PeerAddress)] = [:]
+    /// The connections of peers that were open when this node took its cluster ID. Their welcome did not carry that ID.
+    var connectionsBeforeID: Set<UInt64> = []
     /// Markers that came while an older connection of their peer was still open: the last of each peer.
     var markersHeld: [(node: NodeID, message: PeerMessage)] = []
     /// What all clients' requests take of the memory.

@@ -38,6 +38,7 @@ extension NodeShell {
             self.member(welcome.node) == nil && self.members.contains { $0.address == address && $0.state != .removed }
         // Every new node is without an ID for a moment, so a seed in that state counts as one that has not started.
         let isNew = if case .peerHasNone = mismatch { true } else { false }
+        if isNew { self.closeConnectionsBeforeID(of: welcome.node) }
         let isAbsent = isReplaced || isNew && self.member(welcome.node) == nil
         self.noteFault(at: address, isAbsent ? .absent : .refused, mismatch.description)
         self.dialFaults[address]?.foreignNode = welcome.node.rawValue
@@ -60,6 +61,14 @@ extension NodeShell {
         }
         for link in self.linksByAddress.values { link.disconnect(unlessTo: peers) }
         for (connection, claim) in self.peerClaims where !peers.contains(claim.node) {
+            self.connections[connection]?.close()
+        }
+        self.connectionsBeforeID = Set(self.peerClaims.keys)
+    }
+
+    /// Makes a peer without an ID dial again. It reads the ID only in a welcome, and this node sends it nothing else until then.
+    private func closeConnectionsBeforeID(of node: NodeID) {
+        for connection in self.connectionsBeforeID where self.peerClaims[connection]?.node == node {
             self.connections[connection]?.close()
         }
     }

@@ -15,6 +15,8 @@ final class IdentityMachine {
         var outbound: [DialledLink] = []
         /// The connections that it has accepted.
         var inbound: [DialledLink] = []
+        /// Those of them that it had accepted when it took its cluster ID.
+        var inboundBeforeID: [DialledLink] = []
         /// The nodes of other clusters that it has dialled in this second. It does not dial them back.
         var foreignNodes: [NodeID] = []
         var ticks = 0

@@ -98,6 +98,10 @@ extension IdentityWorld {
         guard machine.process === process else { return }
         if let mismatch = process.node.mismatch(with: welcome), !self.overlooks(mismatch, on: link, welcome, process) {
             if case .different = mismatch { self.mark(.foreignClusterRefused) }
+            if case .peerHasNone = mismatch {
+                // The peer reads the ID only in a new welcome.
+                self.closeAtListener(process.inboundBeforeID.filter { $0.origin.node == welcome.node }, process)
+            }
             process.foreignNodes.append(welcome.node)
             return self.closeAtDialler(link)
         }
@@ -158,10 +162,8 @@ extension IdentityWorld {
             self.closeAtDialler(link)
             self.schedule(.input(.peerDown(peer)), at: machine, after: .zero)
         }
-        for link in process.inbound where !peers.contains(link.origin.node) {
-            self.queue.schedule(.link(link, .endsAtDialler), after: self.links.drawLatency())
-        }
-        process.inbound.removeAll { !peers.contains($0.origin.node) }
+        self.closeAtListener(process.inbound.filter { !peers.contains($0.origin.node) }, process)
+        process.inboundBeforeID = process.inbound
     }
 
     /// Lets both ends notice, each after a time drawn from `milliseconds`, that a connection is gone.
@@ -174,6 +176,14 @@ extension IdentityWorld {
 
     private func isOpenAtDialler(_ link: DialledLink) -> Bool {
         self.machines[link.dialler].process?.outbound.contains { $0 === link } ?? false
+    }
+
+    private func closeAtListener(_ links: [DialledLink], _ process: IdentityMachine.Process) {
+        for link in links {
+            guard let index = process.inbound.firstIndex(where: { $0 === link }) else { continue }
+            process.inbound.remove(at: index)
+            self.queue.schedule(.link(link, .endsAtDialler), after: self.links.drawLatency())
+        }
     }
 
     /// The listener still reads the frames that were sent before.
