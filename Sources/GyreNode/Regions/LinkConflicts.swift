@@ -40,6 +40,7 @@ struct LinkConflicts {
         guard !parts.isEmpty else { return nil }
         return "\(self.local.region) and \(self.remote.region) \(parts.joined(separator: ", and ")). "
             + "A link would overwrite or combine them in both regions; use --merge if that is intended"
+            + (keys.isEmpty ? "" : ". A deleted or expired key counts until its tombstone is collected")
     }
 
     /// A restore writes old values as new writes, which would then compete with the writes made since the backup.

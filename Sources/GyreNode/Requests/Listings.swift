@@ -176,8 +176,8 @@ extension Node {
                 merged.versions.count > 1 && self.mergesByRules(in: name.bucket)
                 ? Heads(merged.versions, at: self.now.wall).exists
                 : !merged.hidingExpired(at: self.now.wall).versions.isEmpty
-            // An expired value can still win against an older value of another cluster.
-            let isShown = operation.isSurvey ? merged.versions.contains { !$0.isEnded } : lives
+            // An expired value, or the end mark of a delete, would still win against an older value of another cluster.
+            let isShown = operation.isSurvey ? !merged.versions.isEmpty : lives
             findings.append(ListFinding(name: name, lives: isShown, pages: pages))
         }
         return findings

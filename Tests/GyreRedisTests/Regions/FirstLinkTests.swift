@@ -20,12 +20,22 @@ struct FirstLinkTests {
         for region in 0..<2 {
             try self.fill("k\(region)-", count: 20, in: region, of: regions)
             try self.set(.sloppy(false), in: region, of: regions)
-            try regions.ask(["SET gone \(region)"], in: region)
         }
-        try regions.ask(["DEL gone"], in: 1)
         #expect(try regions.add(1).refusal == nil)
         try regions.settle()
-        try regions.expect(["DBSIZE", "GET gone"], ":41 $1 0")
+        try regions.expect(["DBSIZE"], ":40")
+    }
+
+    /// The later delete would win against the other cluster's value.
+    @Test func aDeletedKeyCollidesUntilItsTombstoneIsCollected() throws {
+        let regions = try LinkedRegions(nodes: [1, 1])
+        for region in 0..<2 { try regions.ask(["SET shared \(region)"], in: region) }
+        try regions.ask(["DEL shared"], in: 1)
+        #expect(try regions.add(1).refusal?.contains("'shared' in 'redis'") == true)
+        try regions.wait(.seconds(60)) { regions.clusters[1].storedNames.isEmpty }
+        #expect(try regions.add(1).refusal == nil)
+        try regions.settle()
+        try regions.expect(["GET shared"], "$1 0")
     }
 
     @Test(arguments: [0, 1])

@@ -77,7 +77,7 @@ struct RegionCopyTests {
         let regions = try LinkedRegions.linked([1, 3])
         regions.clusters[1].copyDisks()
         try regions.clusters[1].kill(0)
-        try regions.wait(.seconds(2))
+        try regions.wait(.seconds(7))
         let copy = try regions.startCopy(of: 1)
         try regions.wait(.seconds(5))
         #expect(regions.removals(in: copy) == [.copy, .copy, .copy])

@@ -46,6 +46,10 @@ def snapshot(node, destination):
     return destination
 
 
+def wait_for_collection(node):
+    until(lambda: node.json("status", admin=True)["deleted"]["tombstones"] == 0, "the tombstones are collected", interval=0.5)
+
+
 def wait_until_idle(node):
     """Waits until the store has not changed for two seconds. A snapshot then stays as current as the original."""
     since = {}
@@ -136,6 +140,7 @@ def test_one_common_key_among_many_needs_merge(cluster):
         client("SET", "shared", node.name)
     assert "such as 'shared' in 'redis'." in add(eu, us, code=64)
     us.client()("DEL", "shared")
+    wait_for_collection(us)
     add(eu, us)
 
 
@@ -181,7 +186,7 @@ def test_a_region_that_was_put_back_does_not_link_through_a_new_node(cluster):
     old = snapshot(us[0], cluster.directory / "old")
     assert eu.client()("DEL", *(f"k{n}" for n in range(100))) == 100
     admin(eu, "region", "wait")
-    until(lambda: eu.json("status", admin=True)["deleted"]["tombstones"] == 0, "the tombstones are collected")
+    wait_for_collection(eu)
     us[0].restart(data=old)
     until(lambda: "put back from a copy" in admin(eu, "status", code=None), "eu has refused the link")
 
