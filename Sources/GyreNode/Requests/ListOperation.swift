@@ -57,9 +57,6 @@ struct ListOperation {
     /// Whether those were asked again who did not name what others show.
     var hasAskedAgain = false
 
-    /// Whether the listing is for a `ClusterSurvey`. It then asks all owners, and shows each object as its encoded name.
-    var isSurvey: Bool { if case .survey = self.target { true } else { false } }
-
     /// Whether a client can go on from here.
     var hasComeForward: Bool { self.position > self.request.from }
 
@@ -121,8 +118,8 @@ struct ListOperation {
 
     /// Notes a live object; names of buckets once each, sorted.
     mutating func show(_ name: ObjectName) {
-        guard self.request.bucket == nil, !self.isSurvey else {
-            let shown = self.isSurvey ? name.fieldBytes : name.key
+        guard self.request.bucket == nil, !self.target.isSurvey else {
+            let shown = self.target.isSurvey ? name.fieldBytes : name.key
             self.names.append(shown)
             self.bytes += shown.readableBytes + 8
             return

@@ -15,7 +15,7 @@ import NIOCore
 extension Node {
     /// A client wants a part of a listing.
     mutating func startList(_ request: ListRequest, _ target: ReplyTarget, timeout: TimeSpan) {
-        if let failure = self.refusal(of: request) {
+        if let failure = self.refusal(of: request, for: target) {
             if failure == .overloaded { self.counters.overloaded += 1 }
             return self.answer(target, .failed(failure))
         }
@@ -27,9 +27,10 @@ extension Node {
         self.nextRound(operation)
     }
 
-    private mutating func refusal(of request: ListRequest) -> Failure? {
+    private mutating func refusal(of request: ListRequest, for target: ReplyTarget) -> Failure? {
         if self.isNoMember { return .notMember }
-        if self.isTimeDisputed { return .clocksDisagree }
+        // A survey shows expired keys too, so it does not depend on the time.
+        if self.isTimeDisputed, !target.isSurvey { return .clocksDisagree }
         if self.lists.count >= ListOperation.countMax || self.inFlight >= self.options.inFlightMax {
             return .overloaded
         }
@@ -52,7 +53,7 @@ extension Node {
             return self.endList(operation, next: operation.position)
         }
         operation.needed =
-            operation.isSurvey
+            operation.target.isSurvey
             ? min(self.quorum.replicas, self.ring.members.count) : self.neededToList(operation.request.bucket)
         let run = self.run(from: operation.position, needed: operation.needed, leftOut: operation.leftOut)
         guard run.nodes.count >= operation.needed else {
@@ -177,7 +178,7 @@ extension Node {
                 ? Heads(merged.versions, at: self.now.wall).exists
                 : !merged.hidingExpired(at: self.now.wall).versions.isEmpty
             // An expired value, or the end mark of a delete, would still win against an older value of another cluster.
-            let isShown = operation.isSurvey ? !merged.versions.isEmpty : lives
+            let isShown = operation.target.isSurvey ? !merged.versions.isEmpty : lives
             findings.append(ListFinding(name: name, lives: isShown, pages: pages))
         }
         return findings

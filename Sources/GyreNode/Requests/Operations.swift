@@ -22,6 +22,9 @@ enum ReplyTarget: Sendable {
     /// The node itself, which does not wait for it.
     case nobody
 
+    /// A listing for a survey asks all owners, and shows each object as its encoded name.
+    var isSurvey: Bool { if case .survey = self { true } else { false } }
+
     /// Whether the operation may still be forwarded; once is enough.
     var mayForward: Bool {
         switch self {

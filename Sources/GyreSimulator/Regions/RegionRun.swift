@@ -179,7 +179,8 @@ final class RegionRun {
         for region in self.worlds.indices where regions.removals(in: region).contains(where: { $0 != nil }) {
             throw Violation("copies", "region \(LinkedRegions.names[region]) has unlinked itself without a cause")
         }
-        guard self.takesWrites else { return }
+        // Forced leaves can leave fewer nodes than W. Such a region takes no write, from clients or from others.
+        guard self.worlds.allSatisfy({ $0.members.count >= $0.plan.writes(at: $0.replicas) }) else { return }
         // No comparison has run but those that the nodes found due.
         guard case .inquired = try regions.ask(.regionBarrier, in: 0) else {
             throw Violation(
@@ -204,13 +205,12 @@ final class RegionRun {
         }
     }
 
-    /// Forced leaves can leave fewer nodes than W. Such a region takes no write, from clients or from others.
-    private var takesWrites: Bool { self.worlds.allSatisfy { $0.members.count >= $0.plan.writes(at: $0.replicas) } }
-
     private func tryCopies(_ regions: LinkedRegions) throws(Violation) {
         var random = SeededRandom(seed: self.options.seed).split("copies")
         let isUpgraded = self.worlds.flatMap(\.members).allSatisfy { $0.diskFormat >= .clusterIdentity }
-        guard random.chance(1, in: 2), self.options.plantedBug == nil, self.takesWrites, isUpgraded else { return }
+        // Simulated clients may write to all N owners.
+        let hasAllOwners = self.worlds.allSatisfy { $0.members.count >= $0.replicas }
+        guard random.chance(1, in: 2), self.options.plantedBug == nil, hasAllOwners, isUpgraded else { return }
         // A region that is put back holds values whose tombstones were dropped.
         for world in self.worlds { world.onWritten = nil }
         var trial = CopyTrial(regions, random: random)
