@@ -40,7 +40,7 @@ def fill(node, value):
 
 def count_keys(node, value):
     with node.client() as client:
-        return [served(lambda key=key: client("GET", key)) for key in KEYS].count(value)
+        return served(lambda: client("MGET", *KEYS)).count(value)
 
 
 def with_shared_seeds(cluster, count, **options):
@@ -65,26 +65,17 @@ def test_clusters_stay_apart_when_their_addresses_are_swapped(cluster):
 
     taken = f"another node answers at {staging[2].address}, the address of shop3"
     until(lambda: problem(shop[0], taken) or len(member_names(shop[0])) > 3, "shop has met the node of staging")
-    until(lambda: status(staging[0])["healthy"], "staging is healthy")
-    assert staging[2].client()("FLUSHALL") == "OK"
-    assert count_keys(shop[0], "shop") == 300
-    assert count_keys(staging[0], "staging") == 0
-    assert problem(shop[0], taken, shop_id, staging_id)
-    assert re.search(f"{staging[2].address}.*{staging_id}.*{shop_id}", shop[0].log())
-    shop[0].gyre("status", "--check", code=1)
-
-    # Commands that ask every member treat shop3 as down, and take nothing from the node at its address.
-    fill(staging[2], "staging")
-    until(lambda: problem(shop[0], "shop3 is down"), "shop3 is down")
-    shop[0].gyre("repair", "--wait", code=None)
-    shop[0].gyre("backup", cluster.directory / "backup")
-    assert "shop" in gyre("backup", cluster.directory / "backup", "--get=key7", "--bucket=redis").stdout
-
+    reported = problem(shop[0], taken)
     shop[2].start()
-    shop.wait_until_healthy()
-    staging.wait_until_healthy()
+    until(lambda: all(status(node)["healthy"] for node in shop + staging), "all nodes are healthy")
+
+    assert staging[2].client()("FLUSHALL") == "OK"
+    assert count_keys(shop[2], "shop") == 300
+    assert count_keys(staging[0], "staging") == 0
     assert [cluster_id(node) for node in shop + staging] == [shop_id] * 3 + [staging_id] * 3
-    assert count_keys(shop[2], "shop") == count_keys(staging[2], "staging") == 300
+    assert member_names(shop[2]) == ["shop1", "shop2", "shop3"]
+    assert f"its cluster ID is {staging_id}, and this node's is {shop_id}" in reported
+    assert re.search(f"{staging[2].address}.*{staging_id}.*{shop_id}", shop[0].log() + shop[1].log())
 
 
 def test_member_ignores_a_seed_of_another_cluster(cluster):
@@ -235,6 +226,13 @@ def test_wiped_node_without_seeds_stays_apart_after_it_took_a_write(cluster):
     assert wiped.gyre("get", "stray", "--raw", "--r=one").stdout == "value"
     assert count_keys(nodes[0], "kept") == 300
     assert "stray" not in nodes[0].gyre("keys").stdout
+
+    # Commands that ask every member treat n3 as down, and take nothing from the node at its address.
+    until(lambda: problem(nodes[0], "n3 is down"), "n3 is down")
+    nodes[0].gyre("backup", cluster.directory / "backup")
+    assert sorted(gyre("backup", cluster.directory / "backup", "--keys").stdout.splitlines()) == sorted(f"redis\t{key}" for key in KEYS)
+    assert "n3 cannot be reached" in nodes[0].gyre("repair", "--wait", code=2).stdout
+    assert status(wiped)["nodes"][0]["keys"] == 1
 
 
 @pytest.mark.parametrize("lost", ["store", "identity.json"])

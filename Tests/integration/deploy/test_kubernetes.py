@@ -125,9 +125,20 @@ def test_cluster_survives_new_addresses_a_lost_volume_and_scaling(kubelet):
 
 def test_pods_that_know_only_the_service_name_form_one_cluster(kubelet):
     kubelet.settings["GYRE_SEED"] = f"{kubelet.service}:{kubelet.ports['gyre']}"
-    for number in range(3):
+    first = kubelet.create("gyre-0")
+    # The name resolves to the first pod alone, which must not take itself for the whole cluster.
+    until(lambda: b"gyre-0 waits for more nodes" in first.http("/v1/status")[1], "the first pod waits for a second")
+    assert not first.is_ready()
+    for number in (1, 2):
         until(kubelet.create(f"gyre-{number}").is_ready, "the pod is ready")
     wait_until_healthy(kubelet, 3)
+
+
+def test_single_pod_with_one_replica_serves(kubelet):
+    kubelet.settings["GYRE_REPLICAS"] = "1"
+    pod = kubelet.create("gyre-0")
+    wait_until_healthy(kubelet, 1)
+    assert pod.http("/buckets/play/keys/cart", "PUT", b"apples")[0] == 204
 
 
 def test_secure_component_passes_its_probes_and_accepts_a_first_user(cluster, kubelet):
