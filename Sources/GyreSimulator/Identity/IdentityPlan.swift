@@ -22,6 +22,8 @@ struct IdentityPlan {
         var isHeld = false
         /// Whether its cluster is founded before faults and actions begin.
         var isEstablished = false
+        /// How long a sync of its disk usually takes at most.
+        var syncMost = TimeSpan.milliseconds(4)
     }
 
     /// Something that the scenario does. Numbers are indices of `machines`.
@@ -32,6 +34,7 @@ struct IdentityPlan {
         /// The machine restarts with an empty data directory, and is then meant for the given cluster.
         case wipe(Int, IntendedCluster?)
         case loseStore(Int)
+        case cutPower(Int)
         case upgrade(Int)
         /// The links between two groups of machines are cut for a time.
         case separate([Int], [Int], TimeSpan)
@@ -198,10 +201,11 @@ struct IdentityPlan {
             self.faults.append(.addresses)
         } else if self.scenario == .upgradeWithSharedNode {
             let staging = self.addCluster(.staging)
-            let newcomer = self.addNewNode(nil, seeds: Self.addresses([0, staging[0]]), within: 0...500)
+            let newcomer = self.addNewNode(nil, seeds: Self.addresses([0, staging[0]]), within: 0...100)
             self.schedule(.separate([newcomer], staging, self.drawTime(0...2_000)), within: 0...0)
-            // A node that crashes here is known to one cluster, and still free to join the other.
-            self.armedSteps.append(.newerRingLearned)
+            // If it loses power before it has stored the ring, one cluster proposes it while it is free to join the other.
+            self.machines[newcomer].syncMost = .seconds(1)
+            self.schedule(.cutPower(newcomer), within: 300...900)
         } else if self.random.chance(1, in: 2) {
             old.append(self.addNewNode(.shop, seeds: [Self.address(0)], within: 0...1_500))
             // A node that crashes here is upgraded with an older ring than the others.
@@ -212,6 +216,8 @@ struct IdentityPlan {
                 Machine(
                     name: "held", cluster: .shop, address: Self.address(self.machines.count), seeds: [Self.address(0)],
                     isHeld: true, isEstablished: true))
+            // The owners do not wait for this node, so a crash here makes it miss the whole change.
+            self.armedSteps.append(.proposalLearned)
         }
         for index in old {
             self.machines[index].format = Self.oldFormat

@@ -28,6 +28,7 @@ extension IdentityWorld {
             self.replaceStore(of: machine)
             if self.options.plantedBug == .loseIDWithStore { machine.clusterID = nil }
             self.mark(.diskLost)
+        case .cutPower(let index): self.restart(self.machines[index], losingPower: true)
         case .upgrade(let index):
             let machine = self.machines[index]
             guard machine.setup.format < .newest else { return }
@@ -147,7 +148,7 @@ extension IdentityWorld {
     private func replaceStore(of machine: IdentityMachine) {
         self.restart(machine, losingPower: self.faultRandom.chance(1, in: 2))
         machine.id = self.drawIdentity(for: machine.setup.cluster)
-        machine.disk = self.drawDisk()
+        machine.disk = self.drawDisk(for: machine.setup)
         machine.dataOrigins = []
     }
 

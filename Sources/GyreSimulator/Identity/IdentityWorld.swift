@@ -72,7 +72,7 @@ final class IdentityWorld {
         self.nodeRandom = root.split("nodes")
         for (index, setup) in self.plan.machines.enumerated() {
             let id = self.drawIdentity(for: setup.cluster)
-            self.machines.append(IdentityMachine(index: index, setup: setup, id: id, disk: self.drawDisk()))
+            self.machines.append(IdentityMachine(index: index, setup: setup, id: id, disk: self.drawDisk(for: setup)))
         }
     }
 
@@ -176,9 +176,9 @@ final class IdentityWorld {
         return id
     }
 
-    func drawDisk() -> SimDisk {
+    func drawDisk(for setup: IdentityPlan.Machine) -> SimDisk {
         SimDisk(
-            bug: nil, syncMost: .milliseconds(4), hintBytesMax: 1 << 30,
+            bug: nil, syncMost: setup.syncMost, hintBytesMax: 1 << 30,
             random: SeededRandom(seed: self.nodeRandom.next()))
     }
 
