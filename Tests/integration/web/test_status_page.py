@@ -61,7 +61,7 @@ def check_healthy_overview(page, node):
     wait_for(page, normal, "three normal nodes are shown")
     wait_for(page, f"{VERDICT} === 'healthy'", "the cluster is called healthy")
     wait_for(page, "document.querySelectorAll('#ring path').length >= 3", "the ring is drawn")
-    shows(page, "h1", "served by n1")
+    shows(page, "h1", "served by n1", f"ID {node.json('status')['cluster_id']}")
     shows(page, ".node[data-name=n1]", "n1 this node")
     assert page.value(SHARES) == [60, 30, 10]
     assert page.value("document.querySelectorAll('#legend li').length") == 3
