@@ -20,7 +20,8 @@ struct LinkProblems {
         let name = row.record.name
         return row.faults.filter { $0.node == nil }.compactMap { fault in
             if fault.isRefusal, fault.foreignNode != nil {
-                return "\(name) ignores its seed \(fault.address) (\(fault.reason)): correct --seed, or stop that node"
+                return "\(name) ignores its seed \(fault.address) (\(fault.reason)): correct --seed, or, if \(name) "
+                    + "belongs in that seed's cluster, save its data and start it with an empty directory"
             }
             if fault.isRefusal {
                 let advice = fault.kind == .certificate ? Self.certificateAdvice : "correct the settings of \(name)"

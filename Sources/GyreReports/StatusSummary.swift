@@ -177,7 +177,9 @@ package struct StatusSummary: Sendable {
         problems += Self.nodesCatchingUp(rows)
         problems += Self.waitingHints(rows, status.reports)
         if !status.agreesOnRing { problems.append("the nodes do not agree on the ring") }
-        return problems
+        // Several former identities of one node give the same sentence.
+        var seen: Set<String> = []
+        return problems.filter { seen.insert($0).inserted }
     }
 
     /// Hints that nobody takes, or that have waited for long. Those for a node that is up are on their way.

@@ -15,11 +15,11 @@ package enum ClusterMismatch: Hashable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .different(let own, let peer):
-            "it belongs to another cluster: its cluster ID is \(peer), and this node's is \(own)"
+            "it belongs to another cluster: its cluster ID is \(peer) instead of \(own)"
         case .peerHasNone(let own):
-            "it has no cluster ID, and this node's is \(own); to join, it needs a member of this cluster as a seed"
+            "it has no cluster ID; to join cluster \(own), it needs one of the members as a seed"
         case .peerIsOlder(let own):
-            "it runs a version without cluster IDs, and this node's cluster ID is \(own); if it is a member, upgrade it"
+            "it runs a version without cluster IDs, so it cannot be part of cluster \(own)"
         case .notAdopted(let peer):
             "it has cluster ID \(peer), and this node has none; a node takes an ID only from an owner in its ring, or from"
                 + " a seed while it is new"

@@ -144,11 +144,12 @@ extension Node {
                 local: .init(region: self.regions.name, inventory: self.inventory(survey)),
                 remote: .init(region: invitation.change.region, inventory: theirs))
             if let reason = conflicts.refusal { return self.endInvitation(reason) }
-            if !invitation.change.isForced {
-                if let request = invitation.join.request { return self.fetchKeys(request, for: invitation, connection) }
-                if let reason = conflicts.collisions(keys: invitation.join.collisions) {
-                    return self.endInvitation(reason)
-                }
+            let isMerging = invitation.change.isForced
+            if !isMerging || conflicts.haveCommonSource, let request = invitation.join.request {
+                return self.fetchKeys(request, for: invitation, connection)
+            }
+            if let reason = conflicts.objection(toCommonKeys: invitation.join.collisions, isMerging: isMerging) {
+                return self.endInvitation(reason)
             }
         }
         // No link is made for a command that was interrupted.

@@ -25,21 +25,38 @@ struct LinkConflicts {
             ?? self.userRefusal
     }
 
-    /// Why the link needs `--merge`, given the keys that both hold; nil if nothing collides.
-    func collisions(keys: [ObjectName]) -> String? {
+    /// Whether both clusters were restored from backups of one cluster. Their common keys then have the same history, and cannot be merged.
+    var haveCommonSource: Bool {
+        !Set(self.local.inventory.restoredFrom).isDisjoint(with: self.remote.inventory.restoredFrom)
+    }
+
+    /// Why the link is refused, given the keys that both hold; nil if nothing collides or `--merge` allows it.
+    func objection(toCommonKeys keys: [ObjectName], isMerging: Bool) -> String? {
+        if self.haveCommonSource, !keys.isEmpty {
+            return
+                "\(self.local.region) and \(self.remote.region) were both restored from backups of the same cluster, "
+                + "so a link would undo later writes. Start one of them with empty data directories; the link copies all keys"
+        }
+        return isMerging ? nil : self.collisions(keys: keys)
+    }
+
+    private func collisions(keys: [ObjectName]) -> String? {
         let theirs = Dictionary(self.remote.inventory.buckets.map { ($0.name, $0.properties) }) { first, _ in first }
         let buckets = self.local.inventory.buckets.filter { theirs[$0.name] ?? $0.properties != $0.properties }
         var parts: [String] = []
         if !keys.isEmpty {
-            let examples = keys.prefix(Self.examplesMax).map { "\(Self.quoted($0.key)) in \(Self.quoted($0.bucket))" }
-            parts.append("hold the same keys, such as \(examples.joined(separator: ", "))")
+            let examples = keys.prefix(Self.examplesMax).map {
+                "\(Self.quoted($0.key)) in bucket \(Self.quoted($0.bucket))"
+            }
+            parts.append(
+                "have keys in common, including recently deleted ones, such as \(examples.joined(separator: ", "))")
         }
         if !buckets.isEmpty {
             parts.append("have different properties for bucket \(Self.list(buckets.map(\.name.bytes)))")
         }
         guard !parts.isEmpty else { return nil }
         return "\(self.local.region) and \(self.remote.region) \(parts.joined(separator: ", and ")). "
-            + "A link would overwrite or combine them in both regions; use --merge if that is intended"
+            + "A link would overwrite, combine or delete them in both regions; use --merge if that is intended"
             + (keys.isEmpty ? "" : ". A deleted or expired key counts until its tombstone is collected")
     }
 

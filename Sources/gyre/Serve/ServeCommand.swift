@@ -105,7 +105,8 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(help: "HOST:PORT where other regions reach the node, when it is not where its peers do.")
     var advertiseRegion: String?
     @Option(
-        help: "on or off. Off starts a copy of a region; once all its nodes have it, it never links again. Default on.",
+        help:
+            "on or off. Off starts a copy of a linked region; once all its nodes have it, it never links again. Default on.",
         completion: .list(["on", "off"]))
     var regionLinks: String?
     @Option(help: "The most bytes of changed names that are kept for other regions and 'gyre watch'. Default 256MiB.")

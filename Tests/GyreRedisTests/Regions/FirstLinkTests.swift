@@ -31,7 +31,7 @@ struct FirstLinkTests {
         let regions = try LinkedRegions(nodes: [1, 1])
         for region in 0..<2 { try regions.ask(["SET shared \(region)"], in: region) }
         try regions.ask(["DEL shared"], in: 1)
-        #expect(try regions.add(1).refusal?.contains("'shared' in 'redis'") == true)
+        #expect(try regions.add(1).refusal?.contains("'shared' in bucket 'redis'") == true)
         try regions.wait(.seconds(60)) { regions.clusters[1].storedNames.isEmpty }
         #expect(try regions.add(1).refusal == nil)
         try regions.settle()
@@ -45,7 +45,7 @@ struct FirstLinkTests {
             try self.fill("k\(region)-", count: 20, in: region, of: regions)
             try regions.ask(["SET shared \(region)"], in: region)
         }
-        #expect(try regions.add(1 - asked, to: asked).refusal?.contains("'shared' in 'redis'") == true)
+        #expect(try regions.add(1 - asked, to: asked).refusal?.contains("'shared' in bucket 'redis'") == true)
         #expect(regions.links(of: 0) + regions.links(of: 1) == [])
         #expect(try regions.add(1 - asked, to: asked, merges: true).refusal == nil)
         try regions.settle()

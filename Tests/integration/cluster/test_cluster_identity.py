@@ -74,7 +74,7 @@ def test_clusters_stay_apart_when_their_addresses_are_swapped(cluster):
     assert count_keys(staging[0], "staging") == 0
     assert [cluster_id(node) for node in shop + staging] == [shop_id] * 3 + [staging_id] * 3
     assert member_names(shop[2]) == ["shop1", "shop2", "shop3"]
-    assert f"its cluster ID is {staging_id}, and this node's is {shop_id}" in reported
+    assert f"its cluster ID is {staging_id} instead of {shop_id}" in reported
     assert re.search(f"{staging[2].address}.*{staging_id}.*{shop_id}", shop[0].log() + shop[1].log())
 
 

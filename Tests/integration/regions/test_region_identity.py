@@ -91,6 +91,21 @@ def test_a_cluster_that_was_restored_from_a_backup_is_not_linked_with_its_source
     assert connected(eu) == connected(us) == []
 
 
+def test_clusters_that_were_restored_from_the_same_backup_are_not_linked(cluster):
+    (lost,) = region(cluster, "lost")
+    assert lost.client()("INCRBY", "counter", 100) == 100
+    admin(lost, "backup", cluster.directory / "backup")
+    (eu,) = region(cluster, "eu")
+    (us,) = region(cluster, "us")
+    admin(eu, "restore", cluster.directory / "backup")
+    assert eu.client()("INCRBY", "counter", 50) == 150
+    admin(us, "restore", cluster.directory / "backup")
+
+    for flags in ["--merge"], []:
+        assert "both restored from backups of the same cluster" in add(eu, us, *flags, code=64)
+    assert eu.client()("GET", "counter") == "150"
+
+
 def test_clusters_with_the_same_user_are_not_linked(cluster):
     (eu,) = region(cluster, "eu")
     (us,) = region(cluster, "us")
@@ -138,7 +153,7 @@ def test_one_common_key_among_many_needs_merge(cluster):
             assert client("MSET", *(word for n in range(first, first + 500) for word in (f"{node.name}-{n}", 1))) == "OK"
         client("SCRIPT", "LOAD", "return 1")
         client("SET", "shared", node.name)
-    assert "such as 'shared' in 'redis'." in add(eu, us, code=64)
+    assert "such as 'shared' in bucket 'redis'." in add(eu, us, code=64)
     us.client()("DEL", "shared")
     wait_for_collection(us)
     add(eu, us)
