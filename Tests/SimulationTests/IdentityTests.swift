@@ -6,7 +6,7 @@ import Testing
 /// Cluster IDs on simulated nodes. Step 30-simulate runs every scenario in the release binary.
 @Suite struct ClusterIDs {
     @Test func keepClustersApartThatSwapAddresses() throws {
-        let options = try SimulationOptions(seed: 0, virtualSeconds: 6, faults: [.addresses])
+        let options = try SimulationOptions(seed: 12, virtualSeconds: 6, faults: [.addresses])
         let result = Simulation.run(options)
         #expect(result.violation == nil, "\(result.plan)")
         #expect(result.marks[.addressesSwapped] != nil)
