@@ -233,8 +233,13 @@ def test_a_cut_with_a_new_node_and_a_lost_disk(linked):
     catch_up(eu)
     for nodes in eu, us:
         assert run_all(nodes[-1], (["GET", f"k{n}"] for n in range(2 * tenth))) == [f"{9:0100}"] * tenth + [None] * tenth
-        until(lambda nodes=nodes: nodes[0].json("status")["deleted"]["tombstones"] == 0, "the space is back", 300)
     sent = link(eu[0])["sent_bytes"] - before
+    # A tombstone that arrives after a region has dropped it waits for the periodic comparison, which takes ten minutes by default.
+    for nodes in eu, us:
+        admin(nodes[1], "settings", "set", "anti-entropy=5s")
+    until(lambda: all(nodes[0].json("status")["deleted"]["tombstones"] == 0 for nodes in (eu, us)), "the space is back", 300, 0.5)
+    for nodes in eu, us:
+        admin(nodes[1], "settings", "reset")
     peak = peak_memory(eu + us)
     print(
         f"  {2 * tenth} of {linked.keys} keys changed by {11 * tenth} commands: eu sent {sent / 2 / tenth:.0f} bytes for each; {peak} MiB at most"
