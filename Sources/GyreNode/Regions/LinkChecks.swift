@@ -79,7 +79,7 @@ extension Node {
         }
     }
 
-    /// Wanted with every tick.
+    /// Advances each survey, and sends its results or refuses the link. Called on every tick.
     mutating func continueSurveys() {
         let connections = self.regions.connections.values.filter { $0.survey != nil }
         for connection in connections.sorted(by: { $0.number < $1.number }) {
@@ -106,7 +106,7 @@ extension Node {
 
     // MARK: - The inviting node
 
-    /// Wanted with every tick.
+    /// Advances a pending `gyre region add`, and ends it if it has failed. Called on every tick.
     mutating func continueInvitation() {
         guard let invitation = self.regions.invitation else { return }
         let faults = self.regions.faults

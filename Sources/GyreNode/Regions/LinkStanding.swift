@@ -55,7 +55,7 @@ extension Node {
         !self.regions.standing.isSettled && self.now.instant < self.regions.standing.settleBy ?? .distantFuture
     }
 
-    /// Wanted with every tick.
+    /// Notes when the node first meets another member of its region. Called on every tick.
     mutating func continueStanding() {
         let state = self.regions
         let settleBy = self.now.instant.advanced(by: LinkStanding.confirmationMost)

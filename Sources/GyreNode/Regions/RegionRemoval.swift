@@ -48,7 +48,7 @@ extension Node {
         self.answerWhenKept(target)
     }
 
-    /// Wanted with every tick.
+    /// Samples the unsent writes of a region that is to be removed, and then decides. Called on every tick.
     mutating func continueRemoval() {
         guard let removal = self.regions.pendingRemoval else { return }
         let now = self.now.instant
