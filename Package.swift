@@ -316,7 +316,7 @@ let package = Package(
                 nioCore,
             ]),
         tests("ScenarioTests", ["GyreSimulator", "TestSize"], data: ["Scenarios", "Sweeps"]),
-        // Breaks real nodes and checks what they promised (docs/testing.md). Never installed.
+        // Breaks real nodes and checks what they promised (docs/internals/testing.md). Never installed.
         .executableTarget(
             name: "gyre-torture",
             dependencies: [

@@ -42,7 +42,7 @@ listen: 127.0.0.1:7400
 # Names besides localhost that HTTP clients on this machine use for the node; a list, or * for any.
 # http-allowed-host:
 
-# --- Security (docs/security.md has the steps)
+# --- Security (docs/operating/security.md has the steps)
 
 # Every connection is encrypted. The node's certificate, from gyre certs node n1.
 tls-cert: /etc/gyre/certs/n1.pem

@@ -70,7 +70,7 @@ extension FormatVersion {
     /// The format that this program reads, and writes once all members read it.
     package static let newest = Self.clusterIdentity
 
-    /// Every format, oldest first. `FormatTableTests` compares it with docs/upgrade.md.
+    /// Every format, oldest first. `FormatTableTests` compares it with docs/operating/upgrade.md.
     package static let table = [
         Row(.first, firstRelease: "0.1.0", diskUpgrade: .never),
         Row(.unversioned, firstRelease: "0.1.0", diskUpgrade: .never),

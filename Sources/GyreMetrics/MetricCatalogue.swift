@@ -1,4 +1,4 @@
-/// Every metric that a node exports, with what `docs/metrics.md` says of it; a test compares the two and the exporter.
+/// Every metric that a node exports, with what `docs/reference/metrics.md` says of it; a test compares the two and the exporter.
 package enum MetricCatalogue {
     /// Bounds of a histogram that is not in the catalogue, in seconds.
     static let defaultBounds: [Double] = [0.001, 0.01, 0.1, 1, 10]

@@ -16,7 +16,7 @@ package struct MetricFamily: Hashable, Sendable {
     package let kind: Kind
     /// The unit of the numbers, in the plural, such as `seconds` or `requests`.
     package let unit: String
-    /// The names of its labels, in the order of `docs/metrics.md`.
+    /// The names of its labels, in the order of `docs/reference/metrics.md`.
     package let labels: [String]
     /// One sentence for people.
     package let help: String

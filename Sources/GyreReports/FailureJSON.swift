@@ -1,7 +1,7 @@
 package import GyreClient
 
 extension GyreError {
-    /// The shape of any failure (docs/cli.md).
+    /// The shape of any failure (docs/reference/cli.md).
     package var json: JSONText {
         .object([
             ("error", .text(self.name)), ("message", .text(self.message)),

@@ -84,7 +84,7 @@ package struct SimulationOptions: Hashable, Sendable {
 
 /// A mistake made on purpose at the border between the node and its world. A value, never global.
 ///
-/// `docs/testing.md` says for each what it stands for and which invariant it breaks.
+/// `docs/internals/testing.md` says for each what it stands for and which invariant it breaks.
 package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     /// The disk answers when bytes are written, not when they are synced.
     case acknowledgeBeforeSync
@@ -243,7 +243,7 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
 
 /// A promise that a run broke.
 package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The invariant's number in `docs/testing.md`, such as `INV 1b`.
+    /// The invariant's number in `docs/internals/testing.md`, such as `INV 1b`.
     package let invariant: String
     /// What was seen, with the key, the dots and the nodes concerned.
     package let message: String

@@ -1,4 +1,4 @@
-/// Words with which a spreadsheet recognizes a date, an amount or a truth value, in lower case. docs/files.md lists the languages.
+/// Words with which a spreadsheet recognizes a date, an amount or a truth value, in lower case. docs/using/files.md lists the languages.
 enum SpreadsheetWords {
     static let truths = Self.set(
         """

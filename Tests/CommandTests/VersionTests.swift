@@ -24,7 +24,7 @@ struct VersionTests {
         #expect(try await served.stop() == 0)
         let node = try #require((status["nodes"] as? [[String: Any]])?.first)
         let (version, format) = (try #require(node["version"] as? String), try #require(node["format"] as? Int))
-        let hasRow = try page("docs/upgrade.md").contains("\n| \(version) | \(format) |")
+        let hasRow = try page("docs/operating/upgrade.md").contains("\n| \(version) | \(format) |")
         let hasSection = try page("CHANGELOG.md").contains("\n## \(version)\n")
         #expect(hasRow && hasSection, "\(version), format \(format)")
     }

@@ -11,7 +11,7 @@ struct FormatTableTests {
 
     @Test("agrees with the table of versions in upgrade.md")
     func matchesManual() throws {
-        let path = URL(fileURLWithPath: #filePath + "/../../../docs/upgrade.md").standardized
+        let path = URL(fileURLWithPath: #filePath + "/../../../docs/operating/upgrade.md").standardized
         let rows = try String(contentsOf: path, encoding: .utf8).split(separator: "\n").filter { $0.hasPrefix("| 0.") }
         let documented = rows.map { row in
             row.split(separator: "|").prefix(3).map { $0.prefix { $0 != ":" }.trimmingCharacters(in: .whitespaces) }

@@ -61,11 +61,11 @@ struct ExporterTests {
         #expect(exporter.text.contains("c{i=\"0\"} 6\n"))
     }
 
-    @Test("has a family for every row of docs/metrics.md, with the same kind, unit and labels, and no other")
+    @Test("has a family for every row of docs/reference/metrics.md, with the same kind, unit and labels, and no other")
     func table() throws {
         let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
             .deletingLastPathComponent()
-        let page = try String(contentsOf: root.appendingPathComponent("docs/metrics.md"), encoding: .utf8)
+        let page = try String(contentsOf: root.appendingPathComponent("docs/reference/metrics.md"), encoding: .utf8)
         let rows = page.split(separator: "\n").filter { $0.hasPrefix("| `gyre_") }.map { row in
             row.split(separator: "|").map { $0.trimmingCharacters(in: .whitespaces) }
         }

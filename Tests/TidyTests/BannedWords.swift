@@ -48,7 +48,9 @@ enum BannedWords {
     static let ofProtocols = ["role:master", "+switch-master", #""master", "replica", "slave""#]
 
     /// Files about Redis Sentinel, whose commands and replies are made of those words.
-    static func speaksOtherField(_ path: String) -> Bool { path.contains("/Sentinel") || path == "docs/failover.md" }
+    static func speaksOtherField(_ path: String) -> Bool {
+        path.contains("/Sentinel") || path == "docs/using/failover.md"
+    }
 
     /// True for a `.now` of a clock type (`ContinuousClock.now`, `.now`), not of a value that was passed in.
     static func readsClock(_ line: String) -> Bool {

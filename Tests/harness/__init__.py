@@ -1,4 +1,4 @@
-"""Starts real nodes for the integration tests and the benchmarks. docs/testing.md describes how to use it.
+"""Starts real nodes for the integration tests and the benchmarks. docs/internals/testing.md describes how to use it.
 
 Tests get a `Launcher` from the `cluster` fixture (plugin.py). Other programs use it as a context manager:
 

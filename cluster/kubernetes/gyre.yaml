@@ -1,4 +1,4 @@
-# Three nodes of Gyre. docs/kubernetes.md says how to run them.
+# Three nodes of Gyre. docs/operating/kubernetes.md says how to run them.
 
 # For clients: any node takes any request.
 apiVersion: v1

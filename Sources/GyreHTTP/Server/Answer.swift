@@ -79,7 +79,7 @@ struct Refusal: Error {
 
     /// 404 for a path that means nothing.
     static let noRoute = Refusal(
-        .notFound, "noRoute", "there is nothing at this path", try: "docs/http.md lists what there is")
+        .notFound, "noRoute", "there is nothing at this path", try: "docs/using/http.md lists what there is")
 
     /// 412.
     static let precondition = Refusal(

@@ -2,7 +2,7 @@ import GyreBase
 import GyreData
 import NIOCore
 
-/// What clients ask a Sentinel, and the master that it names (docs/failover.md).
+/// What clients ask a Sentinel, and the master that it names (docs/using/failover.md).
 enum SentinelCommands {
     static let commands: [Command] = [
         .client("sentinel", arity: -2, [.noScript, .anytime, .noMulti, .container], run: Self.sentinel),

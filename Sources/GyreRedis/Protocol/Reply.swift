@@ -157,7 +157,7 @@ package struct ReplyError: Error, Sendable {
     package static func subcommand(_ arguments: Arguments) -> ReplyError {
         ReplyError(
             "ERR unknown subcommand or wrong number of arguments for '\(arguments.shown(1, 64))'."
-                + " Try \(arguments.name.uppercased()) in docs/redis.md.")
+                + " Try \(arguments.name.uppercased()) in docs/using/redis.md.")
     }
 }
 

@@ -7,7 +7,7 @@ import NIOCore
 
 /// Knows everything that happened in a run and checks every record, reply and acknowledgement against it.
 ///
-/// The numbers of the invariants are those of `docs/testing.md`. Pure value; not shared between threads.
+/// The numbers of the invariants are those of `docs/internals/testing.md`. Pure value; not shared between threads.
 struct Oracle: Sendable {
     /// The history of each key.
     var keys: [KeyHistory]

@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// What the process says to its caller when it ends (docs/cli.md); a promise to scripts, never renumbered.
+/// What the process says to its caller when it ends (docs/reference/cli.md); a promise to scripts, never renumbered.
 extension ExitCode {
     /// The key is not there.
     static let notFound = ExitCode(1)

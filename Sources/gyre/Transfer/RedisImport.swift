@@ -23,7 +23,7 @@ struct RedisImportOptions: ParsableArguments {
     var needsServer: Bool { self.follow || self.scan || self.tls != TLSOptions() }
 }
 
-/// An import from an RDB file or a Redis server: check, copy, follow, compare (docs/from-redis.md).
+/// An import from an RDB file or a Redis server: check, copy, follow, compare (docs/using/from-redis.md).
 final class RedisImport {
     private let command: ImportCommand
     private let cluster: RedisDatabases

@@ -72,9 +72,9 @@ def nodes(cluster):
 
 
 def start_haproxy(cluster, nodes, is_encrypted):
-    """Starts HAProxy with the configuration in docs/failover.md, and returns its port."""
+    """Starts HAProxy with the configuration in docs/using/failover.md, and returns its port."""
     port = cluster.port()
-    page = (ROOT / "docs/failover.md").read_text()
+    page = (ROOT / "docs/using/failover.md").read_text()
     text = re.search(r"```haproxy\n(.*?)```", page, re.DOTALL)[1].replace("10.0.0.100:6379", f"{BALANCER}:{port}")
     for number, node in enumerate(nodes, 1):
         text = text.replace(f"10.0.0.{number}:6379 port 7401", f"127.0.0.1:{node.ports['resp']} port {node.ports['http']}")

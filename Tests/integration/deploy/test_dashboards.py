@@ -78,9 +78,9 @@ def test_every_alert_has_a_unit_test():
 
 
 def start_prometheus(cluster, nodes, tools):
-    """Configures Prometheus with the commands and the file in docs/metrics.md, and returns its URL."""
+    """Configures Prometheus with the commands and the file in docs/reference/metrics.md, and returns its URL."""
     node, home = nodes[0], cluster.directory
-    page = (ROOT / "docs/metrics.md").read_text()
+    page = (ROOT / "docs/reference/metrics.md").read_text()
     commands, job = (re.search(f"```{language}\n(.*?)```", page, re.DOTALL)[1] for language in ("sh", "yaml"))
     (home / "certs").symlink_to(node.certificates.directory)
     login = {"GYRE_NODES": node.address, "GYRE_TLS_CA": node.certificates.ca, "GYRE_USER": "ops", "GYRE_SECRET": SECRET}

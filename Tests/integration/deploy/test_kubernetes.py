@@ -26,7 +26,7 @@ def kubelet(cluster):
     return Kubelet(cluster)
 
 
-# docs/kubernetes.md names 1.30 as the oldest supported version.
+# docs/operating/kubernetes.md names 1.30 as the oldest supported version.
 @pytest.mark.parametrize("flags", [["--kubernetes-version", "1.30"], []], ids=["oldest", "newest"])
 def test_manifest_is_valid(flags):
     subprocess.run([Path(sys.executable).with_name("kubernetes-validate"), "--strict", *flags, MANIFEST], check=True)
@@ -142,7 +142,7 @@ def test_single_pod_with_one_replica_serves(kubelet):
 
 
 def test_secure_component_passes_its_probes_and_accepts_a_first_user(cluster, kubelet):
-    section = (ROOT / "docs/kubernetes.md").read_text().partition("## Encryption and users")[2]
+    section = (ROOT / "docs/operating/kubernetes.md").read_text().partition("## Encryption and users")[2]
     create_secret, add_user = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[:2]
     kubelet.apply_patch(MANIFEST.parent / "secure/patch.yaml")
     # The page's commands run with a kubectl that only prints its arguments.

@@ -1,4 +1,4 @@
-"""A running job queue moves from a real Redis to three nodes by the steps of docs/from-redis.md."""
+"""A running job queue moves from a real Redis to three nodes by the steps of docs/using/from-redis.md."""
 
 import contextlib
 import itertools
@@ -12,7 +12,7 @@ from harness import until
 from harness.cli import ROOT
 from keyspace import KeyspaceClient
 
-MANUAL = ROOT / "docs/from-redis.md"
+MANUAL = ROOT / "docs/using/from-redis.md"
 
 
 class JobQueue:

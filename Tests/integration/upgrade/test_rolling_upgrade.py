@@ -1,4 +1,4 @@
-"""Upgrades a cluster under load and rolls it back, as docs/upgrade.md describes. GYRE_OLD_BINARY is the earlier version."""
+"""Upgrades a cluster under load and rolls it back, as docs/operating/upgrade.md describes. GYRE_OLD_BINARY is the earlier version."""
 
 import os
 import signal

@@ -8,7 +8,7 @@ struct Faults {
         case stop, kill
         /// One node stands still: for less than the others keep what it holds, or until they take it for dead.
         case stall, pause
-        /// All nodes are restarted in turn, as docs/upgrade.md says.
+        /// All nodes are restarted in turn, as docs/operating/upgrade.md says.
         case roll
         /// One node misses writes, all others are killed, and it comes back first.
         case alone

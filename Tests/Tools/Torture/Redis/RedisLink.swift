@@ -33,7 +33,7 @@ enum Reply: Equatable {
         return self.text.flatMap { Int($0.prefix { $0 != "." }) }
     }
 
-    /// What the errors of docs/redis.md say about the command's effect; nil for an error that no fault of a node explains.
+    /// What the errors of docs/using/redis.md say about the command's effect; nil for an error that no fault of a node explains.
     var outcome: Event.Outcome? {
         if self == .lost { return .unknown }
         guard case .error(let line) = self else { return .done }
