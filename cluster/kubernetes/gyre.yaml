@@ -83,7 +83,7 @@ spec:
             matchLabels: { app: gyre }
       containers:
         - name: gyre
-          image: gyre:0.13.0
+          image: gyre:0.14.0
           command: [/usr/bin/gyre, serve]
           env:
             - name: GYRE_NAME
