@@ -11,8 +11,23 @@ HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "Tests"))
 
 from harness import Client, Cluster, Launcher, Node, encoded, is_error, until
+from harness.process import Process
 
-__all__ = ["HERE", "Client", "Cluster", "Launcher", "Node", "Result", "Rig", "encoded", "flag_options", "is_error", "resp_ports", "until"]
+__all__ = [
+    "HERE",
+    "Client",
+    "Cluster",
+    "Launcher",
+    "Node",
+    "Process",
+    "Result",
+    "Rig",
+    "encoded",
+    "flag_options",
+    "is_error",
+    "resp_ports",
+    "until",
+]
 
 
 class Result(NamedTuple):

@@ -1,4 +1,4 @@
-"""Three nodes beside three Valkey servers that make the same promise: two disks have a write before its client goes on."""
+"""Compares three nodes with three Valkey servers. On both sides, a write is acknowledged only after two disks have synced it."""
 
 import argparse
 import shlex
@@ -16,6 +16,9 @@ ROWS = {
     "script": f"EVAL {SCRIPT} 1 n:KEY",
 }
 FILLED_BY = {"GET": "SET", "EXEC": "INCR", "script": "INCR"}
+# With `appendfsync always`, a replica acknowledges a write only after it has synced it, so WAIT is sufficient. WAITAOF gives the same
+# guarantee but also waits for a timer, which would understate Valkey's rate.
+WAIT_FOR_REPLICA = "|WAIT 1 0"
 
 
 def twin(rig: Rig, program: str) -> int:
@@ -42,13 +45,13 @@ def main() -> None:
     parser.add_argument("gyre", nargs="+")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=2)
-    parser.add_argument("--clients", type=int, default=64, help="with few, Valkey waits for a timer")
+    parser.add_argument("--clients", type=int, default=64)
     parser.add_argument("--only", default=",".join(ROWS))
     parser.add_argument("--slow", action="store_true", help="a sync takes a millisecond")
     options = parser.parse_args()
     with Rig() as rig:
         before = rig.slow if options.slow else ""
-        sides = [] if options.valkey == "-" else [([twin(rig, before + options.valkey)], "|WAITAOF 1 1 0")]
+        sides = [] if options.valkey == "-" else [([twin(rig, before + options.valkey)], WAIT_FOR_REPLICA)]
         sides += [(resp_ports(rig.cluster(before + program)), "") for program in options.gyre]
         for fill in sorted({FILLED_BY.get(row, row) for row in options.only.split(",")}):
             for ports, wait in sides:
@@ -62,4 +65,5 @@ def main() -> None:
             print(f"{row:8}", *(f"{rate:8.0f}/s {rate / rates[0]:.2f} x" for rate in rates), flush=True)
 
 
-main()
+if __name__ == "__main__":
+    main()

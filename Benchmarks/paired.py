@@ -1,0 +1,84 @@
+"""Runs the same load against two systems in alternating rounds, and reports the medians."""
+
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from statistics import median
+from typing import NamedTuple
+
+from rig import Node, Process, Rig, resp_ports
+
+KEY_COUNT = 100_000
+
+
+@dataclass(frozen=True)
+class System:
+    ports: list[int]
+    processes: Sequence[Process]
+    # Commands that a client sends after each write, in the syntax of load.c.
+    after_writes: str = ""
+
+    @staticmethod
+    def of(nodes: list[Node]) -> "System":
+        return System(resp_ports(nodes), nodes)
+
+    def cpu_seconds(self) -> float:
+        """The processor time of the servers, including their child processes, which run scripts or rewrite files."""
+        groups = {process.pid for process in self.processes}
+        ticks = 0
+        for path in Path("/proc").glob("[0-9]*/stat"):
+            try:
+                fields = path.read_text().rpartition(")")[2].split()
+            except (FileNotFoundError, ProcessLookupError):
+                # The process has exited since the directory was listed.
+                continue
+            # See proc_pid_stat(5): pgrp, then utime, stime, cutime and cstime.
+            if int(fields[2]) in groups:
+                ticks += sum(map(int, fields[11:15]))
+        return ticks / os.sysconf("SC_CLK_TCK")
+
+
+@dataclass(frozen=True)
+class Workload:
+    title: str
+    # In the syntax of load.c.
+    commands: str
+    clients: int = 64
+    pipeline: int = 1
+    keys: int = KEY_COUNT
+
+    def request(self, system: System) -> str:
+        is_read = self.commands.startswith("GET")
+        return "|".join([self.commands] * self.pipeline) + ("" if is_read else system.after_writes)
+
+
+class Figures(NamedTuple):
+    per_second: float
+    p99_ms: float
+    cpu_microseconds: float
+
+
+@dataclass(frozen=True)
+class Schedule:
+    rounds: int
+    seconds: float
+
+
+def fill(rig: Rig, system: System, command: str, keys: int = KEY_COUNT) -> None:
+    """Runs `command` once for every key. `keys` is rounded up to a multiple of 16."""
+    rig.load(system.ports, "|".join([command.replace("KEY", "NEXT")] * 16) + system.after_writes, 600, keys=keys)
+
+
+def measure(rig: Rig, system: System, workload: Workload, seconds: float) -> Figures:
+    before = system.cpu_seconds()
+    result = rig.load(system.ports, workload.request(system), seconds, keys=workload.keys, clients=workload.clients)
+    used = system.cpu_seconds() - before
+    rate = result.rate * workload.pipeline
+    return Figures(rate, result.p99, used / (rate * seconds) * 1e6)
+
+
+def alternate(rig: Rig, runs: list[tuple[System, Workload]], schedule: Schedule) -> list[Figures]:
+    """The medians of each run. A machine's speed drifts, so every round measures all runs."""
+    rounds = [[measure(rig, system, workload, schedule.seconds) for system, workload in runs] for _ in range(schedule.rounds)]
+    return [Figures(*map(median, zip(*results, strict=True))) for results in zip(*rounds, strict=True)]

@@ -1,0 +1,74 @@
+"""Repeats all measurements of docs/reference/benchmarks.md and replaces the figures in that page. Run it on an idle machine."""
+
+import argparse
+import datetime
+import os
+import re
+import subprocess
+import textwrap
+from pathlib import Path
+
+from paired import Schedule
+from rig import HERE
+from sections import SECTIONS, Setup, Table
+
+PAGE = HERE.parent / "docs/reference/benchmarks.md"
+
+
+def markdown(table: Table) -> str:
+    lines = ["| " + " | ".join(row) + " |" for row in table]
+    lines.insert(1, "|---" + "|--:" * (len(table[0]) - 1) + "|")
+    return "\n".join(lines)
+
+
+def version(program: str) -> str:
+    output = subprocess.check_output([program, "--version"], text=True)
+    return re.findall(r"\d+\.\d+\.\d+", output)[0]
+
+
+def describe_run(setup: Setup) -> str:
+    models = re.findall(r"^model name\s*: (.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
+    return textwrap.fill(
+        f"All figures come from one run of Gyre {version(setup.gyre)} and Valkey {version(setup.valkey)} on "
+        f"{datetime.datetime.now(datetime.UTC):%Y-%m-%d}. The machine had {len(os.sched_getaffinity(0))} cores "
+        f"({models[0] if models else os.uname().machine}) and {memory_gib:.0f} GiB of memory. Each rate and latency is the median of "
+        f"{setup.schedule.rounds} rounds of {setup.schedule.seconds:g} s.",
+        width=120,
+    )
+
+
+def replace_block(page: str, name: str, text: str) -> str:
+    """Replaces what stands between the two comments that carry this name."""
+    begin = f"<!-- begin {name} -->\n"
+    end = f"<!-- end {name} -->"
+    before, found_begin, rest = page.partition(begin)
+    _, found_end, after = rest.partition(end)
+    if not (found_begin and found_end):
+        raise SystemExit(f"{PAGE} has no block named {name}")
+    return f"{before}{begin}\n{text}\n\n{end}{after}"
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("valkey", help="path of valkey-server")
+    parser.add_argument("gyre", nargs="?", default=str(HERE.parent / ".build/release/gyre"), help="path of a release build of gyre")
+    parser.add_argument("--rounds", type=int, default=5, help="rounds of each workload (default: 5)")
+    parser.add_argument("--seconds", type=float, default=2, help="duration of one round (default: 2)")
+    parser.add_argument("--only", choices=SECTIONS, action="append", help="print only this table, and leave the page unchanged")
+    options = parser.parse_args()
+    setup = Setup(options.gyre, options.valkey, Schedule(options.rounds, options.seconds))
+    blocks = {"run": describe_run(setup)}
+    for name in options.only or SECTIONS:
+        blocks[name] = markdown(SECTIONS[name](setup))
+        print(f"{name}\n\n{blocks[name]}\n", flush=True)
+    if not options.only:
+        page = PAGE.read_text()
+        for name, text in blocks.items():
+            page = replace_block(page, name, text)
+        PAGE.write_text(page)
+        print(f"Updated {PAGE}. README.md quotes the table three-nodes; update it too.")
+
+
+if __name__ == "__main__":
+    main()
