@@ -141,6 +141,23 @@ struct BadSample: Sendable, CustomTestStringConvertible {
         #expect(Rules.links(page, exists: exists.contains) == [])
     }
 
+    @Test func linksToMissingHeadingsAreFound() {
+        let text = """
+            # N, R and `W`
+            ## Limits
+            ## Limits
+            ```
+            # comment
+            ```
+            [a](#n-r-and-w), [b](page.md#limits-1), [c](https://swift.org/#other)
+            [d](#comment)
+            [e](page.md#limits-2)
+            """
+        let page = SourceFile(path: "docs/page.md", text: text)
+        let findings = Anchors.brokenLinks(in: page, anchors: [page.path: Anchors.of(page)])
+        #expect(findings.map(\.line) == [8, 9])
+    }
+
     @Test func protocolRequirementsHaveNoBody() {
         let lines = ["    func a(b: Int) throws", "    func c()", "}", "func d() {", "}"]
         #expect(Declarations.functionLineCount(lines[0...]) == 0)

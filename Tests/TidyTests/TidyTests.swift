@@ -71,12 +71,16 @@ import Testing
     @Test func functionsAreShort() { expectNone(Project.sources.flatMap(Rules.functionLength)) }
 
     @Test func onlyWordsOfTheFieldAreUsed() {
-        let pages = Project.pages.filter { $0.path != "docs/GLOSSARY.md" }
-        expectNone((Project.sources + pages).flatMap(Rules.words))
+        expectNone((Project.sources + Project.pages).flatMap(Rules.words))
     }
 
     @Test func linksBetweenPagesLeadSomewhere() {
         expectNone(Project.pages.flatMap { Rules.links($0, exists: Project.exists) })
+    }
+
+    @Test func linksToHeadingsLeadSomewhere() {
+        let anchors = Dictionary(uniqueKeysWithValues: Project.pages.map { ($0.path, Anchors.of($0)) })
+        expectNone(Project.pages.flatMap { Anchors.brokenLinks(in: $0, anchors: anchors) })
     }
 
     /// Prints every finding on a line of its own.
