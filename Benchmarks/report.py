@@ -23,7 +23,7 @@ def markdown(table: Table) -> str:
 
 def version(program: str) -> str:
     output = subprocess.check_output([program, "--version"], text=True)
-    return re.findall(r"\d+\.\d+\.\d+", output)[0]
+    return str(re.findall(r"\d+\.\d+\.\d+", output)[0])
 
 
 def describe_run(setup: Setup) -> str:

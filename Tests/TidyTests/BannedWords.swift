@@ -41,7 +41,7 @@ enum BannedWords {
         ("fatalError", "precondition for our own bugs, a typed error for the rest"),
     ]
 
-    /// Lower case; the glossary has the words to use.
+    /// Lower case. Write coordinator, primary or replica instead.
     static let ofOtherFields = ["master", "slave"]
 
     /// Lower case; what clients of other systems look for in exactly these words.
