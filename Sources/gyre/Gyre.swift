@@ -5,75 +5,74 @@ import GyreServer
 struct Gyre: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "gyre",
-        abstract: "A leaderless key-value store that keeps what it acknowledged.",
+        abstract: "A distributed key-value store that also speaks the Redis protocol.",
+        usage: "gyre [<connection options>] <subcommand> [<options>]",
         discussion: """
-            Nodes form a ring without a leader; every key lives on N of them. A put counts when W nodes have it on disk, a \
-            get asks R, and any node answers for all keys.
+            Gyre is a Dynamo-style, eventually consistent store. It has no leader, so any node accepts any request. \
+            Each key is stored on N nodes (3 by default). A write succeeds when W of them have it on disk, and a read \
+            waits for R of them (both 2 by default). This binary is both the server and the client.
 
-            FIRST STEPS
+            GETTING STARTED
+            Start a single node, then use it from another terminal:
               gyre serve --name n1 --data n1 --replicas 1
               gyre put cart pears
               gyre get cart
               gyre status
-            To grow, start more nodes with --seed, and raise N with 'gyre replicas 3'.
+            To grow the cluster, start more nodes with --seed and run 'gyre replicas 3'.
 
-            WHERE A COMMAND LOOKS FOR A NODE
-              --node HOST:PORT, as often as wanted; else GYRE_NODES, with commas; else ~/.config/gyre/client.yaml; else \
-            127.0.0.1:7400, or the node that /etc/gyre/gyre.yaml describes: with sudo that one asks for no login. The nodes are \
-            tried in turn, and whichever answers knows the others.
+            CONNECTING
+            Connection options such as --node, --user and --tls-ca, as well as --json, can come before or after the \
+            subcommand:
+              gyre --node 10.0.0.1:7400 get cart
+            Without --node, Gyre uses the addresses in GYRE_NODES, then those in ~/.config/gyre/client.yaml. If there \
+            are none, it connects to 127.0.0.1:7400 or to the local node configured in /etc/gyre/gyre.yaml. With \
+            sudo, the local node requires no authentication.
 
             EXIT CODES
-              0 done; 1 key not found, not healthy in 'status --check', or a promise broken in 'simulate'; 2 quorum not met, timed out, or not all \
-            repaired; 3 siblings where one value was asked for; 64 wrong usage, or denied; 69 no node reachable; 74 input or output \
-            error. With --json a failure is a JSON document, too.
+              0   Success.
+              1   The key was not found, or a check such as 'status --check' failed.
+              2   The quorum was not met, a timeout expired, or a repair was incomplete.
+              3   The key has siblings (concurrent values), but one value was required.
+              64  The command line is invalid, or access was denied.
+              69  No node is reachable.
+              74  An I/O error occurred.
 
             FILES
-              A node keeps everything under its --data: identity.json says who it is, store/ holds the objects. Move the \
-            directory as a whole and with the node stopped, and never let two nodes have copies of it: 'gyre backup' makes \
-            backups.
+            A node stores everything in its --data directory: its identity in identity.json and its data in store/. \
+            To move the directory, stop the node and move all of it. Never run two nodes from copies of one \
+            directory. Use 'gyre backup' for backups.
 
-            SHELLS
+            SHELL COMPLETION
               gyre --generate-completion-script bash >/etc/bash_completion.d/gyre
             """,
         version: gyreVersion,
-        subcommands: [
-            ServeCommand.self,
-            PutCommand.self,
-            GetCommand.self,
-            DeleteCommand.self,
-            IncrementCommand.self,
-            CollectionCommand.self,
-            KeysCommand.self,
-            WatchCommand.self,
-            UsageCommand.self,
-            StatusCommand.self,
-            SettingsCommand.self,
-            ReportCommand.self,
-            TopCommand.self,
-            ClientsCommand.self,
-            JobsCommand.self,
-            RingCommand.self,
-            BucketCommand.self,
-            UserCommand.self,
-            AuthCommand.self,
-            JoinCommand.self,
-            LeaveCommand.self,
-            RemoveCommand.self,
-            ReplaceCommand.self,
-            ReplicasCommand.self,
-            RegionCommand.self,
-            PlanCommand.self,
-            CommitCommand.self,
-            ExplainCommand.self,
-            RepairCommand.self,
-            BackupCommand.self,
-            RestoreCommand.self,
-            ImportCommand.self,
-            ExportCommand.self,
-            CertsCommand.self,
-            AuditCommand.self,
-            BenchCommand.self,
-            SimulateCommand.self,
+        groupedSubcommands: [
+            CommandGroup(name: "Node", subcommands: [ServeCommand.self]),
+            CommandGroup(
+                name: "Data",
+                subcommands: [
+                    PutCommand.self, GetCommand.self, DeleteCommand.self, IncrementCommand.self, CollectionCommand.self,
+                    KeysCommand.self, WatchCommand.self, BucketCommand.self,
+                ]),
+            CommandGroup(
+                name: "Monitoring",
+                subcommands: [
+                    StatusCommand.self, RingCommand.self, ExplainCommand.self, UsageCommand.self, TopCommand.self,
+                    ClientsCommand.self, JobsCommand.self, SettingsCommand.self, ReportCommand.self,
+                ]),
+            CommandGroup(
+                name: "Cluster",
+                subcommands: [
+                    JoinCommand.self, LeaveCommand.self, RemoveCommand.self, ReplaceCommand.self, ReplicasCommand.self,
+                    PlanCommand.self, CommitCommand.self, RepairCommand.self, RegionCommand.self,
+                ]),
+            CommandGroup(
+                name: "Backup and migration",
+                subcommands: [BackupCommand.self, RestoreCommand.self, ImportCommand.self, ExportCommand.self]),
+            CommandGroup(
+                name: "Security",
+                subcommands: [UserCommand.self, AuthCommand.self, CertsCommand.self, AuditCommand.self]),
+            CommandGroup(name: "Testing", subcommands: [BenchCommand.self, SimulateCommand.self]),
         ]
     )
 }

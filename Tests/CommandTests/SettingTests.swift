@@ -89,7 +89,10 @@ struct SettingTests {
     }
 
     @Test(
-        "the sample file has every setting with its default and a line about it, and is right with all of them switched on"
+        """
+        the sample file has every setting with its default and a line about it, and is right with all of them \
+        switched on
+        """
     )
     func sample() async throws {
         let path = Self.root.appendingPathComponent("cluster/gyre.sample.yaml").path
@@ -112,12 +115,14 @@ struct SettingTests {
         let options = try await self.options()
         #expect(options.count >= 26)
         #expect(Set(settings.keys) == Set(options.map(\.name)))
+        var defaultCount = 0
         for (name, help) in options {
-            guard let range = help.range(of: "Default ") else { continue }
-            let value = help[range.upperBound...].dropLast()
+            guard let value = help.firstMatch(of: /Default: (\S+)\.$/)?.1 else { continue }
+            defaultCount += 1
             #expect(
                 settings[name] == String(value) || name == "listen", "\(name) is \(value) unless it is set")
         }
+        #expect(defaultCount >= 20)
         let all = Command.makePath()
         defer { try? FileManager.default.removeItem(atPath: all) }
         try on.joined(separator: "\n").write(toFile: all, atomically: true, encoding: .utf8)

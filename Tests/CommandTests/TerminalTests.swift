@@ -55,7 +55,7 @@ struct TerminalTests {
             "simulate": [["--scenario", scenario], ["--scenario", "/none/\(evil)"], ["--faults", evil]],
         ]
         let help = try await Command.run(["help"]).out.split(separator: "\n")
-        let commands = help.drop { $0 != "SUBCOMMANDS:" }.dropFirst().filter {
+        let commands = help.drop { !$0.hasSuffix("SUBCOMMANDS:") }.dropFirst().filter {
             $0.hasPrefix("  ") && !$0.hasPrefix("   ")
         }
         .compactMap { $0.split(separator: " ").first.map(String.init) }

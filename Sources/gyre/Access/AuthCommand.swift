@@ -7,22 +7,30 @@ import GyreReports
 struct AuthCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "auth",
-        abstract: "Show or set whether the cluster asks who somebody is.",
+        abstract: "Show or set whether the cluster requires authentication.",
         discussion: """
-            off: whoever reaches a node may do everything. audit: the same, and the log says what 'on' would refuse. on: only \
-            what a user was granted. 'on' needs an enabled user with admin on * first.
+            The mode determines what unauthenticated clients can do:
 
-            Whoever owns a node's files is never locked out: gyre auth off --node DATA/admin.sock
+              off    They have full access.
+              audit  They have full access, and nodes log what 'on' would deny.
+              on     They are rejected.
+
+            Authenticated clients are limited to their user's permissions in every mode. Before you can set 'on', an \
+            enabled user must have the grant 'admin:*'.
+
+            If you are locked out, run this on a node as the owner of its data directory:
+
+              gyre auth off --node DATA/admin.sock
             """
     )
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: ArgumentHelp("off, audit or on; shows the mode without it.", valueName: "mode"))
+    @Argument(help: ArgumentHelp("New mode: off, audit or on. Omit it to show the current mode.", valueName: "mode"))
     var mode: String?
 
     func validate() throws {
         guard let mode, AccessMode(text: mode) == nil else { return }
-        throw ValidationError("the mode is off, audit or on, not '\(mode)'")
+        throw ValidationError("the mode must be off, audit or on, not '\(mode)'")
     }
 
     func run() async throws {
@@ -40,7 +48,7 @@ extension GyreClient {
     /// What a node answers about users.
     func access(_ request: AccessRequest) async throws -> AccessReport {
         guard case .access(let report) = try await self.call(.admin(.access(request))) else {
-            throw CommandFailure(.quorumMissed, "the node sent an unexpected answer")
+            throw CommandFailure(.quorumMissed, "the node sent an unexpected response")
         }
         return report
     }

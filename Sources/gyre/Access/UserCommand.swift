@@ -8,13 +8,15 @@ import GyreSecurity
 struct UserCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "user",
-        abstract: "Show and change users and what they may do.",
+        abstract: "Manage users and their permissions.",
         discussion: """
-            A grant is read, write, list, admin or several of them, a colon, and a bucket, the beginning of names with *, or *:
+            A grant has the form PERMISSIONS:BUCKET. The permissions are read, write, list and admin, separated by \
+            commas. BUCKET is a bucket name, a prefix followed by *, or * for all buckets. For example:
 
               gyre user add shop --grant read,write:carts --grant 'read:prices*'
 
-            admin on * covers members, buckets, users and repair. Every node knows all users, and keeps them.
+            The grant 'admin:*' allows a user to manage cluster members, buckets, users and repairs. Users are \
+            replicated to every node and stored on disk.
             """,
         subcommands: [
             Add.self, List.self, Show.self, GrantTo.self, Revoke.self, Secret.self, Enable.self, Disable.self,
@@ -25,13 +27,14 @@ struct UserCommand: AsyncParsableCommand {
     /// Makes a user.
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "add", abstract: "Add a user, and print its secret, which nobody can show again.")
+            commandName: "add", abstract: "Add a user and print the generated secret. The secret is shown only once.")
         @OptionGroup var cluster: ClusterOptions
         @OptionGroup var password: PasswordOptions
-        @Option(name: .customLong("grant"), help: "What it may do, such as read,write:carts; repeatable.") var grants:
-            [String] =
-                []
-        @Flag(help: "Give it no secret: it shows a certificate from 'gyre certs user'.") var noSecret = false
+        @Option(name: .customLong("grant"), help: "Permissions to grant, such as read,write:carts. Can be repeated.")
+        var grants: [String] =
+            []
+        @Flag(help: "Do not create a secret. The user authenticates with a certificate from 'gyre certs user'.")
+        var noSecret = false
         @Argument(help: "The user's name.") var name: String
 
         func run() async throws {
@@ -80,7 +83,8 @@ struct UserCommand: AsyncParsableCommand {
         func run() async throws {
             try await self.cluster.withClient { client in
                 guard let user = try await client.access(.user(try parsedUser(self.name))).users.first else {
-                    throw CommandFailure(.notFound, "there is no user \(self.name)")
+                    throw CommandFailure(
+                        .notFound, "user \(self.name) does not exist; run 'gyre user list' to list the users")
                 }
                 try user.write(json: self.cluster.json)
             }
@@ -89,10 +93,10 @@ struct UserCommand: AsyncParsableCommand {
 
     /// Lets a user do more.
     struct GrantTo: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(commandName: "grant", abstract: "Let a user do more.")
+        static let configuration = CommandConfiguration(commandName: "grant", abstract: "Grant permissions to a user.")
         @OptionGroup var cluster: ClusterOptions
         @Argument(help: "The user's name.") var name: String
-        @Argument(help: "Such as read,write:carts.") var grants: [String]
+        @Argument(help: "Permissions to grant, such as read,write:carts.") var grants: [String]
 
         func run() async throws {
             try await changeUser(self.cluster, self.name) { try self.grants.map { .grant(try parsedGrant($0)) } }
@@ -103,10 +107,11 @@ struct UserCommand: AsyncParsableCommand {
     struct Revoke: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "revoke",
-            abstract: "Take permissions away; that beats what is granted elsewhere at the same time.")
+            abstract: "Revoke permissions from a user.",
+            discussion: "A revocation overrides any grant made to the same user concurrently on another node.")
         @OptionGroup var cluster: ClusterOptions
         @Argument(help: "The user's name.") var name: String
-        @Argument(help: "Such as write:carts.") var grants: [String]
+        @Argument(help: "Permissions to revoke, such as write:carts.") var grants: [String]
 
         func run() async throws {
             try await changeUser(self.cluster, self.name) { try self.grants.map { .revoke(try parsedGrant($0)) } }
@@ -117,11 +122,15 @@ struct UserCommand: AsyncParsableCommand {
     struct Secret: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "secret",
-            abstract: "Give a user a new secret; the old one works until --drop-old.",
-            discussion: "A user may change its own secret.")
+            abstract: "Rotate a user's secret.",
+            discussion: """
+                The old secret stays valid until you run this command again with --drop-old. Users can change their \
+                own secret.
+                """
+        )
         @OptionGroup var cluster: ClusterOptions
         @OptionGroup var password: PasswordOptions
-        @Flag(help: "Make no new secret, and let the old one work no more.") var dropOld = false
+        @Flag(help: "Invalidate the old secret instead of creating a new one.") var dropOld = false
         @Argument(help: "The user's name.") var name: String
 
         func run() async throws {
@@ -136,7 +145,7 @@ struct UserCommand: AsyncParsableCommand {
 
     /// Lets a user in again.
     struct Enable: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(commandName: "enable", abstract: "Let a user in again.")
+        static let configuration = CommandConfiguration(commandName: "enable", abstract: "Enable a disabled user.")
         @OptionGroup var cluster: ClusterOptions
         @Argument(help: "The user's name.") var name: String
         func run() async throws { try await changeUser(self.cluster, self.name) { [.enable] } }
@@ -145,7 +154,7 @@ struct UserCommand: AsyncParsableCommand {
     /// Keeps a user out.
     struct Disable: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "disable", abstract: "Keep a user out, and end its connections.")
+            commandName: "disable", abstract: "Disable a user and close their connections.")
         @OptionGroup var cluster: ClusterOptions
         @Argument(help: "The user's name.") var name: String
         func run() async throws { try await changeUser(self.cluster, self.name) { [.disable] } }
@@ -171,8 +180,8 @@ struct UserCommand: AsyncParsableCommand {
 
 /// A password that a person chose, in the place of a secret that is made up.
 struct PasswordOptions: ParsableArguments {
-    @Flag(help: "Ask for a password instead of making up a secret.") var password = false
-    @Option(help: "The same, with the password in this file, or - for standard input.", completion: .file())
+    @Flag(help: "Prompt for a password instead of generating a secret.") var password = false
+    @Option(help: "Read the password from this file, or from standard input if the file is '-'.", completion: .file())
     var passwordFile: String?
 
     /// Whether a person chose it, so that it is not printed.
@@ -181,7 +190,8 @@ struct PasswordOptions: ParsableArguments {
     /// What the user will be recognised by.
     func secret() throws -> String {
         if let path = self.passwordFile { return try SecretInput.read(path) }
-        return self.password ? try SecretInput.prompted("New password: ", twice: true) : SecretText.make()
+        guard self.password else { return SecretText.make() }
+        return try SecretInput.prompted("New password: ", fileOption: "--password-file", twice: true)
     }
 }
 
@@ -198,7 +208,8 @@ private func parsedUser(_ text: String) throws -> UserName {
 private func parsedGrant(_ text: String) throws -> Grant {
     guard let grant = Grant(text: text) else {
         throw CommandFailure(
-            .usage, "'\(text)' is no grant; one is such as read,write:carts, 'read:prices*' or 'admin:*'")
+            .usage,
+            "invalid grant '\(text)'; use PERMISSIONS:BUCKET, such as read,write:carts, 'read:prices*' or 'admin:*'")
     }
     return grant
 }
@@ -214,7 +225,7 @@ extension GyreClient {
     {
         let report = try await self.access(.change(try parsedUser(name), changes, mustBeNew: mustBeNew))
         guard let user = report.users.first else {
-            throw CommandFailure(.quorumMissed, "the node sent an unexpected answer")
+            throw CommandFailure(.quorumMissed, "the node sent an unexpected response")
         }
         return user
     }
@@ -237,9 +248,9 @@ extension UserReport {
             return StandardStreams.writeLine(
                 JSONText.object(self.fields + (secret.map { [("secret", JSONText.text($0))] } ?? [])).line)
         }
-        let grants = self.grants.isEmpty ? "nothing" : self.grants.map(\.description).joined(separator: " ")
+        let grants = self.grants.isEmpty ? "none" : self.grants.map(\.description).joined(separator: " ")
         StandardStreams.writeLine("user     \(self.name)\(self.isEnabled ? "" : " (disabled)")")
-        StandardStreams.writeLine("may      \(grants)")
+        StandardStreams.writeLine("grants   \(grants)")
         if !self.rules.isEmpty { StandardStreams.writeLine("rules    \(self.rules.words.joined(separator: " "))") }
         if let secret { StandardStreams.writeLine("secret   \(secret)") }
     }

@@ -5,23 +5,29 @@ import GyreSecurity
 /// Looks at audit logs.
 struct AuditCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "audit", abstract: "Check the audit log of a node.", subcommands: [AuditVerifyCommand.self])
+        commandName: "audit", abstract: "Verify a node's audit log.", subcommands: [AuditVerifyCommand.self])
 }
 
 /// Follows the chain of an audit log.
 struct AuditVerifyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
-        abstract: "Check that nobody has changed or removed a line of an audit log.",
+        abstract: "Verify that no line of an audit log was modified or removed.",
         discussion: """
-            Takes all files of one node's log, in any order: gyre audit verify audit.log*. Exits with 1 when the chain is broken. \
-            The chain begins with the oldest file that is left, and its last line is vouched for by no other: who wants to be \
-            sure of that one keeps the hash that this prints elsewhere.
+            Pass all audit log files of one node, in any order:
+
+              gyre audit verify audit.log*
+
+            The lines of the log form a hash chain, which is verified starting from the oldest file. The exit code is \
+            1 if the chain is broken.
+
+            The chain cannot protect the last line, because no later line refers to it. To detect changes at the end \
+            of the log, store the hash that this command prints on another machine.
             """
     )
 
-    @Flag(help: "Print one JSON document, failures included.") var json = false
-    @Argument(help: "The files.", completion: .file()) var files: [String]
+    @Flag(help: "Print the result or error as JSON.") var json = false
+    @Argument(help: "Audit log files of one node.", completion: .file()) var files: [String]
 
     func run() async throws {
         try await reportingFailures(json: self.json) {
@@ -44,7 +50,7 @@ extension AuditReport {
         var lines = self.findings.map { "\($0.file):\($0.line): \($0.kind.text)" }
         guard let events = self.events else { return lines + ["no events"] }
         lines.append("events \(events.lowerBound) to \(events.upperBound), last hash \(self.lastHash)")
-        return lines + [self.isWhole ? "whole" : "broken"]
+        return lines + [self.isWhole ? "intact" : "broken"]
     }
 
     /// For programs.
@@ -79,11 +85,12 @@ extension AuditReport.Finding.Kind {
     /// For people.
     fileprivate var text: String {
         switch self {
-        case .changed(let sequence): "event \(sequence) was changed"
+        case .changed(let sequence): "event \(sequence) was modified"
         case .missing(let range) where range.count == 1: "event \(range.lowerBound) is missing"
         case .missing(let range): "events \(range.lowerBound) to \(range.upperBound) are missing"
-        case .begunAnew: "the log begins anew; what was before it is missing or was not found when the node started"
-        case .cut: "a line was cut off when the node or the disk failed; nobody has changed it"
+        case .begunAnew:
+            "the hash chain restarts here; earlier events are missing, or the node did not find them when it started"
+        case .cut: "this line was truncated by a node crash or disk failure, not by tampering"
         }
     }
 }

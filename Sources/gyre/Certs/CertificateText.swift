@@ -19,11 +19,12 @@ extension CertificateFacts {
 
     /// For people.
     var lines: [(String, String)] {
-        var lines = [("for", self.owner)]
+        var lines = [("subject", self.owner)]
         if !self.hosts.isEmpty { lines.append(("hosts", self.hosts.joined(separator: ", "))) }
-        lines.append(("signer", self.issuer == self.subject ? "itself, '\(self.issuer)'" : "'\(self.issuer)'"))
-        let mark = self.hasExpired ? ", expired" : self.hasBegun ? "" : ", not before \(RFC3339.format(self.begins))"
-        return lines + [("until", RFC3339.format(self.expires) + mark)]
+        lines.append(("issuer", "'\(self.issuer)'" + (self.issuer == self.subject ? " (self-signed)" : "")))
+        let mark =
+            self.hasExpired ? " (expired)" : self.hasBegun ? "" : " (not valid before \(RFC3339.format(self.begins)))"
+        return lines + [("expires", RFC3339.format(self.expires) + mark)]
     }
 
     /// For programs.

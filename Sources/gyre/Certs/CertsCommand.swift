@@ -6,16 +6,18 @@ import GyreSecurity
 struct CertsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "certs",
-        abstract: "Make, renew and show certificates.",
+        abstract: "Create, renew and inspect TLS certificates.",
         discussion: """
-            Three commands to an encrypted cluster:
+            To set up TLS, create a certificate authority (CA), then a certificate for each node and, optionally, for \
+            each user:
 
               gyre certs init --cluster shop
               gyre certs node n1 --host 10.0.0.1
               gyre certs user ada
 
-            The files are written to ./certs, or --dir. A node needs ca.pem and its own two files; ca-key.pem stays where it \
-            is, since whoever has it can make a node or user of any name.
+            The files are written to ./certs, or to the directory given with --dir. Each node needs ca.pem and its \
+            own certificate and key. Do not copy ca-key.pem to the nodes, because anyone who has it can impersonate \
+            any node or user.
             """,
         subcommands: [CertsInitCommand.self, CertsNodeCommand.self, CertsUserCommand.self, CertsShowCommand.self]
     )
@@ -23,8 +25,8 @@ struct CertsCommand: AsyncParsableCommand {
 
 /// Where the certificates are, and for how long new ones hold.
 struct CertsOptions: ParsableArguments {
-    @Option(help: "The directory of the certificates.", completion: .directory) var dir = "certs"
-    @Flag(help: "Print one JSON document, failures included.") var json = false
+    @Option(help: "Directory for the certificate files.", completion: .directory) var dir = "certs"
+    @Flag(help: "Print the result or error as JSON.") var json = false
 
     /// The directory.
     var directory: CertificateDirectory { CertificateDirectory(self.dir.isEmpty ? "." : self.dir) }
@@ -44,9 +46,12 @@ struct CertsOptions: ParsableArguments {
     func print(_ made: MadeCertificate, next: [String]) {
         if self.json { return StandardStreams.writeLine(made.json.line) }
         var lines = [("wrote", made.certificate)]
-        if let key = made.key { lines.append(("", "\(key) (secret)")) }
+        if let key = made.key { lines.append(("", "\(key) (private key, keep it secret)")) }
         lines += made.facts.lines
-        if made.olderAuthorities > 0 { lines.append(("trusts", "\(made.olderAuthorities) older CA as well")) }
+        if made.olderAuthorities > 0 {
+            let noun = made.olderAuthorities == 1 ? "CA" : "CAs"
+            lines.append(("keeps", "\(made.olderAuthorities) older \(noun) in the same file"))
+        }
         for (place, line) in next.enumerated() { lines.append((place == 0 ? "next" : "", line)) }
         for (word, text) in lines { StandardStreams.writeLine(CertificateText.line(word, text)) }
     }
@@ -55,7 +60,7 @@ struct CertsOptions: ParsableArguments {
 /// `--days`, within what a certificate can say.
 func checkDays(_ days: Int?) throws {
     guard let days, !(1...CertificateDirectory.daysMax).contains(days) else { return }
-    throw ValidationError("--days is 1 to \(CertificateDirectory.daysMax)")
+    throw ValidationError("--days must be between 1 and \(CertificateDirectory.daysMax)")
 }
 
 extension CertificateFileError: InputOutputError {}

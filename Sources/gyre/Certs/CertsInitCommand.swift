@@ -5,27 +5,31 @@ import GyreSecurity
 struct CertsInitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "init",
-        abstract: "Make the CA that signs the certificates of a cluster's nodes and users.",
+        abstract: "Create the certificate authority (CA) that signs node and user certificates.",
         discussion: """
-            To replace a CA while the cluster runs: --renew, and copy ca.pem to all nodes and clients; then renew all \
-            certificates and copy them; then --drop-old, and copy ca.pem again.
+            To replace the CA of a running cluster:
+
+              1. Run this command with --renew. Copy ca.pem to all nodes and clients.
+              2. Renew all node and user certificates and install them.
+              3. Run this command with --drop-old. Copy ca.pem again.
             """
     )
 
     @OptionGroup var options: CertsOptions
-    @Option(help: "The cluster's name, as in 'gyre serve --cluster'. Default gyre.") var cluster: String?
-    @Option(help: "How many days the CA holds. Default \(CertificateDirectory.authorityDays).") var days: Int?
-    @Flag(help: "Make a new CA; ca.pem has the old one as well, for as long as there are certificates of it.")
+    @Option(help: "Cluster name, as given to 'gyre serve --cluster'. Default: gyre.") var cluster: String?
+    @Option(help: "Validity period of the CA in days. Default: \(CertificateDirectory.authorityDays).") var days: Int?
+    @Flag(help: "Create a new CA. The old CA stays in ca.pem, so existing certificates remain valid.")
     var renew = false
-    @Flag(help: "Take older CAs out of ca.pem, once no certificate of theirs is in use.") var dropOld = false
+    @Flag(help: "Remove older CAs from ca.pem. Do this only when none of their certificates are still in use.")
+    var dropOld = false
 
     func validate() throws {
         try checkDays(self.days)
         if let cluster = self.cluster, !(1...64).contains(cluster.utf8.count) {
-            throw ValidationError("--cluster must have 1 to 64 bytes, not \(cluster.utf8.count)")
+            throw ValidationError("--cluster must be 1 to 64 bytes long, not \(cluster.utf8.count)")
         }
         if self.dropOld, self.renew || self.days != nil || self.cluster != nil {
-            throw ValidationError("--drop-old makes no CA, and takes no other option than --dir")
+            throw ValidationError("--drop-old cannot be combined with --renew, --days or --cluster")
         }
     }
 
@@ -42,9 +46,15 @@ struct CertsInitCommand: AsyncParsableCommand {
                 return self.options.print(
                     made,
                     next: [
-                        "copy \(made.certificate) to all nodes and clients, and only then",
-                        "gyre certs node NAME\(self.options.words), for each node; the same for users",
-                        "gyre certs init --drop-old\(self.options.words), when all have theirs",
+                        "1. copy \(made.certificate) to all nodes and clients",
+                        """
+                        2. run 'gyre certs node NAME\(self.options.words)' for each node, and renew each user \
+                        certificate
+                        """,
+                        """
+                        3. when the new certificates are installed, run 'gyre certs init \
+                        --drop-old\(self.options.words)'
+                        """,
                     ])
             }
             let made = try directory.makeAuthority(cluster: self.cluster ?? "gyre", days: days)

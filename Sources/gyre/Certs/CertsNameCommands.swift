@@ -6,24 +6,29 @@ import GyreSecurity
 struct CertsNodeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "node",
-        abstract: "Make or renew the certificate of a node.",
+        abstract: "Create or renew a node certificate.",
         discussion: """
-            localhost, 127.0.0.1 and ::1 are always among its hosts. A renewed certificate keeps its hosts unless --host says \
-            others. A running node takes new files by itself.
+            The certificate is always valid for localhost, 127.0.0.1 and ::1. A renewed certificate keeps its \
+            previous hosts unless you pass --host. A running node reloads changed certificate files automatically.
             """
     )
 
     @OptionGroup var options: CertsOptions
-    @Argument(help: "The node's name, as in 'gyre serve --name'.") var name: String
-    @Option(help: "A name or address by which clients and other nodes reach it; repeatable.") var host: [String] = []
-    @Option(help: "How many days it holds, but no longer than the CA. Default \(CertificateDirectory.days).")
+    @Argument(help: "Node name, as given to 'gyre serve --name'.") var name: String
+    @Option(help: "Host name or IP address that clients and other nodes use to reach the node. Can be repeated.")
+    var host: [String] = []
+    @Option(help: "Validity period in days, limited by the CA's expiry. Default: \(CertificateDirectory.days).")
     var days: Int?
 
     func validate() throws {
         try checkDays(self.days)
         guard MemberRecord.isName(self.name) else {
             throw ValidationError(
-                "'\(self.name)' is not a node's name; use 1 to \(MemberRecord.nameBytesMax) of A-Z a-z 0-9 . _ -")
+                """
+                invalid node name '\(self.name)'; use 1 to \(MemberRecord.nameBytesMax) characters from A-Z a-z 0-9 . \
+                _ -
+                """
+            )
         }
     }
 
@@ -35,8 +40,9 @@ struct CertsNodeCommand: AsyncParsableCommand {
             self.options.print(
                 made,
                 next: [
-                    "copy both files and \(directory.authorities) to the node, and start it with",
-                    "gyre serve --name \(self.name) --tls-cert \(self.name).pem --tls-key \(self.name)-key.pem --tls-ca ca.pem …",
+                    "copy both files and \(directory.authorities) to the node, then start it with:",
+                    "gyre serve --name \(self.name) --tls-cert \(self.name).pem --tls-key \(self.name)-key.pem"
+                        + " --tls-ca ca.pem …",
                 ])
         }
     }
@@ -46,19 +52,19 @@ struct CertsNodeCommand: AsyncParsableCommand {
 struct CertsUserCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "user",
-        abstract: "Make or renew the certificate of a user, who needs no password with it.",
-        discussion: "It says who somebody is, and not what they may do: 'gyre user' says that."
+        abstract: "Create or renew a user certificate, which replaces a password.",
+        discussion: "A certificate only proves the user's identity. Use 'gyre user' to grant permissions."
     )
 
     @OptionGroup var options: CertsOptions
     @Argument(help: "The user's name.") var name: String
-    @Option(help: "How many days it holds, but no longer than the CA. Default \(CertificateDirectory.days).")
+    @Option(help: "Validity period in days, limited by the CA's expiry. Default: \(CertificateDirectory.days).")
     var days: Int?
 
     func validate() throws {
         try checkDays(self.days)
         guard (1...64).contains(self.name.utf8.count), !self.name.unicodeScalars.contains(where: TerminalText.isActive)
-        else { throw ValidationError("a user's name has 1 to 64 bytes of text") }
+        else { throw ValidationError("a user name must be 1 to 64 bytes long and contain no control characters") }
     }
 
     func run() async throws {

@@ -6,10 +6,10 @@ import GyreSecurity
 struct CertsShowCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "show",
-        abstract: "Show whom certificates name, their hosts, who signed them, and until when they hold.")
+        abstract: "Show the subject, hosts, issuer and expiry of certificates.")
 
-    @Flag(help: "Print one JSON document, failures included.") var json = false
-    @Argument(help: "Files of certificates; keys among them are passed over.", completion: .file(extensions: ["pem"]))
+    @Flag(help: "Print the result or error as JSON.") var json = false
+    @Argument(help: "Certificate files. Private key files are skipped.", completion: .file(extensions: ["pem"]))
     var files: [String]
 
     func run() async throws {
@@ -26,7 +26,9 @@ struct CertsShowCommand: AsyncParsableCommand {
                     StandardStreams.writeLine(CertificateText.line(word, text))
                 }
             }
-            if found.isEmpty { StandardStreams.writeError("gyre: only keys, and no certificate") }
+            if found.isEmpty {
+                StandardStreams.writeError("gyre: no certificate found; the files contain only private keys")
+            }
         }
     }
 }

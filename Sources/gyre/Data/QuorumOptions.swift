@@ -3,12 +3,19 @@ import GyreClient
 
 /// R and W of a command that reads a key before it writes it.
 struct QuorumOptions: ParsableArguments {
-    @Option(
-        help:
-            "R of the read before the write. Without it, W replicas are read if W is below a quorum and none can be reached."
-    )
+    @Option(name: [.customLong("r"), .customLong("reads")], help: ArgumentHelp(Self.readsHelp, valueName: "count"))
     var r: ReplicaCountText?
-    @Option(help: "W: a number, one, quorum or all.") var w: ReplicaCountText?
+    @Option(name: [.customLong("w"), .customLong("writes")], help: ArgumentHelp(Self.writesHelp, valueName: "count"))
+    var w: ReplicaCountText?
+
+    private static let readsHelp = """
+        Read quorum (R) for the read that precedes the write: a number, one, quorum or all. Default: a majority. If \
+        no majority is reachable and W is smaller than a majority, the default falls back to W replicas.
+        """
+    private static let writesHelp = """
+        Write quorum (W), the number of replicas that must acknowledge the write: a number, one, quorum or all. \
+        Default: the bucket's setting.
+        """
 
     var reads: ReplicaCount { self.r?.count ?? .standard }
     var writes: ReplicaCount { self.w?.count ?? .standard }
@@ -18,7 +25,7 @@ struct QuorumOptions: ParsableArguments {
     static func warn(ifReadBelowQuorum isBelow: Bool) {
         guard isBelow else { return }
         StandardStreams.writeError(
-            "gyre: no quorum could be reached, so the key was read from W replicas only; other replicas may hold newer values"
-        )
+            "gyre: a read quorum was not reachable, so the key was read from only W replicas; "
+                + "other replicas may have newer values")
     }
 }

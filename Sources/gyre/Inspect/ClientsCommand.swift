@@ -7,10 +7,11 @@ import GyreReports
 struct ClientsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "clients",
-        abstract: "Show who is connected to the nodes, over any protocol.",
+        abstract: "List client connections on all nodes.",
         discussion: """
-            A line for each open connection of Gyre's own protocol, of Redis and of HTTP; of each node the most recently \
-            active come first. This command is among them, and the links between nodes are not.
+            Prints one line for each open Gyre, Redis or HTTP connection. For each node, the most recently active \
+            connections come first. The LAST column shows the last command. The list includes the connections of this \
+            command, but not connections between nodes.
             """
     )
 
@@ -37,7 +38,7 @@ struct ClientsCommand: AsyncParsableCommand {
         }
         var total = "\(summary.total) \(summary.total == 1 ? "connection" : "connections"): "
         total += summary.protocols.map { "\($0.count) \($0.name)" }.joined(separator: ", ")
-        if summary.leftOut > 0 { total += "; the \(summary.leftOut) that are idle longest are not listed" }
+        if summary.leftOut > 0 { total += "; \(summary.leftOut) not listed (longest idle)" }
         return table.lines + ([total] + summary.missing.map(\.line)).map { TerminalText.escaped($0) }
     }
 }

@@ -9,10 +9,10 @@ import GyreSystem
 struct JobsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "jobs",
-        abstract: "Show what is running, and when the last backup ended.",
+        abstract: "Show running jobs and the last backup.",
         discussion: """
-            Repairs, clears and flushes, transfers of a change of the ring, rebuilds of lost disks, hints, and a backup \
-            that reads, whoever has started them. The comparisons that nodes make all the time are not listed.
+            Lists repairs, bucket clears and flushes, data transfers for ring changes, rebuilds of lost disks, hinted \
+            handoff and backups, regardless of who started them. Routine anti-entropy is not listed.
             """
     )
 
@@ -27,7 +27,7 @@ struct JobsCommand: AsyncParsableCommand {
 
     private static func lines(_ summary: JobsSummary) -> [String] {
         var table = TextTable([
-            .init("KIND"), .init("NODE"), .init("AGE", isNumber: true), .init("PROGRESS"), .init("WHAT"),
+            .init("KIND"), .init("NODE"), .init("AGE", isNumber: true), .init("PROGRESS"), .init("DESCRIPTION"),
         ])
         for (node, job) in summary.jobs {
             table.add(
@@ -35,11 +35,12 @@ struct JobsCommand: AsyncParsableCommand {
                 job.what + (job.id.map { ", id \($0)" } ?? ""))
         }
         let backup = summary.lastBackup.map { noted, secondsAgo in
-            "the last backup ended \(ageText(seconds: secondsAgo)) ago, at \(RFC3339.format(WallTime(milliseconds: noted.ended), precision: .milliseconds)): "
+            let time = RFC3339.format(WallTime(milliseconds: noted.ended), precision: .milliseconds)
+            return "the last backup finished \(ageText(seconds: secondsAgo)) ago, at \(time): "
                 + "\(Self.counted(noted.backup.keys, "keys")), \(byteText(noted.backup.bytes)), \(noted.backup.path)"
         }
-        let notes = [backup ?? "no backup is known"] + summary.missing.map(\.line)
-        let none = summary.missing.isEmpty ? "nothing is running" : "nothing is running on the nodes that answer"
+        let notes = [backup ?? "no backup has been recorded"] + summary.missing.map(\.line)
+        let none = summary.missing.isEmpty ? "no jobs are running" : "no jobs are running on the nodes that responded"
         return (summary.jobs.isEmpty ? [none] : table.lines) + notes.map { TerminalText.escaped($0) }
     }
 

@@ -9,23 +9,27 @@ import NIOCore
 struct TopCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "top",
-        abstract: "Show the hottest and the largest keys.",
+        abstract: "Show the most requested and the largest keys.",
         discussion: """
-            On a terminal it goes on until ^C; into a pipe, and with --json, it looks once. Rates are those of the last ten \
-            seconds, over all nodes and protocols. A node counts exactly up to 1,000 requests a second, and samples more.
+            On a terminal, the view refreshes until you press Ctrl-C. If the output is piped or --json is given, it \
+            is printed once.
+
+            Rates cover the last ten seconds across all nodes and protocols. Each node counts every request up to \
+            1,000 requests per second, and uses sampling above that rate.
             """
     )
 
     @OptionGroup var cluster: ClusterOptions
-    @Option(help: "How many keys of each kind, 1 to 100; live, no more than fit on the screen.") var count = 10
-    @Flag(help: "Look once, on a terminal too.") var once = false
-    @Option(help: "The time between two looks, at least 100ms.") var interval = TimeText(seconds: 1)
+    @Option(help: "Number of keys in each list, from 1 to 100. The live view shows only as many as fit on the screen.")
+    var count = 10
+    @Flag(help: "Print once and exit, even on a terminal.") var once = false
+    @Option(help: "Refresh interval, at least 100ms.") var interval = TimeText(seconds: 1)
 
     func validate() throws {
         guard (1...LargestKeys.countMax).contains(self.count) else {
-            throw ValidationError("--count is 1 to \(LargestKeys.countMax)")
+            throw ValidationError("--count must be between 1 and \(LargestKeys.countMax)")
         }
-        guard self.interval.milliseconds >= 100 else { throw ValidationError("--interval is at least 100ms") }
+        guard self.interval.milliseconds >= 100 else { throw ValidationError("--interval must be at least 100ms") }
     }
 
     func run() async throws {
@@ -72,15 +76,15 @@ struct TopCommand: AsyncParsableCommand {
         }
         var largest = TextTable([.init("SIZE", isNumber: true), .init("TYPE"), .init("BUCKET"), .init("KEY")])
         for key in summary.largest.keys.prefix(count) {
-            let type = TerminalText.escaped(key.type) + (key.isNearLimit ? " (near its limit)" : "")
+            let type = TerminalText.escaped(key.type) + (key.isNearLimit ? " (near the size limit)" : "")
             largest.add([byteText(key.bytes), type] + Self.name(key.bucket, key.key))
         }
-        let none = hot.requestsPerSecond > 0 ? "no key stands out" : "no key was asked for"
-        var lines = ["hottest keys, of \(Self.rate(hot.requestsPerSecond)) requests a second"]
+        let none = hot.requestsPerSecond > 0 ? "no key stands out" : "no keys were requested"
+        var lines = ["hottest keys (\(Self.rate(hot.requestsPerSecond)) requests per second in total)"]
         lines += hot.keys.isEmpty ? [none] : hottest.lines
         lines += ["", "largest keys"]
         lines +=
-            summary.largest.keys.isEmpty ? ["no key has \(LargestKeys.bytesLeast >> 10) KiB or more"] : largest.lines
+            summary.largest.keys.isEmpty ? ["no key is \(LargestKeys.bytesLeast >> 10) KiB or larger"] : largest.lines
         return lines + (hot.missing.map(\.line) + summary.warnings).map { TerminalText.escaped($0) }
     }
 

@@ -6,15 +6,15 @@ import GyreServer
 /// What a node writes into its audit log.
 struct AuditFlags: ParsableArguments {
     @Option(
-        help: "A file for the audit log: logins, refusals and commands of administrators. Off unless given.",
+        help: "Audit log file, which records logins, denied requests and admin commands. Disabled by default.",
         completion: .file())
     var audit: String?
-    @Option(help: "A bucket whose reads and writes are in it as well, or the beginning of names and *; repeatable.")
+    @Option(help: "Also audit reads and writes in this bucket. A trailing * matches a prefix. Can be repeated.")
     var auditBucket: [String] = []
-    @Option(help: "on to have the keys of reads and writes in it. Default off.", completion: .list(["on", "off"]))
+    @Option(
+        help: "Record the keys of audited reads and writes: on or off. Default: off.", completion: .list(["on", "off"]))
     var auditKeys: String?
-    @Option(help: "Bytes above which the file becomes FILE.1 and a new one begins. Default 64MiB.") var auditBytes:
-        String?
+    @Option(help: "Size at which the audit log is rotated to FILE.1. Default: 64MiB.") var auditBytes: String?
 
     /// The names of these settings.
     static let names = ["audit", "audit-bucket", "audit-keys", "audit-bytes"]
@@ -26,14 +26,15 @@ struct AuditFlags: ParsableArguments {
         result.buckets = try settings.texts(self.auditBucket, "audit-bucket").map { text in
             guard let scope = BucketScope(text: text) else {
                 throw CommandFailure(
-                    .usage, "audit-bucket is a bucket, the beginning of names and *, or *, not '\(text)'")
+                    .usage, "audit-bucket must be a bucket name, a prefix followed by *, or *, not '\(text)'")
             }
             return scope
         }
         result.log.hasKeys = try settings.isOn(self.auditKeys, "audit-keys") ?? false
         if let bytes = try settings.bytes(self.auditBytes, "audit-bytes") {
             guard bytes >= AuditOptions.bytesLeast else {
-                throw CommandFailure(.usage, "audit-bytes must be at least \(AuditOptions.bytesLeast), not \(bytes)")
+                throw CommandFailure(
+                    .usage, "audit-bytes must be at least \(AuditOptions.bytesLeast) bytes, not \(bytes)")
             }
             result.log.bytesMax = bytes
         }

@@ -11,7 +11,7 @@ enum CertificateCheck {
         guard let files = options.tls?.files else { return }
         let user = self.becomeOwner(of: [options.dataDirectory, files.key])
         do throws(ServerError) { try ServerTLS.check(files, cluster: options.cluster, name: options.name) } catch {
-            throw CommandFailure(.usage, "\(error)" + (user.map { " (checked as the user \($0))" } ?? ""))
+            throw CommandFailure(.usage, "\(error)" + (user.map { " (checked as user \($0))" } ?? ""))
         }
     }
 

@@ -17,121 +17,188 @@ import ServiceLifecycle
 struct ServeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "serve",
-        abstract: "Run a node in the foreground until SIGTERM or SIGINT.",
+        abstract: "Run a node in the foreground.",
         discussion: """
-            Every setting can also come from the environment (GYRE_NAME, GYRE_DATA, ...) or from a YAML file with the \
-            same names. A flag wins over the environment, the environment over the file. The address of a node may leave out \
-            port 7400; --http and --resp may leave out the host of --listen.
+            The node runs until it receives SIGTERM or SIGINT. For example, to start the first of three nodes:
+
+              gyre serve --name n1 --data /var/lib/gyre --listen 10.0.0.1:7400 \\
+                --seed 10.0.0.1 --seed 10.0.0.2 --seed 10.0.0.3
+
+            Settings can also come from environment variables (GYRE_NAME, GYRE_DATA and so on) or from a YAML file \
+            (--config). Flags override the environment, and the environment overrides the file.
+
+            The port of --listen and --seed defaults to 7400. The host of --http and --resp defaults to the host of \
+            --listen. To listen on any free port, use port 0.
             """
     )
 
-    @Option(help: "What people call the node; unique in the cluster.") var name: String?
-    @Option(help: "The directory that belongs to this node alone.", completion: .directory) var data: String?
-    @Option(help: "HOST:PORT to listen on; port 0 takes a free one. Default 127.0.0.1:7400.") var listen: String?
-    @Option(help: "HOST:PORT where others reach the node, when it is not the one it listens on.") var advertise: String?
+    @Option(help: "Name of the node, unique in the cluster. Required.") var name: String?
+    @Option(help: "Data directory. Each node needs its own. Required.", completion: .directory) var data: String?
+    @Option(help: "HOST:PORT to listen on for other nodes and Gyre clients. Default: 127.0.0.1:7400.") var listen:
+        String?
+    @Option(help: "HOST:PORT that other nodes and clients use to reach this node, if it differs from --listen.")
+    var advertise: String?
     @Option(
-        help:
-            "HOST:PORT of a node of the cluster; repeatable, may be this one. A new cluster is founded when more than half of the seeds run (with 1 replica: the first)."
+        help: """
+            HOST:PORT of a node to contact in order to join the cluster. Can be repeated, and can include this node. \
+            A new cluster forms when more than half of the seeds are running or, with --replicas 1, when the first \
+            seed is running.
+            """
     )
     var seed: [String] = []
-    @Option(help: "The cluster's name; nodes of different names refuse each other. Default gyre.") var cluster: String?
-    @Option(help: "The failure domain; replicas go to different ones first.") var zone: String?
-    @Option(help: "The share of the ring, relative to the others. Default 1.") var weight: Int?
-    @Option(help: "Slices of the ring, a power of two, fixed when the cluster is created. Default 1024.")
+    @Option(help: "Cluster name. Nodes with different cluster names reject each other. Default: gyre.") var cluster:
+        String?
+    @Option(help: "Failure domain, such as a rack. Replicas are placed in different zones where possible.") var zone:
+        String?
+    @Option(help: "This node's share of the ring, relative to other nodes. Default: 1.") var weight: Int?
+    @Option(help: "Number of ring partitions, a power of two. It cannot be changed later. Default: 1024.")
     var partitions: Int?
     @Option(
-        help: "N, the replicas of a key in a new cluster; 'gyre replicas' changes it. Default: the cluster's, or 3.")
+        help: """
+            Number of replicas of each key (N) in a new cluster. Use 'gyre replicas' to change it later. Default: the \
+            value of the existing cluster, or 3.
+            """
+    )
     var replicas: Int?
-    @Option(help: "R, the replicas that a read asks; more than half once N was changed. Default 2.") var reads: Int?
-    @Option(help: "W, the replicas that must have a write on disk. Default: as for R.") var writes: Int?
     @Option(
-        help: "When a write counts as on disk: always, interval or none. Default always.",
+        name: [.long, .customLong("r")],
+        help: """
+            Read quorum (R), the number of replicas that a read waits for. After N has been changed with 'gyre \
+            replicas', the default is a majority of N. Default: 2.
+            """
+    )
+    var reads: Int?
+    @Option(
+        name: [.long, .customLong("w")],
+        help: """
+            Write quorum (W), the number of replicas that must have a write on disk before it is acknowledged. It has \
+            the same default as --reads.
+            """
+    )
+    var writes: Int?
+    @Option(
+        help: """
+            When to fsync writes: always (before acknowledging), interval or none. With interval or none, a power \
+            failure can lose acknowledged writes. Default: always.
+            """,
         completion: .list(["always", "interval", "none"]))
     var durability: String?
-    @Option(help: "How often each partition is compared with its other owners, or off. Default 10m.")
+    @Option(help: "How often each partition is compared with its other replicas, or off. Default: 10m.")
     var antiEntropy: String?
-    @Option(help: "How long one pass of reading everything through takes. Default 24h.") var scrub: String?
-    @Option(help: "How fast repairs, transfers and hints go, 1% to 1000% of what is usual. Default 100%.")
+    @Option(help: "Duration of one scrub, a background pass that checks all data for corruption. Default: 24h.")
+    var scrub: String?
+    @Option(help: "Speed of repairs, data transfers and hinted handoff, from 1% to 1000%. Default: 100%.")
     var pace: String?
-    @Option(help: "How long after their time expired values are taken from the disk. Default 2m.")
+    @Option(help: "How long expired values stay on disk before they are removed. Default: 2m.")
     var expiryDelay: String?
     @Option(
-        help: "How long the node may have been away from a cluster that went on without it, or off. Default 30d.")
+        help: """
+            Longest absence from a running cluster after which this node may still rejoin with its data, or off for \
+            no limit. Default: 30d.
+            """
+    )
     var awayMax: String?
     @Option(
-        help:
-            "How long a dead node must be down before this one takes its place, if it has its name and an empty disk, or off. Default 10m."
+        help: """
+            If this node starts with an empty data directory and the name of a dead node, replace that node once it \
+            has been down for this long. Use off to disable. Default: 10m.
+            """
     )
     var replaceAfter: String?
-    @Option(help: "How long a request may take before the log has a line about it, or off. Default 500ms.")
+    @Option(help: "Log requests that take at least this long. Use off to disable. Default: 500ms.")
     var slow: String?
-    @Option(help: "Bytes of hints kept for other nodes, at most; more are refused. Default 1GiB.")
+    @Option(
+        help: """
+            Size limit for hints (writes stored on behalf of unreachable nodes). Further hints are rejected. Default: \
+            1GiB.
+            """
+    )
     var hints: String?
     @Option(
-        help:
-            "Bytes that clients may make the node keep, such as 512MiB: requests, and answers that they do not take. Default: a quarter of the memory that it may use."
+        help: """
+            Memory limit for client requests and replies, such as 512MiB. Default: a quarter of the memory of the \
+            machine or container.
+            """
     )
     var memory: String?
     @Option(
-        help:
-            "Bytes for the store's caches, such as 512MiB. Default: half of --memory, and at least 128MiB if the node may use 1GiB or more."
+        help: """
+            Memory limit for the storage caches, such as 512MiB. Default: half of --memory, but at least 128MiB if \
+            the machine or container has 1GiB or more.
+            """
     )
     var cache: String?
     @Option(
-        help:
-            "Threads that read, write and encrypt for Redis clients. Default: a quarter of the processors, at most 4; with fewer than 8, none."
+        help: """
+            Number of threads for network I/O and TLS of Redis clients. Default: a quarter of the CPU cores, up to 4. \
+            With fewer than 8 cores, the default is 0, or 1 with TLS.
+            """
     )
     var ioThreads: Int?
     @Option(
-        help: "Whether healthy nodes are fallbacks for owners that cannot be reached: on or off. Default on.",
+        help: "Use sloppy quorums, in which fallback nodes stand in for unreachable replicas: on or off. Default: on.",
         completion: .list(["on", "off"]))
     var sloppy: String?
     @Option(
-        help: "Whether Redis clients may run Lua scripts: on or off. Default on.", completion: .list(["on", "off"]))
+        help: "Allow Redis clients to run Lua scripts: on or off. Default: on.", completion: .list(["on", "off"]))
     var scripts: String?
     @Option(
-        help: "Whether a write goes to other owners during the own sync, for slow disks: on or off. Default off.",
+        help: """
+            Send each write to the other replicas while the local fsync is still running: on or off. This helps with \
+            slow disks. Default: off.
+            """,
         completion: .list(["on", "off"]))
     var sendEarly: String?
-    @Option(help: "HOST:PORT of the HTTP interface with the status page; port 0 takes a free one. Off unless given.")
+    @Option(help: "HOST:PORT for the HTTP API, metrics and status page. Disabled by default.")
     var http: String?
-    @Option(help: "A name besides localhost that HTTP clients on this machine use for the node, or *; repeatable.")
+    @Option(
+        help: """
+            Host name other than localhost that HTTP clients on this machine may use for the node, or * for any name. \
+            Can be repeated.
+            """
+    )
     var httpAllowedHost: [String] = []
-    @Option(help: "HOST:PORT to serve Redis clients on; port 0 takes a free one. Default: not served.") var resp:
-        String?
-    @Option(help: "HOST:PORT where Sentinel clients reach the node, when it is not that of --resp, as behind NAT.")
+    @Option(help: "HOST:PORT for Redis clients. Disabled by default.") var resp: String?
+    @Option(help: "HOST:PORT announced to Sentinel clients, if it differs from --resp (for example behind NAT).")
     var respAdvertise: String?
-    @Option(help: "The region of this cluster, such as eu; 'gyre region add' links regions.") var region: String?
-    @Option(help: "HOST:PORT where other regions reach the node, when it is not where its peers do.")
+    @Option(help: "Region name of this cluster, such as eu. Use 'gyre region add' to link regions.") var region: String?
+    @Option(help: "HOST:PORT that other regions use to reach this node, if it differs from --advertise.")
     var advertiseRegion: String?
     @Option(
-        help:
-            "on or off. Off starts a copy of a linked region; once all its nodes have it, it never links again. Default on.",
+        help: """
+            Connect to linked regions: on or off. Use off to start a copy of a linked region. Once all its nodes have \
+            run with off, the copy can never be linked again. Default: on.
+            """,
         completion: .list(["on", "off"]))
     var regionLinks: String?
-    @Option(help: "The most bytes of changed names that are kept for other regions and 'gyre watch'. Default 256MiB.")
+    @Option(help: "Size limit for the change log, which other regions and 'gyre watch' read. Default: 256MiB.")
     var changeLog: String?
     @OptionGroup var tls: TLSServeFlags
     @Option(
-        help: "off, audit or on: what this node asks at least, whatever gyre auth says for the cluster.",
+        help: """
+            Minimum authentication mode for this node: off, audit or on. If 'gyre auth' sets a stricter mode for the \
+            cluster, that mode applies.
+            """,
         completion: .list(["off", "audit", "on"]))
     var auth: String?
     @OptionGroup var audit: AuditFlags
     @Option(
-        help: "A file for the spans of requests that bring a traceparent, as OTLP/JSON lines. Off unless given.",
+        help:
+            "File for the spans of requests that carry a traceparent, written as OTLP/JSON lines. Disabled by default.",
         completion: .file())
     var traceFile: String?
-    @Option(help: "Bytes above which the trace file becomes FILE.1 and a new one begins. Default 64MiB.")
+    @Option(help: "Size at which the trace file is rotated to FILE.1. Default: 64MiB.")
     var traceFileMax: String?
     @Option(
-        help: "trace, debug, info, notice, warning, error or critical. Default info.",
+        help: "Log level: \(Logger.Level.choices). Default: info.",
         completion: .list(["trace", "debug", "info", "notice", "warning", "error", "critical"]))
     var logLevel: String?
-    @Option(help: "A YAML file of settings. Default: GYRE_CONFIG.", completion: .file(extensions: ["yaml", "yml"]))
+    @Option(help: "YAML configuration file. Default: GYRE_CONFIG.", completion: .file(extensions: ["yaml", "yml"]))
     var config: String?
-    @Flag(help: "Join a cluster that is there, but own nothing before gyre join or gyre replace says so.") var hold =
+    @Flag(help: "Connect to an existing cluster, but own no data until you run 'gyre join' or 'gyre replace'.")
+    var hold =
         false
-    @Flag(help: "Check the settings and the files of the certificate, and exit.") var check = false
+    @Flag(help: "Validate the settings and certificate files, then exit.") var check = false
 
     func run() async throws {
         ReloadSignal.disarm()
@@ -227,7 +294,7 @@ struct ServeCommand: AsyncParsableCommand {
     private func readRoom(_ settings: ServeSettings, _ options: inout ServerOptions) throws {
         if let bytes = try settings.bytes(self.memory, "memory") {
             guard bytes >= 32 << 20 else {
-                throw CommandFailure(.usage, "memory must be at least 33554432 bytes, not \(bytes)")
+                throw CommandFailure(.usage, "memory must be at least 32MiB, not \(bytes) bytes")
             }
             options.memoryMax = bytes
         }
@@ -237,13 +304,14 @@ struct ServeCommand: AsyncParsableCommand {
             }
             guard bytes <= SystemMemory.most else {
                 throw CommandFailure(
-                    .usage, "cache is more than the \(SystemMemory.most >> 20)MiB of memory that the node may use")
+                    .usage, "cache must not exceed the \(SystemMemory.most >> 20)MiB of memory available to the node")
             }
             options.cacheMax = bytes
         }
         if let count = try settings.integer(self.ioThreads, "io-threads") {
             guard (0...ServerOptions.socketThreadsMax).contains(count) else {
-                throw CommandFailure(.usage, "io-threads must be 0 to \(ServerOptions.socketThreadsMax), not \(count)")
+                throw CommandFailure(
+                    .usage, "io-threads must be between 0 and \(ServerOptions.socketThreadsMax), not \(count)")
             }
             options.socketThreads = count
         }
@@ -253,12 +321,12 @@ struct ServeCommand: AsyncParsableCommand {
         var listeners = Listeners(http: try settings.address(self.http, "http", host: host))
         listeners.httpHosts = settings.texts(self.httpAllowedHost, "http-allowed-host").words
         for name in listeners.httpHosts where name != "*" && HostNames.host(in: name) != name.lowercased() {
-            throw CommandFailure(.usage, "http-allowed-host must be a name without a port, or *, not '\(name)'")
+            throw CommandFailure(.usage, "http-allowed-host must be * or a host name without a port, not '\(name)'")
         }
         listeners.traceFile = try settings.path(self.traceFile, "trace-file")
         if let bytes = try settings.bytes(self.traceFileMax, "trace-file-max") {
             guard bytes >= 1 << 16 else {
-                throw CommandFailure(.usage, "trace-file-max must be at least 65536 bytes, not \(bytes)")
+                throw CommandFailure(.usage, "trace-file-max must be at least 64KiB, not \(bytes) bytes")
             }
             listeners.traceFileBytesMax = bytes
         }
@@ -269,10 +337,10 @@ struct ServeCommand: AsyncParsableCommand {
         let file = self.config ?? EnvironmentNames.value("CONFIG")
         let settings = try ServeSettings(file: file)
         guard let name = settings.text(self.name, "name") else {
-            throw CommandFailure(.usage, "a node needs a name: add --name")
+            throw CommandFailure(.usage, "a node name is required; add --name NAME")
         }
         guard let data = settings.text(self.data, "data") else {
-            throw CommandFailure(.usage, "a node needs a directory of its own: add --data")
+            throw CommandFailure(.usage, "a data directory is required; add --data DIR")
         }
         var options = ServerOptions(name: name, dataDirectory: data)
         let standard = PeerAddress.standard
@@ -308,7 +376,7 @@ struct ServeCommand: AsyncParsableCommand {
         try self.readHealing(settings, into: &options)
         options.isHeld = try settings.isOn(self.hold ? "on" : nil, "hold") ?? false
         let level =
-            try settings.value(self.logLevel, "log-level", mustBe: "one of trace to critical") {
+            try settings.value(self.logLevel, "log-level", mustBe: Logger.Level.choices) {
                 Logger.Level(typed: $0)
             }
             ?? .info
@@ -328,7 +396,7 @@ struct ServeCommand: AsyncParsableCommand {
         var owners: [PeerAddress: String] = [:]
         for case (let name, let address?) in addresses where address.port != 0 {
             guard let other = owners.updateValue(name, forKey: address) else { continue }
-            throw CommandFailure(.usage, "\(other) and \(name) are both \(address); each needs a port of its own")
+            throw CommandFailure(.usage, "\(other) and \(name) are both set to \(address); give them different ports")
         }
     }
 
@@ -357,7 +425,7 @@ struct ServeCommand: AsyncParsableCommand {
             options.slowThreshold = threshold.map(Self.span)
         }
         if let bytes = try settings.bytes(self.hints, "hints") {
-            guard bytes >= 0 else { throw CommandFailure(.usage, "hints must be a number of bytes, not \(bytes)") }
+            guard bytes >= 0 else { throw CommandFailure(.usage, "hints must be 0 or more bytes, not \(bytes)") }
             options.hintBytesMax = UInt64(bytes)
         }
         options.isSloppy = try settings.isOn(self.sloppy, "sloppy") ?? true

@@ -16,6 +16,8 @@ final class ServeSettings {
             "memory", "cache", "io-threads", "scripts", "hold", "pace", "resp-advertise", "send-early", "region",
             "advertise-region", "region-links", "change-log",
         ] + TLSServeFlags.names + AuditFlags.names)
+    /// Other names of settings. Client commands and bucket properties use these for R and W.
+    static let aliases = ["r": "reads", "w": "writes"]
     /// Those that may have several values.
     private static let lists: Set<String> = ["seed", "http-allowed-host", "audit-bucket"]
 
@@ -25,16 +27,44 @@ final class ServeSettings {
         (SettingOrigin.environment, ConfigReader(provider: EnvironmentVariablesProvider().prefixKeys(with: "gyre")))
     ]
     private var ignoredVariables: Set<String> = []
+    /// For each setting that the environment sets under an alias, that alias.
+    private var aliasesInEnvironment: [String: String] = [:]
 
     /// Reads the environment, and the file if there is one; refuses names that mean nothing.
     init(file: String?) throws {
         EnvironmentNames.warn()
+        try self.readAliasVariables()
         guard let file else { return }
-        let values = try YAMLSettings.read(file, names: Self.names, lists: Self.lists).map { name, content in
-            (AbsoluteConfigKey([name]), ConfigValue(content, isSecret: false))
+        var values = try YAMLSettings.read(file, names: Self.names.union(Self.aliases.keys), lists: Self.lists)
+        for (alias, name) in Self.aliases.sorted(by: { $0.key < $1.key }) {
+            guard let content = values.removeValue(forKey: alias) else { continue }
+            if let other = values.updateValue(content, forKey: name), other.texts != content.texts {
+                throw CommandFailure(
+                    .usage,
+                    "\(file): '\(alias)' and '\(name)' are the same setting but have different values; remove one")
+            }
         }
-        let provider = InMemoryProvider(values: Dictionary(uniqueKeysWithValues: values))
-        self.readers.append((.file, ConfigReader(provider: provider)))
+        self.readers.append((.file, Self.reader(of: values)))
+    }
+
+    /// Makes GYRE_R and GYRE_W count as GYRE_READS and GYRE_WRITES.
+    private func readAliasVariables() throws(CommandFailure) {
+        for (alias, name) in Self.aliases.sorted(by: { $0.key < $1.key }) {
+            let (short, long) = (EnvironmentNames.spelt(alias), EnvironmentNames.spelt(name))
+            guard let value = EnvironmentNames.value(short) else { continue }
+            if let other = EnvironmentNames.value(long), other != value {
+                throw CommandFailure(
+                    .usage, "GYRE_\(short) and GYRE_\(long) are the same setting but have different values; unset one")
+            }
+            self.aliasesInEnvironment[name] = alias
+            self.readers.insert((.environment, Self.reader(of: [name: .string(value)])), at: 0)
+        }
+    }
+
+    private static func reader(of settings: [String: ConfigContent]) -> ConfigReader {
+        let values = settings.map { name, content in (AbsoluteConfigKey([name]), ConfigValue(content, isSecret: false))
+        }
+        return ConfigReader(provider: InMemoryProvider(values: Dictionary(uniqueKeysWithValues: values)))
     }
 
     /// From now on a setting is looked for as if its variable were not set.
@@ -81,7 +111,8 @@ final class ServeSettings {
 
     private func refusal(_ name: String, _ wanted: String, _ text: String) -> CommandFailure {
         // Nobody sees a variable who looks at the command and its file.
-        let place = self.origins[name] == .environment ? " (from GYRE_\(EnvironmentNames.spelt(name)))" : ""
+        let variable = EnvironmentNames.spelt(self.aliasesInEnvironment[name] ?? name)
+        let place = self.origins[name] == .environment ? " (from GYRE_\(variable))" : ""
         return CommandFailure(.usage, "\(name) must be \(wanted), not '\(text)'\(place)")
     }
 
@@ -111,7 +142,8 @@ final class ServeSettings {
 
     /// A setting's length of time; nil inside for `off`, where that is allowed.
     func duration(_ flag: String?, _ name: String, mayBeOff: Bool) throws -> Duration?? {
-        try self.value(flag, name, mustBe: "a time such as 10m\(mayBeOff ? ", or off" : "")") { text -> Duration?? in
+        let wanted = "a duration such as 10m" + (mayBeOff ? ", or off" : "")
+        return try self.value(flag, name, mustBe: wanted) { text -> Duration?? in
             if mayBeOff, SwitchText.isNone(text) { return .some(nil) }
             return TimeText(argument: text).map { .some($0.duration) }
         }
@@ -120,7 +152,7 @@ final class ServeSettings {
     /// A file that is written unless the setting is off.
     func path(_ flag: String?, _ name: String) throws -> String? {
         guard let text = self.text(flag, name), !SwitchText.isNone(text) else { return nil }
-        guard SwitchText.value(text) == nil else { throw self.refusal(name, "the path of a file, or off", text) }
+        guard SwitchText.value(text) == nil else { throw self.refusal(name, "a file path or off", text) }
         return text
     }
 

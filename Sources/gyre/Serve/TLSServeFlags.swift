@@ -8,14 +8,21 @@ import GyreTLS
 struct TLSServeFlags: ParsableArguments {
     @Option(
         name: .customLong("tls"),
-        help: "off, prefer (connections with and without encryption) or require, which the three files stand for.",
+        help: """
+            TLS mode: off, prefer (also accept unencrypted connections) or require. Default: require if certificate \
+            files are given, otherwise off.
+            """,
         completion: .list(["off", "prefer", "require"]))
     var mode: String?
-    @Option(name: .customLong("tls-cert"), help: "The node's certificate, as from gyre certs.", completion: .file())
-    var certificate: String?
-    @Option(name: .customLong("tls-key"), help: "The key of that certificate.", completion: .file()) var key: String?
     @Option(
-        name: .customLong("tls-ca"), help: "The authorities that certificates of nodes and users come from.",
+        name: .customLong("tls-cert"), help: "Certificate file of this node. Create one with 'gyre certs'.",
+        completion: .file())
+    var certificate: String?
+    @Option(name: .customLong("tls-key"), help: "Private key file for --tls-cert.", completion: .file()) var key:
+        String?
+    @Option(
+        name: .customLong("tls-ca"),
+        help: "File with the certificate authorities (CAs) that sign node and user certificates.",
         completion: .file())
     var authorities: String?
 
@@ -36,7 +43,7 @@ struct TLSServeFlags: ParsableArguments {
         var files = [("tls-cert", self.certificate), ("tls-key", self.key)].map { ($0, settings.text($1, $0)) }
         if mode == nil, files.allSatisfy({ $0.1 == nil }), isOfCommands() {
             StandardStreams.writeError(
-                "gyre: GYRE_TLS_CA is ignored: this node has no certificate, and does not encrypt")
+                "gyre: GYRE_TLS_CA is ignored because this node has no certificate; TLS is off")
             settings.ignoreVariable(of: "tls-ca")
         }
         files.append(("tls-ca", settings.text(self.authorities, "tls-ca")))
@@ -44,11 +51,11 @@ struct TLSServeFlags: ParsableArguments {
         let missing = files.filter { $0.1 == nil }.map(\.0)
         guard let certificate = files[0].1, let key = files[1].1, let authorities = files[2].1 else {
             let variable = (["tls"] + files.map(\.0)).first { settings.origins[$0] == .environment }
-            let cause = variable.map { ", since GYRE_\(EnvironmentNames.spelt($0)) is set" } ?? ""
+            let cause = variable.map { " because GYRE_\(EnvironmentNames.spelt($0)) is set" } ?? ""
+            let flags = missing.map { "--\($0)" }.joined(separator: " and ")
             throw CommandFailure(
-                .usage,
-                "encryption needs \(missing.map { "--\($0)" }.joined(separator: " and ")) as well\(cause); "
-                    + "make the files with: gyre certs init")
+                .usage, "TLS is enabled\(cause), so you must also set \(flags); create the files with 'gyre certs init'"
+            )
         }
         var result = TLSSettings(CertificateFiles(certificate: certificate, key: key, authorities: authorities))
         result.mode = mode ?? .require

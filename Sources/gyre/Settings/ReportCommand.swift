@@ -8,16 +8,19 @@ import GyreSystem
 struct ReportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "report",
-        abstract: "Write one file for a bug report, without secrets, keys or values.",
+        abstract: "Write a diagnostics file for a bug report.",
         discussion: """
-            It has the status, the properties of buckets, and of each node the machine, the settings and the last lines \
-            of the log. Names and addresses of nodes, names of buckets, and paths are in it.
+            The report contains the cluster status and the bucket properties. For each node, it contains system \
+            information, the settings and recent log lines.
+
+            It includes node names and addresses, bucket names and file paths. It does not include secrets, keys or \
+            values.
             """
     )
 
     @OptionGroup var cluster: ClusterOptions
     @Option(
-        help: "A file that is not there yet, or - for standard output. Default: gyre-report-TIME.json.",
+        help: "File to create, or '-' for standard output. It must not exist yet. Default: gyre-report-TIME.json.",
         completion: .file())
     var output: String?
 

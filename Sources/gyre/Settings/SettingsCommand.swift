@@ -13,8 +13,10 @@ import NIOCore
 struct SettingsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "settings",
-        abstract: "Show the settings in force on each node, and change some without a restart.",
+        abstract: "Show node settings, or change them at run time.",
         discussion: """
+            Examples:
+
               gyre settings
               gyre settings set log-level=debug --on n1
               gyre settings reset
@@ -25,36 +27,45 @@ struct SettingsCommand: AsyncParsableCommand {
     /// Values and where they come from.
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "show", abstract: "Show the value of each setting, and where it comes from.")
+            commandName: "show", abstract: "Show the value and origin of each setting.")
 
         @OptionGroup var cluster: ClusterOptions
         @OptionGroup var chosen: ChosenNodes
-        @Argument(help: "Only these settings.") var names: [String] = []
+        @Argument(help: "Settings to show. Default: all.") var names: [String] = []
 
         func validate() throws {
-            let known = ServeSettings.names.union(["config", "hold"])
+            let known = ServeSettings.names.union(["config", "hold"]).union(ServeSettings.aliases.keys)
             guard let name = self.names.first(where: { !known.contains($0) }) else { return }
             throw SettingsCommand.unknown(name)
         }
 
         func run() async throws {
-            try await self.chosen.show(SettingsQuestion(), only: self.names.isEmpty ? nil : self.names, self.cluster)
+            let names = self.names.map { ServeSettings.aliases[$0] ?? $0 }
+            try await self.chosen.show(SettingsQuestion(), only: names.isEmpty ? nil : names, self.cluster)
         }
     }
 
     /// Other values, until the next start.
     struct Change: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Change settings until the next start of each node.",
+            commandName: "set", abstract: "Change settings on running nodes until they restart.",
             discussion: """
-                log-level: trace to critical. slow: a time, or off. pace: 1% to 1000% of the usual speed of repairs, \
-                transfers and hints. anti-entropy: a time, or off. scrub: a time. To keep a value, put it into the \
-                node's configuration as well.
+                These settings can be changed:
+
+                  log-level     trace, debug, info, notice, warning, error or critical
+                  slow          threshold for logging slow requests, or off
+                  pace          speed of repairs, transfers and hinted handoff, 1% to 1000%
+                  anti-entropy  interval between comparisons of replicas, or off
+                  scrub         duration of one pass that checks all data for corruption
+
+                To make a change permanent, also add it to the node's configuration.
                 """)
 
         @OptionGroup var cluster: ClusterOptions
         @OptionGroup var chosen: ChosenNodes
-        @Argument(help: ArgumentHelp("What to set, such as slow=50ms pace=20%.", valueName: "setting=value"))
+        @Argument(
+            help: ArgumentHelp("Settings and their new values, such as slow=50ms pace=20%.", valueName: "setting=value")
+        )
         var assignments: [String]
 
         func validate() throws {
@@ -73,11 +84,11 @@ struct SettingsCommand: AsyncParsableCommand {
     /// The values of the start again.
     struct Reset: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "reset", abstract: "Go back to the values that the nodes were started with.")
+            commandName: "reset", abstract: "Restore the values that the nodes were started with.")
 
         @OptionGroup var cluster: ClusterOptions
         @OptionGroup var chosen: ChosenNodes
-        @Argument(help: "Only these settings.") var names: [String] = []
+        @Argument(help: "Settings to reset. Default: all.") var names: [String] = []
 
         func validate() throws { _ = try self.names.map(SettingsCommand.changeable) }
 
@@ -90,20 +101,21 @@ struct SettingsCommand: AsyncParsableCommand {
 
     private static func unknown(_ name: String) -> ValidationError {
         let meant = Spelling.nearest(name, among: ServeSettings.names.sorted()).map { "; did you mean '\($0)'?" }
-        return ValidationError("there is no setting '\(name)'\(meant ?? "")")
+        return ValidationError("unknown setting '\(name)'\(meant ?? "")")
     }
 
     private static func changeable(_ name: String) throws -> SettingsChange.Name {
         if let known = SettingsChange.Name(rawValue: name) { return known }
-        guard ServeSettings.names.contains(name) else { throw Self.unknown(name) }
+        guard ServeSettings.names.contains(ServeSettings.aliases[name] ?? name) else { throw Self.unknown(name) }
         let names = SettingsChange.Name.allCases.map(\.rawValue).joined(separator: ", ")
-        throw ValidationError("\(name) is not among the settings that this command changes: \(names)")
+        throw ValidationError(
+            "\(name) cannot be changed with this command; the settings that can be changed are \(names)")
     }
 
     /// Reads `NAME=VALUE` as `gyre serve` reads the value.
     private static func item(_ assignment: String) throws -> SettingsChange.Item {
         let parts = assignment.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-        guard parts.count == 2 else { throw ValidationError("not SETTING=VALUE: \(assignment)") }
+        guard parts.count == 2 else { throw ValidationError("expected SETTING=VALUE, not '\(assignment)'") }
         let name = try Self.changeable(parts[0])
         return SettingsChange.Item(name, try Self.value(parts[1], of: name))
     }
@@ -113,13 +125,13 @@ struct SettingsCommand: AsyncParsableCommand {
         case .pace: return .percent(try ServerOptions.pace(in: text))
         case .logLevel:
             guard let level = Logger.Level(typed: text) else {
-                throw ValidationError("log-level must be one of trace to critical, not '\(text)'")
+                throw ValidationError("log-level must be \(Logger.Level.choices), not '\(text)'")
             }
             return .level(level.rawValue)
         case .antiEntropy, .scrub, .slow:
             if SwitchText.isNone(text) { return .off }
             guard let time = TimeText(argument: text) else {
-                throw ValidationError("\(name.rawValue) must be a time such as 10m, not '\(text)'")
+                throw ValidationError("\(name.rawValue) must be a duration such as 10m, not '\(text)'")
             }
             return .nanoseconds(TimeAmount(time.duration).nanoseconds)
         }
@@ -130,7 +142,9 @@ struct SettingsCommand: AsyncParsableCommand {
 struct ChosenNodes: ParsableArguments {
     @Option(
         name: .customLong("on"),
-        help: ArgumentHelp("Only the node of this name or NodeID; repeatable. Default: all.", valueName: "name"))
+        help: ArgumentHelp(
+            "Apply only to the node with this name or node ID. Can be repeated. Default: all nodes.", valueName: "name")
+    )
     var names: [String] = []
 
     fileprivate func change(_ items: [SettingsChange.Item], _ cluster: ClusterOptions) async throws {
@@ -167,7 +181,7 @@ struct ChosenNodes: ParsableArguments {
         }
         if let name = self.names.first(where: { name in !members.contains { isCalled($0, name) } }) {
             let known = members.map(\.name).joined(separator: ", ")
-            throw CommandFailure(.usage, "no member is called '\(name)'; there are \(known)")
+            throw CommandFailure(.usage, "no member is named '\(name)'; the members are \(known)")
         }
         var answers: [MemberAnswer<Asked.Answer>] = []
         for member in members where self.names.contains(where: { isCalled(member, $0) }) {
@@ -183,10 +197,10 @@ struct ChosenNodes: ParsableArguments {
         for answer in answers {
             guard case .failure(let error) = answer.result else { continue }
             isAny = true
-            let outcome = isChange ? "; it may still have the former settings" : ""
+            let outcome = isChange ? " and may still have the previous settings" : ""
             let cause =
                 error.code == .badRequest
-                ? "refuses: \(error.message)" : "does not answer (gyre status says why)\(outcome)"
+                ? "rejected the request: \(error.message)" : "did not respond\(outcome); run 'gyre status' for details"
             StandardStreams.writeError("gyre: \(answer.member.name) \(cause)")
         }
         return isAny

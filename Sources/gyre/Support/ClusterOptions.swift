@@ -7,14 +7,16 @@ import NIOCore
 struct ClusterOptions: ParsableArguments {
     @Option(
         name: .customLong("node"),
-        help:
-            "HOST:PORT of a node, repeatable, or DATA/admin.sock. Default: GYRE_NODES (with commas), else ~/.config/gyre/client.yaml, else this machine's node."
+        help: """
+            HOST:PORT of a node, or the path of its admin.sock. Can be repeated. Default: GYRE_NODES \
+            (comma-separated), then ~/.config/gyre/client.yaml, then the local node.
+            """
     )
     var nodes: [String] = []
     @OptionGroup var login: LoginFlags
     @OptionGroup var tls: TLSClientFlags
-    @Flag(help: "Print one JSON document, failures included.") var json = false
-    @Option(help: "How long it may take, such as 500ms or 2s.") var timeout = TimeText(seconds: 1)
+    @Flag(help: "Print the result or error as JSON.") var json = false
+    @Option(help: "Request timeout, such as 500ms or 2s.") var timeout = TimeText(seconds: 1)
 
     /// Runs `body` with a client of the cluster, and closes it afterwards.
     ///
@@ -59,8 +61,8 @@ struct ReplicaCountText: ExpressibleByArgument {
 
 /// The key of a command, and its bucket.
 struct KeyOptions: ParsableArguments {
-    @Option(help: "The bucket.") var bucket = "default"
-    @Argument(help: "The key, as it is or as 'gyre keys' prints it.") var key: KeyText
+    @Option(help: "Bucket that contains the key.") var bucket = "default"
+    @Argument(help: "The key, either literal or in the encoded form that 'gyre keys' prints.") var key: KeyText
 
     /// Both, within their limits.
     func name() throws(GyreError) -> ObjectName { try objectName(self.bucket, self.key) }
@@ -73,8 +75,9 @@ func objectName(_ bucket: String, _ key: KeyText) throws(GyreError) -> ObjectNam
     } catch {
         switch error {
         case .bucket(let bytes, let most):
-            throw GyreError(.badRequest, "a bucket has 1 to \(most) bytes, this one \(bytes)")
-        case .key(let bytes, let most): throw GyreError(.badRequest, "a key has 1 to \(most) bytes, this one \(bytes)")
+            throw GyreError(.badRequest, "a bucket name must be 1 to \(most) bytes long, not \(bytes)")
+        case .key(let bytes, let most):
+            throw GyreError(.badRequest, "a key must be 1 to \(most) bytes long, not \(bytes)")
         }
     }
 }

@@ -24,6 +24,8 @@ struct CommandLineWords {
     let argumentCount: Int
     /// Whether the command only has others below it.
     let isGroup: Bool
+    /// Whether the group runs one of its commands when none is named.
+    let hasDefaultCommand: Bool
 
     /// Looks at the arguments without the program's name.
     init(_ words: [String]) {
@@ -35,14 +37,11 @@ struct CommandLineWords {
             command = next
             roles.append(.command)
         }
-        // Such as `--bucket <bucket>`, `-h, --help` and `<key>`.
-        let entries = command.helpMessage(columns: 1_000).split(separator: "\n")
-            .filter { $0.hasPrefix("  -") || $0.hasPrefix("  <") }
-            .map { $0.split(separator: " ").prefix { "-<".contains($0.first ?? " ") }.map(String.init) }
-        let valued = entries.filter { $0.last?.hasPrefix("<") ?? false }.joined()
-        self.options = entries.joined().filter { $0.hasPrefix("--") }
-        self.argumentCount = entries.count { $0.first?.hasPrefix("<") ?? false }
+        let entries = HelpEntries(command)
+        self.options = entries.options
+        self.argumentCount = entries.argumentCount
         self.isGroup = !command.configuration.subcommands.isEmpty
+        self.hasDefaultCommand = command.configuration.defaultSubcommand != nil
         var (wantsValue, isEnded) = (false, false)
         for word in words.dropFirst(roles.count) {
             let name = String(word.prefix { $0 != "=" })
@@ -54,7 +53,7 @@ struct CommandLineWords {
             } else {
                 roles.append(self.options.contains(name) && !["--help", "--version"].contains(name) ? .option : .stray)
             }
-            wantsValue = roles.last == .option && valued.contains(word)
+            wantsValue = roles.last == .option && entries.optionsWithValue.contains(word)
         }
         self.roles = roles
     }

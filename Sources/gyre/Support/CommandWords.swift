@@ -12,19 +12,20 @@ enum CommandWords {
 
     /// What does something like it.
     private static let similar = [
-        "cat": "gyre get KEY, and gyre get KEY --raw for nothing but its bytes",
-        "scan": "gyre keys, in pages with --limit and --cursor", "find": "gyre keys --prefix TEXT",
-        "exists": "gyre get KEY --head", "stat": "gyre get KEY --head, and gyre status for the cluster",
-        "ttl": "gyre get KEY --head", "expire": "gyre put KEY VALUE --ttl TIME",
-        "setnx": "gyre put KEY VALUE --if-absent", "mget": "gyre get, once for each key",
-        "mset": "gyre put, once for each key", "info": "gyre status", "cluster": "gyre status",
-        "health": "gyre status --check", "ping": "gyre status --check", "watch": "gyre status --watch",
-        "monitor": "gyre status --watch", "buckets": "gyre bucket list", "config": "gyre serve --check",
-        "start": "gyre serve --name NAME --data DIR", "server": "gyre serve --name NAME --data DIR",
-        "run": "gyre serve --name NAME --data DIR", "stop": "SIGTERM, sent to the process of the node",
-        "add": "gyre serve --name NAME --data DIR --seed HOST:PORT, which joins by itself",
-        "benchmark": "gyre bench", "clear": "gyre bucket clear BUCKET", "flush": "gyre bucket clear BUCKET",
-        "bucket delete": "gyre bucket clear BUCKET, which deletes its keys",
+        "cat": "'gyre get KEY', with --raw to print only the bytes of the value",
+        "scan": "'gyre keys', with --limit and --cursor for paging", "find": "'gyre keys --prefix TEXT'",
+        "exists": "'gyre get KEY --head'", "stat": "'gyre get KEY --head' for a key or 'gyre status' for the cluster",
+        "ttl": "'gyre get KEY --head'", "expire": "'gyre put KEY VALUE --ttl TIME'",
+        "setnx": "'gyre put KEY VALUE --if-absent'", "mget": "'gyre get' once for each key",
+        "mset": "'gyre put' once for each key", "info": "'gyre status'", "cluster": "'gyre status'",
+        "health": "'gyre status --check'", "ping": "'gyre status --check'",
+        "monitor": "'gyre status --watch'", "buckets": "'gyre bucket list'",
+        "config": "'gyre settings' for running nodes or 'gyre serve --check' to validate a configuration",
+        "start": "'gyre serve --name NAME --data DIR'", "server": "'gyre serve --name NAME --data DIR'",
+        "run": "'gyre serve --name NAME --data DIR'", "stop": "'kill PID' to send SIGTERM to the node's process",
+        "add": "'gyre serve --name NAME --data DIR --seed HOST:PORT' to start a node that joins automatically",
+        "benchmark": "'gyre bench'", "clear": "'gyre bucket clear BUCKET'", "flush": "'gyre bucket clear BUCKET'",
+        "bucket delete": "'gyre bucket clear BUCKET' to delete all keys in a bucket",
     ]
 
     /// The arguments with the names that Gyre has for their commands.
@@ -51,10 +52,10 @@ enum CommandWords {
     }
 
     private static func failure(_ path: String, _ word: String, _ names: [String]) -> CommandFailure {
-        let what = "there is no command '\(path)\(word)'"
+        let what = "unknown command '\(path)\(word)'"
         if let other = Self.similar[path + word] { return CommandFailure(.usage, "\(what); use \(other)") }
         guard let meant = Spelling.nearest(word, among: names) else {
-            return CommandFailure(.usage, "\(what); 'gyre \(path)--help' lists all")
+            return CommandFailure(.usage, "\(what); run 'gyre \(path)--help' to list the commands")
         }
         return CommandFailure(.usage, "\(what); did you mean 'gyre \(path)\(meant)'?")
     }
@@ -65,9 +66,15 @@ enum CommandWords {
         var lines = message.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
         let parts = lines[0].split(separator: "'", omittingEmptySubsequences: false)
         guard parts.count > 2, parts[0].hasSuffix("Unknown option ") else { return message }
-        let names = CommandLineWords(arguments).options.map { String($0.dropFirst(2)) }
-        let meant = Spelling.nearest(String(parts[1].drop { $0 == "-" }), among: names)
-        lines[0] = "\(parts[0])'\(parts[1])'" + (meant.map { ". Did you mean '--\($0)'?" } ?? "")
+        let meant = self.option(like: String(parts[1]), among: CommandLineWords(arguments).options)
+        lines[0] = "\(parts[0])'\(parts[1])'" + (meant.map { ". Did you mean '\($0)'?" } ?? "")
         return lines.joined(separator: "\n")
+    }
+
+    /// The option that was probably meant by `typed`, with its dashes. It is never `typed` itself.
+    static func option(like typed: String, among options: [String]) -> String? {
+        guard !options.contains(typed) else { return nil }
+        let names = options.map { String($0.dropFirst(2)) }
+        return Spelling.nearest(String(typed.drop { $0 == "-" }), among: names).map { "--" + $0 }
     }
 }

@@ -30,7 +30,7 @@ enum EnvironmentNames {
     static func warn() { self.warnOnce }
 
     private static let warnOnce: Void = {
-        let names = ServeSettings.names.map(Self.spelt) + Self.others
+        let names = ServeSettings.names.union(ServeSettings.aliases.keys).map(Self.spelt) + Self.others
         for (variable, value) in ProcessInfo.processInfo.environment.sorted(by: { $0.key < $1.key }) {
             guard variable.hasPrefix("GYRE_") else { continue }
             let name = String(variable.dropFirst(5))
@@ -38,7 +38,7 @@ enum EnvironmentNames {
                 continue
             }
             let meant = Spelling.nearest(name, among: names).map { "; did you mean GYRE_\($0)?" } ?? ""
-            StandardStreams.writeError("gyre: \(variable) is not a setting\(meant)")
+            StandardStreams.writeError("gyre: \(variable) is not a setting and is ignored\(meant)")
         }
     }()
 

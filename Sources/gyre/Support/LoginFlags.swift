@@ -4,10 +4,11 @@ import GyreClient
 /// Who a command asks as. A certificate in `--tls-cert` says it as well.
 struct LoginFlags: ParsableArguments {
     @Option(
-        help: "The user to ask as, with its secret in GYRE_SECRET or --secret-file, else asked for. Default: GYRE_USER."
+        help:
+            "User to authenticate as. The secret comes from --secret-file, GYRE_SECRET or a prompt. Default: GYRE_USER."
     )
     var user: String?
-    @Option(help: "A file with the user's secret in its first line. Default: GYRE_SECRET_FILE.", completion: .file())
+    @Option(help: "File whose first line is the user's secret. Default: GYRE_SECRET_FILE.", completion: .file())
     var secretFile: String?
 
     /// The user that the flag or the environment names.
@@ -19,7 +20,8 @@ struct LoginFlags: ParsableArguments {
             return ClientLogin(user: user, secret: SecretInput.unmarked(secret))
         }
         guard let path = self.secretFile ?? EnvironmentNames.value("SECRET_FILE") ?? saved else {
-            return ClientLogin(user: user, secret: try SecretInput.prompted("Secret of \(user): "))
+            return ClientLogin(
+                user: user, secret: try SecretInput.prompted("Secret for \(user): ", fileOption: "--secret-file"))
         }
         return ClientLogin(user: user, secret: try SecretInput.read(path))
     }

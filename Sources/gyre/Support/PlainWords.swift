@@ -31,14 +31,17 @@ enum PlainWords {
     static func askForHelp(_ arguments: [String]) -> Bool {
         let line = CommandLineWords(arguments)
         let rest = arguments.dropFirst(line.places(of: .command).count)
-        if line.isGroup, let word = rest.first {
-            return word == "help" || self.questions.contains(word) || word.hasPrefix("--generate-completion-script")
-                || word.hasPrefix("---")
-        }
+        if line.isGroup, let word = rest.first { return self.askGroupForHelp(word) }
         return line.places(of: .stray).contains { place in
             self.questions.contains(arguments[place])
                 && (rest.count == 1 || line.places(of: .argument).count { $0 < place } >= line.argumentCount)
         }
+    }
+
+    /// Whether `word`, in the place of a command's name, asks for help, the version or shell completion.
+    static func askGroupForHelp(_ word: String) -> Bool {
+        word == "help" || self.questions.contains(word) || word.hasPrefix("--generate-completion-script")
+            || word.hasPrefix("---")
     }
 
     /// The word that was taken for a question: one of them, or one like `-the`, which is read as one flag for each letter, `-h` among them.

@@ -13,32 +13,36 @@ enum Program {
         signal(SIGPIPE, SIG_IGN)
         let words = (0..<max(0, Int(gyre_argument_count()))).compactMap { gyre_arguments()[$0] }
         let arguments = words.dropFirst().map { String(cString: $0) }
-        guard !words.isEmpty else {
-            self.end(.inputOutput, "the system did not say what the arguments are", arguments)
-        }
+        let json = arguments.contains("--json")
+        guard !words.isEmpty else { self.end(.inputOutput, "cannot read the command-line arguments", json: json) }
         if let place = words.firstIndex(where: { String(validatingCString: $0) == nil }) {
             let message = """
-                argument \(place) is not UTF-8, and would be stored as something else; a value that is not text goes through \
-                '-' or --file, and a key that is not text is written as 'gyre keys' prints it
+                argument \(place) is not valid UTF-8. To store a binary value, use --file, or '-' for standard input. \
+                To name a binary key, use the --encoded-key= form that 'gyre keys' prints.
                 """
-            self.end(.usage, message, arguments)
+            self.end(.usage, message, json: json)
         }
         let resolved: [String]
-        do { resolved = try CommandWords.resolved(arguments) } catch { self.end(error.code, error.message, arguments) }
+        let complete: [String]
+        do throws(CommandFailure) {
+            let leading = try LeadingOptions(arguments)
+            resolved = try CommandWords.resolved(leading.rest)
+            complete = try leading.inserted(into: PlainWords.protected(resolved))
+        } catch { self.end(error.code, error.message, json: json) }
         do {
-            var command = try Gyre.parseAsRoot(PlainWords.protected(resolved))
+            var command = try Gyre.parseAsRoot(complete)
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
             } else {
                 try command.run()
             }
         } catch {
-            self.end(error, resolved)
+            self.end(error, resolved, json: json)
         }
     }
 
     /// Ends as ArgumentParser would, with its message.
-    private static func end(_ error: any Error, _ arguments: [String]) -> Never {
+    private static func end(_ error: any Error, _ arguments: [String], json: Bool) -> Never {
         let code = Gyre.exitCode(for: error)
         // A failure of the command itself has said what it is, and is nothing but its exit code.
         guard !(error is ExitCode) else { Gyre.exit(withError: error) }
@@ -47,28 +51,28 @@ enum Program {
             if let word = PlainWords.mistaken(arguments) {
                 let command = arguments.prefix(CommandLineWords(arguments).places(of: .command).count)
                 let message = """
-                    nothing was done: '\(word)' may be a key, a value or a name. Put -- before it, or write --OPTION=VALUE; for help: \
-                    \((["gyre", "help"] + command).joined(separator: " "))
+                    nothing was done because '\(word)' could be either an option or a key, value or name. To use it \
+                    literally, put -- before it or write --OPTION=VALUE. For help, run \
+                    '\((["gyre", "help"] + command).joined(separator: " "))'.
                     """
-                self.end(.usage, message, arguments)
+                self.end(.usage, message, json: json)
             }
             StandardStreams.writeError(lines: Gyre.fullMessage(for: error))
-            self.end(.usage, "nothing was done: name one of the subcommands", arguments)
+            self.end(.usage, "no subcommand was given; choose one from the list above", json: json)
         }
         func text(_ message: String) -> String { CommandWords.corrected(KeyText.unmarked(message), arguments) }
-        if code == .usage { Self.writeJSON("badRequest", text(Gyre.message(for: error)), arguments) }
+        if code == .usage, json { Self.writeJSON("badRequest", text(Gyre.message(for: error))) }
         StandardStreams.writeError(lines: text(Gyre.fullMessage(for: error)))
         Glibc.exit(code.rawValue)
     }
 
-    private static func end(_ code: ExitCode, _ message: String, _ arguments: [String]) -> Never {
+    private static func end(_ code: ExitCode, _ message: String, json: Bool) -> Never {
         StandardStreams.writeError("gyre: \(message)")
-        self.writeJSON(code == .usage ? "badRequest" : "inputOutput", message, arguments)
+        if json { self.writeJSON(code == .usage ? "badRequest" : "inputOutput", message) }
         Glibc.exit(code.rawValue)
     }
 
-    private static func writeJSON(_ code: String, _ message: String, _ arguments: [String]) {
-        guard arguments.contains("--json") else { return }
+    private static func writeJSON(_ code: String, _ message: String) {
         StandardStreams.writeLine(JSONText.failure(code, message).line)
     }
 }

@@ -12,13 +12,16 @@ enum SecretInput {
             throw CommandFailure(.inputOutput, "\(error)")
         }
         let line = bytes.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
-        guard !line.isEmpty else { throw CommandFailure(.usage, "\(path) has no secret in its first line") }
+        guard !line.isEmpty else {
+            throw CommandFailure(.usage, "the first line of \(path) is empty; it must contain the secret")
+        }
         // UTF-16 without its mark is valid UTF-8, with a zero for every other byte.
         guard !line.contains(0), let text = String(validating: line, as: UTF8.self) else {
-            throw CommandFailure(.usage, "the first line of \(path) is not UTF-8 text; save the file in that encoding")
+            throw CommandFailure(.usage, "the first line of \(path) is not UTF-8 text; save the file as UTF-8")
         }
         if [text.first, text.last].contains(where: { $0?.isWhitespace ?? false }) {
-            StandardStreams.writeError("gyre: the secret in \(path) begins or ends with a space, which is a part of it")
+            StandardStreams.writeError(
+                "gyre: the secret in \(path) begins or ends with whitespace, which counts as part of the secret")
         }
         return text
     }
@@ -31,13 +34,14 @@ enum SecretInput {
     }
 
     /// What somebody types at a terminal that does not show it.
-    static func prompted(_ prompt: String, twice: Bool = false) throws -> String {
+    /// - Parameter fileOption: the option to recommend when there is no terminal.
+    static func prompted(_ prompt: String, fileOption: String, twice: Bool = false) throws -> String {
         guard isatty(STDIN_FILENO) == 1 else {
-            throw CommandFailure(.usage, "there is nobody to ask for a password; name a file that has it")
+            throw CommandFailure(.usage, "cannot prompt for a password: no terminal; use \(fileOption) FILE")
         }
         let text = try Self.ask(prompt)
-        if twice, try Self.ask("Again: ") != text {
-            throw CommandFailure(.usage, "these were two different passwords")
+        if twice, try Self.ask("Repeat password: ") != text {
+            throw CommandFailure(.usage, "the passwords do not match")
         }
         return text
     }
@@ -54,7 +58,7 @@ enum SecretInput {
         }
         StandardStreams.writeErrorText(prompt)
         guard let line = readLine().map(Self.unmarked), !line.isEmpty else {
-            throw CommandFailure(.usage, "no password was given")
+            throw CommandFailure(.usage, "no password was entered")
         }
         return line
     }

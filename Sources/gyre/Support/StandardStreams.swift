@@ -69,7 +69,7 @@ enum StandardStreams {
         guard let bytes = FileBytes.read(descriptor, bytesMax: bytesMax) else {
             throw InputError("cannot read \(path): \(String(cString: strerror(errno)))")
         }
-        guard bytes.count <= bytesMax else { throw InputError("\(path) has more than \(bytesMax) bytes") }
+        guard bytes.count <= bytesMax else { throw InputError("\(path) is larger than the limit of \(bytesMax) bytes") }
         return bytes
     }
 

@@ -9,17 +9,23 @@ struct TLSClientFlags: ParsableArguments {
 
     @Option(
         name: .customLong("tls-ca"),
-        help:
-            "Encrypt connections; nodes' certificates come from the authorities in this file, or system. Default: GYRE_TLS_CA.",
+        help: """
+            Use TLS and trust the certificate authorities (CAs) in this file. The value 'system' uses the system's \
+            CAs. Default: GYRE_TLS_CA.
+            """,
         completion: .file())
     var authorities: String?
     @Option(
         name: .customLong("tls-cert"),
-        help: "A user's certificate to be known by, with its key unless --tls-key has it. Default: GYRE_TLS_CERT.",
+        help: """
+            Client certificate to authenticate with. The file must include the private key unless --tls-key is given. \
+            Default: GYRE_TLS_CERT.
+            """,
         completion: .file())
     var certificate: String?
     @Option(
-        name: .customLong("tls-key"), help: "The key of that certificate. Default: GYRE_TLS_KEY.", completion: .file())
+        name: .customLong("tls-key"), help: "Private key file for --tls-cert. Default: GYRE_TLS_KEY.",
+        completion: .file())
     var key: String?
 
     /// What the client is told; nil for connections that are not encrypted.
@@ -28,7 +34,7 @@ struct TLSClientFlags: ParsableArguments {
         let certificate = self.certificate ?? EnvironmentNames.value("TLS_CERT")
         guard let authorities = self.authorities ?? EnvironmentNames.value("TLS_CA") ?? saved.authorities else {
             if self.certificate == nil, self.key == nil, saved.certificate == nil { return nil }
-            throw CommandFailure(.usage, "a certificate is shown over encrypted connections only: add --tls-ca FILE")
+            throw CommandFailure(.usage, "a client certificate requires TLS; add --tls-ca FILE")
         }
         return TLSOptions(
             authorities: authorities == Self.system ? nil : authorities, certificate: certificate ?? saved.certificate,

@@ -44,5 +44,7 @@ extension TimeText {
     init(seconds: Int) { self.duration = .seconds(seconds) }
 
     /// Shown as a default in help.
-    var defaultValueDescription: String { "\(self.duration)" }
+    var defaultValueDescription: String {
+        self.milliseconds.isMultiple(of: 1_000) ? "\(self.milliseconds / 1_000)s" : "\(self.milliseconds)ms"
+    }
 }

@@ -34,8 +34,8 @@ enum YAMLSettings {
         guard let names else { return settings }
         if let name = named.keys.filter({ !names.contains($0) }).min() {
             let meant = Spelling.nearest(name, among: names).map { "did you mean '\($0)'?" }
-            let known = "known are \(names.sorted().joined(separator: ", "))"
-            throw CommandFailure(.usage, "\(file): there is no setting '\(name)'; \(meant ?? known)")
+            let known = "valid settings are \(names.sorted().joined(separator: ", "))"
+            throw CommandFailure(.usage, "\(file): unknown setting '\(name)'; \(meant ?? known)")
         }
         for case (let name, .stringArray) in settings where !lists.contains(name) {
             throw CommandFailure(.usage, "\(file): '\(name)' takes one value, not a list")
@@ -48,7 +48,7 @@ enum YAMLSettings {
         guard !bytes.isEmpty else { return [:] }
         let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
         if let index = lines.firstIndex(where: { String(validating: $0, as: UTF8.self) == nil }) {
-            throw Failure(line: index + 1, reason: "this is not UTF-8; save the file in that encoding")
+            throw Failure(line: index + 1, reason: "the text is not valid UTF-8; save the file as UTF-8")
         }
         var parser = yaml_parser_t()
         guard yaml_parser_initialize(&parser) == 1 else { throw Failure(line: nil, reason: "out of memory") }
@@ -68,7 +68,7 @@ enum YAMLSettings {
         }
         // What was copied from a web page looks right, and libyaml stumbles somewhere behind it.
         if case .failure = result, let index = lines.firstIndex(where: Self.hasNoBreakSpace) {
-            throw Failure(line: index + 1, reason: "there is a no-break space (U+00A0); type a plain one")
+            throw Failure(line: index + 1, reason: "found a no-break space (U+00A0); replace it with a normal space")
         }
         return try result.get()
     }
@@ -83,7 +83,7 @@ enum YAMLSettings {
     ) throws(Failure) -> Made {
         var document = yaml_document_t()
         guard yaml_parser_load(&parser, &document) == 1 else {
-            let reason = parser.problem.map { String(cString: $0) } ?? "not YAML"
+            let reason = parser.problem.map { String(cString: $0) } ?? "syntax error"
             // Where bytes are no text there are no lines either.
             let line = parser.error == YAML_READER_ERROR ? nil : Int(parser.problem_mark.line) + 1
             throw Failure(line: line, reason: reason)
@@ -95,13 +95,13 @@ enum YAMLSettings {
     private static func settings(of document: inout yaml_document_t) throws(Failure) -> [String: ConfigContent?] {
         guard let root = yaml_document_get_root_node(&document), !Self.isNull(root) else { return [:] }
         guard root.pointee.type == YAML_MAPPING_NODE else {
-            throw Failure(root, "a file of settings is made of lines 'name: value'")
+            throw Failure(root, "expected lines of the form 'name: value'")
         }
         var settings: [String: ConfigContent?] = [:]
         let pairs = root.pointee.data.mapping.pairs
         for pair in UnsafeBufferPointer(start: pairs.start, count: pairs.top - pairs.start) {
             guard let key = yaml_document_get_node(&document, pair.key), let name = Self.scalar(key) else {
-                throw Failure(root, "a setting's name must be a word")
+                throw Failure(root, "a setting name must be a string")
             }
             guard settings[name] == nil else { throw Failure(key, "'\(name)' is set twice") }
             guard let value = yaml_document_get_node(&document, pair.value) else {

@@ -44,7 +44,7 @@ extension ClusterOptions {
         var saved = file.tls
         if target.nodes.isEmpty, let path = file.path, !file.nodes.isEmpty {
             target.nodes = file.nodes
-            target.hintIfUnreachable = "check \(path) and whether the nodes run"
+            target.hintIfUnreachable = "check the addresses in \(path) and that the nodes are running"
         }
         if target.nodes.isEmpty, way != .never {
             // Whoever says who it is gets the rights of that user, and not all.
@@ -58,7 +58,8 @@ extension ClusterOptions {
         target.tls = try self.tls.options(saved: saved)
         target.login = try user.map { try self.login.login(of: $0, saved: file.secretFile) }
         if named == nil, let user, let path = file.path {
-            target.hintIfDenied = "look at the user \(user) and its secret in \(path), or name another: --user NAME"
+            target.hintIfDenied =
+                "check user \(user) and its secret in \(path), or choose another user with --user NAME"
         }
         return target
     }
@@ -77,14 +78,14 @@ extension ClientTarget {
         // A cluster that somebody has started to try things must never be mistaken for the one that the machine serves.
         guard let node = found, node.isAtStandard || !LocalNode.isStandardTaken else { return nil }
         let answer = node.knock()
-        self.hintIfUnreachable = "see whether the node of \(node.origin) runs, or name another: --node HOST:PORT"
+        self.hintIfUnreachable = "check that the node configured by \(node.origin) is running, or use --node HOST:PORT"
         if maySocket, answer == 0 {
             self.nodes = [node.socket]
             return nil
         }
         if maySocket, answer == EACCES {
-            self.hintIfDenied = "run it with sudo, or name a user: --user NAME"
-            self.hintIfUnreachable = "run it with sudo; else \(self.hintIfUnreachable ?? "")"
+            self.hintIfDenied = "run the command with sudo, or authenticate with --user NAME"
+            self.hintIfUnreachable = "run the command with sudo; otherwise \(self.hintIfUnreachable ?? "")"
         }
         // What listens at the default address is known to be this node only while its socket answers.
         guard let address = node.address, !node.isAtStandard || answer == 0 else { return nil }
