@@ -137,7 +137,7 @@ package final class AtomicFile {
         guard fsync(self.descriptor) == 0 else { throw FileError("sync", path) }
         guard self.ownsTemporaryPath else {
             throw FileError(
-                "create", path, because: "\(self.temporaryPath) was removed or replaced while it was written")
+                "create", path, because: "\(self.temporaryPath) was removed or replaced while it was being written")
         }
         if !overwrite {
             // Unlike rename, link fails if the name exists. `discard` then removes the temporary name.

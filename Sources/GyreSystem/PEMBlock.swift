@@ -14,7 +14,7 @@ package struct PEMBlock: Hashable, Sendable {
 
         /// What follows the file's name.
         package var description: String {
-            self == .unfinished ? "has a block without an end" : "has a block that is damaged"
+            self == .unfinished ? "contains a PEM block without an END line" : "contains a damaged PEM block"
         }
     }
 

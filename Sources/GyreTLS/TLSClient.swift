@@ -74,19 +74,21 @@ package final class TLSClient: Sendable {
 
     private static func certificates(_ path: String) throws(TLSFileError) -> [NIOSSLCertificate] {
         let found = try Self.blocks(path).compactMap(\.certificate)
-        guard !found.isEmpty else { throw TLSFileError(path, "has no certificate in PEM form") }
+        guard !found.isEmpty else { throw TLSFileError(path, "contains no certificate in PEM format") }
         do { return try found.map { try NIOSSLCertificate(bytes: $0, format: .der) } } catch {
-            throw TLSFileError(path, "has a certificate that is damaged")
+            throw TLSFileError(path, "contains a damaged certificate")
         }
     }
 
     private static func key(_ path: String) throws(TLSFileError) -> NIOSSLPrivateKey {
         guard let block = try Self.blocks(path).first(where: \.isKey) else {
-            throw TLSFileError(path, "has no private key in PEM form")
+            throw TLSFileError(path, "contains no private key in PEM format")
         }
-        guard !block.isEncrypted else { throw TLSFileError(path, "holds a key with a passphrase") }
+        guard !block.isEncrypted else {
+            throw TLSFileError(path, "contains a private key with a passphrase, which is not supported")
+        }
         do { return try NIOSSLPrivateKey(bytes: Array(block.text.utf8), format: .pem) } catch {
-            throw TLSFileError(path, "has a key that is damaged")
+            throw TLSFileError(path, "contains a damaged private key")
         }
     }
 
@@ -97,7 +99,7 @@ package final class TLSClient: Sendable {
             throw TLSFileError(path, "cannot be read: \(String(cString: strerror(errno)))")
         }
         guard bytes.count <= PEMBlock.fileBytesMax else {
-            throw TLSFileError(path, "has more than \(PEMBlock.fileBytesMax >> 20) MiB")
+            throw TLSFileError(path, "is larger than \(PEMBlock.fileBytesMax >> 20) MiB")
         }
         do { return try PEMBlock.blocks(in: bytes) } catch { throw TLSFileError(path, "\(error)") }
     }

@@ -27,24 +27,28 @@ package struct TLSFailure: CustomStringConvertible {
             self.description = known.text
         case is NIOSSLExtraError:
             self.mayBePlain = false
-            self.description = "the certificate is not for this host: add it with gyre certs node NAME --host HOST"
+            self.description =
+                "the certificate does not match the host name; reissue it with 'gyre certs node NAME --host HOST'"
         case NIOSSLError.unableToValidateCertificate, NIOSSLError.noCertificateToValidate:
             self.mayBePlain = false
-            self.description = "the certificate could not be checked"
+            self.description = "the certificate could not be verified"
         default: return nil
         }
     }
 
-    private static let ended = "the connection ended in the TLS handshake"
+    private static let ended = "the connection was closed during the TLS handshake"
 
     private static let causes: [(word: String, mayBePlain: Bool, text: String)] = [
-        ("WRONG_VERSION_NUMBER", true, "the other side does not speak TLS"),
-        ("UNKNOWN_PROTOCOL", true, "the other side does not speak TLS"),
-        ("HTTP_REQUEST", true, "the other side does not speak TLS"),
-        ("CERTIFICATE_VERIFY_FAILED", false, "its certificate comes from no trusted authority, or is not valid now"),
-        ("CERTIFICATE_REQUIRED", false, "it asks for a certificate"),
-        ("UNKNOWN_CA", false, "it does not trust the authority of the own certificate"),
-        ("CERTIFICATE_EXPIRED", false, "it says that the own certificate has expired"),
-        ("BAD_CERTIFICATE", false, "it refuses the own certificate"),
+        ("WRONG_VERSION_NUMBER", true, "the peer does not use TLS"),
+        ("UNKNOWN_PROTOCOL", true, "the peer does not use TLS"),
+        ("HTTP_REQUEST", true, "the peer does not use TLS"),
+        (
+            "CERTIFICATE_VERIFY_FAILED", false,
+            "the peer's certificate is not signed by a trusted CA, has expired, or is not valid yet"
+        ),
+        ("CERTIFICATE_REQUIRED", false, "the peer requires a client certificate"),
+        ("UNKNOWN_CA", false, "the peer does not trust the CA that signed our certificate"),
+        ("CERTIFICATE_EXPIRED", false, "the peer reports that our certificate has expired"),
+        ("BAD_CERTIFICATE", false, "the peer rejected our certificate"),
     ]
 }

@@ -62,7 +62,7 @@ extension AuditLog {
             if let begin {
                 files.append((begin, path))
             } else if !isEmpty {
-                throw AuditError("\(path) is no audit log; if it is packed, unpack it first")
+                throw AuditError("\(path) is not an audit log; if it is compressed, decompress it first")
             }
         }
         var chain = AuditChain()

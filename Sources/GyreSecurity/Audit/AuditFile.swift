@@ -107,10 +107,10 @@ final class AuditFile {
             var status = stat()
             guard fstat(descriptor, &status) == 0 else { throw FileError("open", self.path) }
             guard status.st_mode & S_IFMT == S_IFREG else {
-                throw FileError("write", self.path, because: "an audit log must be a file")
+                throw FileError("write", self.path, because: "an audit log must be a regular file")
             }
             guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
-                throw FileError("write", self.path, because: "another process writes its audit log there")
+                throw FileError("write", self.path, because: "another process is using this file as its audit log")
             }
             self.identity = (status.st_dev, status.st_ino)
             self.bytes = Int(status.st_size)
@@ -134,7 +134,8 @@ final class AuditFile {
             if link.sequence > self.last.sequence { self.last = link }
         } else {
             guard found.isOurs else {
-                throw FileError("write", self.path, because: "it is there and is no audit log; name another file")
+                throw FileError(
+                    "write", self.path, because: "the file exists and is not an audit log; choose another path")
             }
             if self.last == .start { self.last = try self.lastOfFileBefore() }
         }

@@ -81,7 +81,7 @@ package final class AuditLog: Sendable {
     ) throws(AuditError) {
         guard options.bytesMax >= AuditOptions.bytesLeast, options.filesMax > 0 else {
             throw AuditError(
-                "an audit log has files of \(AuditOptions.bytesLeast) bytes or more, not \(options.bytesMax)")
+                "the audit log size limit must be at least \(AuditOptions.bytesLeast) bytes, not \(options.bytesMax)")
         }
         self.hasKeys = options.hasKeys
         self.waitingBytesMax = options.waitingBytesMax
@@ -147,7 +147,7 @@ package final class AuditLog: Sendable {
                 }
                 state.figures.refused += 1
                 return .refused(
-                    AuditError(state.isClosed ? "the audit log is closed" : "too much waits for the audit log"))
+                    AuditError(state.isClosed ? "the audit log is closed" : "the audit log queue is full"))
             }
             state.entries.append(entry)
             state.bytes += entry.bytes

@@ -43,7 +43,7 @@ struct CertificateBytes {
 
     private func bytes(_ certificates: [Certificate]) throws(CertificateFileError) -> [[UInt8]] {
         do { return try certificates.map { try $0.makeBlock().bytes } } catch {
-            throw CertificateFileError(.malformed, self.files.certificate, "\(error)", cure: "make a new one")
+            throw CertificateFileError(.malformed, self.files.certificate, "\(error)", cure: "create a new certificate")
         }
     }
 
@@ -55,13 +55,13 @@ struct CertificateBytes {
         let blocks = try CertificateFiles.blocks(of: path, self.key).filter(\.isKey)
         guard !blocks.isEmpty else {
             throw CertificateFileError(
-                .malformed, path, "has no private key in PEM form",
-                cure: "name the file that begins with BEGIN PRIVATE KEY or the like")
+                .malformed, path, "contains no private key in PEM format",
+                cure: "use the key file, which has a header such as BEGIN PRIVATE KEY")
         }
         guard !blocks.contains(where: \.isEncrypted) else {
             throw CertificateFileError(
-                .malformed, path, "holds a key with a passphrase, which nobody can type when a node starts",
-                cure: "write it without one by 'openssl pkey -in \(path) -out NEW'")
+                .malformed, path, "the private key is protected by a passphrase, which is not supported",
+                cure: "remove the passphrase with 'openssl pkey -in \(path) -out NEW'")
         }
         var others: [Certificate.PublicKey] = []
         for block in blocks {
@@ -71,14 +71,14 @@ struct CertificateBytes {
         }
         guard !others.isEmpty else {
             throw CertificateFileError(
-                .malformed, path, "holds a key of a kind that TLS peers refuse",
+                .malformed, path, "the type or size of the private key is not supported",
                 cure: "use ECDSA with P-256 or P-384, or RSA with 2048 bits or more")
         }
         let isOfLater = chain.dropFirst().contains { others.contains($0.publicKey) }
         throw CertificateFileError(
-            .mismatch, path, "is not the key of the certificate in \(self.files.certificate)",
+            .mismatch, path, "the private key does not match the certificate in \(self.files.certificate)",
             cure: isOfLater
-                ? "put the certificate of the key first in that file" : "copy both files from where they were made")
+                ? "move the matching certificate to the top of that file" : "copy both files again from their source")
     }
 
     // MARK: - The certificate
@@ -88,18 +88,21 @@ struct CertificateBytes {
         guard own.begins <= now else {
             throw CertificateFileError(
                 .notYetValid, path,
-                "holds from \(RFC3339.format(own.begins)) on, and here it is \(RFC3339.format(now))",
-                cure: "set the clock, or wait")
+                """
+                the certificate is not valid before \(RFC3339.format(own.begins)), and the system time is \
+                \(RFC3339.format(now))
+                """,
+                cure: "correct the clock or wait")
         }
         guard now <= own.expires else {
             throw CertificateFileError(
-                .expired, path, "has expired on \(RFC3339.format(own.expires))", cure: "renew it: \(Self.renewal(own))")
+                .expired, path, "the certificate expired on \(RFC3339.format(own.expires))", cure: Self.renewal(own))
         }
     }
 
     private static func renewal(_ own: Certificate) -> String {
-        guard let name = CertifiedName(own) else { return "ask whoever has signed it" }
-        return "gyre certs \(name.role.rawValue) \(name.name)"
+        guard let name = CertifiedName(own) else { return "request a new one from its issuer" }
+        return "renew it with 'gyre certs \(name.role.rawValue) \(name.name)'"
     }
 
     /// A certificate that says what it is for is taken for nothing else.
@@ -109,13 +112,15 @@ struct CertificateBytes {
         let name = CertifiedName(own)
         if use == .server, !uses.contains(.serverAuth) {
             throw CertificateFileError(
-                .unsuitable, path, "was made for a client\(name.map { " (\($0))" } ?? ""), not for a server",
-                cure: "make one with 'gyre certs node NAME'")
+                .unsuitable, path,
+                "the certificate was issued for a client\(name.map { " (\($0))" } ?? ""), not for a server",
+                cure: "create a node certificate with 'gyre certs node NAME'")
         }
         if use == .client || name?.role == .node, !uses.contains(.clientAuth) {
             throw CertificateFileError(
-                .unsuitable, path, "was made for a server that makes no connections, and nodes and clients make some",
-                cure: "ask for one with the usages 'server auth' and 'client auth'")
+                .unsuitable, path,
+                "the certificate does not allow client authentication, which outgoing connections require",
+                cure: "request one with the extended key usages 'server auth' and 'client auth'")
         }
     }
 
@@ -135,14 +140,15 @@ struct CertificateBytes {
             let old = found.first { now > $0.expires || $0.begins > now } ?? own
             let name = CertificateFacts(old).subject
             throw CertificateFileError(
-                .expired, path, "'\(name)' in it, which has signed \(self.files.certificate), does not hold now",
-                cure: "renew it: 'gyre certs init --renew' for a CA of Gyre's own")
+                .expired, path,
+                "the CA '\(name)', which signed \(self.files.certificate), has expired or is not valid yet",
+                cure: "renew the CA (with 'gyre certs init --renew' if Gyre created it)")
         }
         let last = search.furthest ?? own
         let issuer = CertificateFacts(last).issuer
         throw CertificateFileError(
-            .untrusted, path, "does not have '\(issuer)', which has signed \(self.files.certificate)",
-            cure: "add that CA's certificate to it")
+            .untrusted, path, "does not contain the CA '\(issuer)', which signed \(self.files.certificate)",
+            cure: "add that CA's certificate to this file")
     }
 }
 

@@ -61,8 +61,10 @@ package struct CertificateDirectory: Sendable {
         return try self.locked { () throws(CertificateMakingError) in
             for file in [self.authorities, self.authorityKey] where SmallFile.exists(file) {
                 throw CertificateMakingError(
-                    wrongUse:
-                        "\(file) is there, and certificates may depend on it; 'gyre certs init --renew' makes a new CA beside it"
+                    wrongUse: """
+                        \(file) already exists, and certificates may depend on it; to add a new CA, run 'gyre certs \
+                        init --renew'
+                        """
                 )
             }
             let (authority, key) = try self.made {
@@ -82,8 +84,10 @@ package struct CertificateDirectory: Sendable {
             let (old, all) = try self.readAuthorities()
             guard cluster == nil || cluster == old.cluster else {
                 throw CertificateMakingError(
-                    wrongUse:
-                        "\(self.authorities) is the CA of cluster '\(old.cluster)'; use another --dir for '\(cluster ?? "")'"
+                    wrongUse: """
+                        \(self.authorities) is the CA of cluster '\(old.cluster)'; use a different --dir for cluster \
+                        '\(cluster ?? "")'
+                        """
                 )
             }
             let (authority, key) = try self.made {
@@ -120,7 +124,8 @@ package struct CertificateDirectory: Sendable {
         guard SmallFile.exists(self.authorities) else {
             throw CertificateMakingError(
                 wrongUse:
-                    "there is no CA in \(self.path): make one with 'gyre certs init', or name its directory with --dir")
+                    "no CA found in \(self.path); create one with 'gyre certs init', or select its directory with --dir"
+            )
         }
         do throws(CertificateFileError) {
             let blocks = try CertificateFiles.blocks(
@@ -134,8 +139,8 @@ package struct CertificateDirectory: Sendable {
                 }
             }
             throw CertificateFileError(
-                .mismatch, self.authorityKey, "is not the key of a CA in \(self.authorities)",
-                cure: "copy both files from where they were made")
+                .mismatch, self.authorityKey, "the private key does not match any CA in \(self.authorities)",
+                cure: "copy both files again from their source")
         } catch { throw CertificateMakingError(error) }
     }
 
@@ -152,7 +157,7 @@ package struct CertificateDirectory: Sendable {
             guard authority.certificate.expires > .current else {
                 let end = RFC3339.format(authority.certificate.expires)
                 throw CertificateMakingError(
-                    wrongUse: "the CA has expired on \(end): renew it with 'gyre certs init --renew'")
+                    wrongUse: "the CA expired on \(end); renew it with 'gyre certs init --renew'")
             }
             let wanted = CertifiedName(cluster: authority.cluster, role: role, name: name)
             // The URI has no character in it that means something in a path.
@@ -178,7 +183,7 @@ package struct CertificateDirectory: Sendable {
     ) throws(CertificateMakingError) -> (certificate: Certificate?, keys: [PEMBlock]) {
         func refusal(_ path: String) -> CertificateMakingError {
             CertificateMakingError(
-                wrongUse: "\(path) is there and is not of \(wanted): move it away, or use another --dir")
+                wrongUse: "\(path) already exists and does not belong to \(wanted); move it or use a different --dir")
         }
         var certificate: Certificate?
         var keys: [PEMBlock] = []
@@ -207,13 +212,13 @@ package struct CertificateDirectory: Sendable {
         for text in texts + kept + HostName.ownMachine {
             guard let name = HostName(text) else {
                 throw CertificateMakingError(
-                    wrongUse: "'\(text)' is no host: give a name or an address, without a port")
+                    wrongUse: "invalid host '\(text)'; use a host name or IP address without a port")
             }
             if !names.contains(name) { names.append(name) }
         }
         guard names.count <= HostName.countMax else {
             throw CertificateMakingError(
-                wrongUse: "a certificate has at most \(HostName.countMax) hosts, not \(names.count)")
+                wrongUse: "a certificate can have at most \(HostName.countMax) hosts, not \(names.count)")
         }
         return names
     }
@@ -228,7 +233,7 @@ package struct CertificateDirectory: Sendable {
 
     private func made<Made>(_ make: () throws -> Made) throws(CertificateMakingError) -> Made {
         do { return try make() } catch {
-            throw CertificateMakingError(wrongUse: "the certificate cannot be made: \(error)")
+            throw CertificateMakingError(wrongUse: "cannot create the certificate: \(error)")
         }
     }
 
@@ -242,7 +247,7 @@ package struct CertificateDirectory: Sendable {
         }
         for directory in missing.reversed() {
             guard mkdir(directory, 0o700) == 0 || errno == EEXIST else {
-                throw CertificateMakingError(FileError("make", directory))
+                throw CertificateMakingError(FileError("create", directory))
             }
         }
     }
@@ -255,8 +260,10 @@ package struct CertificateDirectory: Sendable {
         guard descriptor >= 0 else {
             guard errno != ENOENT else {
                 throw CertificateMakingError(
-                    wrongUse:
-                        "there is no directory \(self.path): make a CA with 'gyre certs init', or name its directory with --dir"
+                    wrongUse: """
+                        directory \(self.path) does not exist; create a CA with 'gyre certs init', or select its \
+                        directory with --dir
+                        """
                 )
             }
             throw CertificateMakingError(FileError("open", self.path))

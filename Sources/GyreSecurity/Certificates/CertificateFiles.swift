@@ -95,16 +95,18 @@ package struct CertificateFiles: Hashable, Sendable {
         let file: SmallFile
         do throws(FileError) { file = try SmallFile.read(path, bytesMax: PEMBlock.fileBytesMax) } catch {
             let cure =
-                error.code == EACCES ? "let this user read it" : "check the path, or make the files with gyre certs"
+                error.code == EACCES
+                ? "give this user read permission" : "check the path, or create the files with 'gyre certs'"
             throw CertificateFileError(.unreadable, path, "cannot be read: \(error.reason)", cure: cure)
         }
         guard file.status.st_mode & S_IFMT == S_IFREG else {
-            throw CertificateFileError(.unreadable, path, "is no file", cure: "name the file itself")
+            throw CertificateFileError(
+                .unreadable, path, "is not a regular file", cure: "specify the path of a PEM file")
         }
         guard file.bytes.count <= PEMBlock.fileBytesMax else {
             throw CertificateFileError(
-                .unreadable, path, "has more than \(PEMBlock.fileBytesMax >> 20) MiB",
-                cure: "name a file of certificates")
+                .unreadable, path, "is larger than \(PEMBlock.fileBytesMax >> 20) MiB",
+                cure: "check that this is the right file")
         }
         return file
     }
@@ -117,15 +119,16 @@ package struct CertificateFiles: Hashable, Sendable {
         let user = geteuid()
         guard status.st_uid == user || status.st_uid == 0 else {
             throw CertificateFileError(
-                .exposed, path, "belongs to user \(status.st_uid), who can change it", cure: "chown \(user) \(path)")
+                .exposed, path, "the private key is owned by another user (UID \(status.st_uid))",
+                cure: "run 'chown \(user) \(path)'")
         }
         let mode = status.st_mode & 0o777
         let isOfGroup = status.st_gid == 0 || status.st_gid == getegid() || self.groups.contains(status.st_gid)
         guard mode & 0o007 == 0, mode & 0o020 == 0, mode & 0o040 == 0 || isOfGroup else {
             let digits = String(mode, radix: 8)
             throw CertificateFileError(
-                .exposed, path, "holds a key that others can read or change (mode \(digits))",
-                cure: "chmod 600 \(path), or defaultMode: 0400 for a secret of Kubernetes")
+                .exposed, path, "other users can read or modify the private key (mode \(digits))",
+                cure: "run 'chmod 600 \(path)', or set defaultMode: 0400 on the Kubernetes secret")
         }
     }
 
@@ -148,13 +151,13 @@ package struct CertificateFiles: Hashable, Sendable {
         for bytes in blocks.compactMap(\.certificate) {
             do { certificates.append(try Certificate(derEncoded: bytes)) } catch {
                 throw CertificateFileError(
-                    .malformed, path, "certificate \(certificates.count + 1) in it cannot be read",
-                    cure: "see what 'openssl x509 -text -in \(path)' says")
+                    .malformed, path, "certificate \(certificates.count + 1) in the file cannot be parsed",
+                    cure: "inspect it with 'openssl x509 -text -in \(path)'")
             }
         }
         guard certificates.isEmpty else { return certificates }
         throw CertificateFileError(
-            .malformed, path, "has no certificate in PEM form",
-            cure: "one in DER form becomes PEM by 'openssl x509 -inform der -in \(path)'")
+            .malformed, path, "contains no certificate in PEM format",
+            cure: "if it is in DER format, convert it with 'openssl x509 -inform der -in \(path)'")
     }
 }

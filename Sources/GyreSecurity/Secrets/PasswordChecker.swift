@@ -50,7 +50,8 @@ package final class PasswordChecker: Sendable {
     ///   - waitingMax: clients that wait for all of them.
     ///   - rememberedMax: passwords that need not be hashed again.
     package init(threadsMax: Int = 2, queueMax: Int = 64, waitingMax: Int = 10_000, rememberedMax: Int = 10_000) {
-        precondition(threadsMax > 0 && rememberedMax > 1, "a checker that can check nothing")
+        precondition(
+            threadsMax > 0 && rememberedMax > 1, "a password checker needs at least one thread and two cache entries")
         self.threadsMax = threadsMax
         self.queueMax = queueMax
         self.waitingMax = waitingMax

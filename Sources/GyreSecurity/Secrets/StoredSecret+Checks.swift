@@ -13,8 +13,8 @@ package enum SecretError: Error, Equatable, CustomStringConvertible {
     /// For people.
     package var description: String {
         switch self {
-        case .length(let bytes): "a password has 1 to \(SecretLimits.passwordBytesMax) bytes, not \(bytes)"
-        case .busy: "too many passwords wait to be checked; try again"
+        case .length(let bytes): "a password must be 1 to \(SecretLimits.passwordBytesMax) bytes long, not \(bytes)"
+        case .busy: "too many password checks are pending; try again"
         }
     }
 }
