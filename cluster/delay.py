@@ -1,4 +1,4 @@
-"""Puts a distance between regions on one machine. Stopping this process cuts their links, and continuing it mends them.
+"""Adds network latency between regions on one machine. SIGSTOP interrupts their links, and SIGCONT restores them.
 
 usage: delay.py ROUND_TRIP_MS PORT:TARGET_PORT…
 """

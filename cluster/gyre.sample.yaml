@@ -1,166 +1,181 @@
-# A node's configuration:  gyre serve --config /etc/gyre/gyre.yaml   (add --check to validate and exit)
+# Configuration of a Gyre node. Start the node with:  gyre serve --config /etc/gyre/gyre.yaml
+# Add --check to validate the configuration and exit.
 #
-# The names are those of the flags. A flag wins over the environment (GYRE_NAME, GYRE_DATA, …), the environment
-# over this file. What is commented out shows its default; a name without a value is off, or none.
+# Each setting has the same name as its command-line flag. Flags override environment variables (GYRE_NAME, GYRE_DATA
+# and so on), which override this file. Commented-out settings show their default or an example. A setting that is
+# shown without a value is unset by default.
 
-# --- The node
+# --- Node
 
-# What people call this node; unique in the cluster. Who the node *is* lives in the data directory, so that name and
-# address may change.
+# Name of this node, unique in the cluster. The node's identity is stored in the data directory, so the name and
+# address can change later.
 name: n1
 
-# One directory per node, on a disk that honours fsync. Never copy it to start a second node.
+# Data directory. Each node needs its own, on a disk that honors fsync. Never copy it to start a second node.
 data: /var/lib/gyre
 
-# Where peers and clients reach this node. As it is, only this machine does. On a server it is an address such as 10.0.0.1:7400.
+# Address to listen on for other nodes and Gyre clients. The value below is reachable only from this machine. On a
+# server, use an address such as 10.0.0.1:7400.
 listen: 127.0.0.1:7400
 
-# The address that others use, where it is not the one above: behind NAT, or when listening on 0.0.0.0.
+# Address that other nodes and clients use to reach this node. Set it behind NAT or when listening on 0.0.0.0.
 # advertise: 10.0.0.1:7400
 
-# The region of this cluster, for example eu. Seeds are nodes of the own region; "gyre region add" links regions.
+# Region name of this cluster, such as eu. Seeds must be in the same region. Use "gyre region add" to link regions.
 # region:
 
-# The address that other regions use, where it is not the one above.
+# Address that other regions use to reach this node, if it differs from the advertised address.
 # advertise-region:
 
-# Set to off on all nodes of a copy of a region. The copy then never links again.
+# To start a copy of a linked region, set this to off on all nodes of the copy. The copy can never be linked again.
 # region-links: on
 
-# The most bytes of changed names that are kept for other regions and for "gyre watch".
+# Size limit for the change log, which other regions and "gyre watch" read.
 # change-log: 256MiB
 
-# Where Redis clients are served, for example 10.0.0.1:6379; a port alone is on the host of listen.
+# Address to listen on for Redis clients, such as 10.0.0.1:6379. If you give only a port, the host of "listen" is
+# used.
 # resp:
 
-# The address to which Sentinel clients are sent, where it is not the one above: behind NAT, or a name in the certificate.
+# Address announced to Sentinel clients, if it differs from "resp". Set it behind NAT, or to announce a host name from
+# the certificate.
 # resp-advertise:
 
-# Where HTTP is served: keys, metrics and the status page, for example 10.0.0.1:7401.
+# Address for the HTTP API, metrics and status page, such as 10.0.0.1:7401.
 # http:
 
-# Names besides localhost that HTTP clients on this machine use for the node; a list, or * for any.
+# List of host names other than localhost that HTTP clients on this machine may use for the node, or * for any name.
 # http-allowed-host:
 
-# --- Security (docs/operating/security.md has the steps)
+# --- Security (see docs/operating/security.md)
 
-# Every connection is encrypted. The node's certificate, from gyre certs node n1.
+# Certificate of this node, created with "gyre certs node n1". With a certificate, all connections use TLS.
 tls-cert: /etc/gyre/certs/n1.pem
 
-# Its key; nobody but the user gyre may read it.
+# Private key for the certificate. Only the user "gyre" should be able to read it.
 tls-key: /etc/gyre/certs/n1-key.pem
 
-# The authorities that certificates of nodes and users must come from, from gyre certs init.
+# Certificate authorities (CAs) that sign node and user certificates, created with "gyre certs init".
 tls-ca: /etc/gyre/certs/ca.pem
 
-# require, prefer (connections without encryption are taken as well) or off.
+# TLS mode: require, prefer (also accept unencrypted connections) or off.
 # tls: require
 
-# With on, everybody has to say who it is, from the first start on. The first user is added on the server, where root needs no login:
-# sudo gyre user add ops --grant 'read,write,list,admin:*'
-# With off, gyre auth decides, for the whole cluster.
+# Minimum authentication mode for this node. With on, clients must authenticate from the first start. With off, the
+# cluster-wide mode set by "gyre auth" applies. Add the first user on the server, where root needs no credentials:
+#   sudo gyre user add ops --grant 'read,write,list,admin:*'
 auth: on
 
-# The audit log: logins, refusals, and commands that change members, buckets or users.
+# Audit log file. It records logins, denied requests, and commands that change members, buckets or users.
 # audit: /var/lib/gyre/audit.log
 
-# Buckets whose reads and writes are in it as well; a list, with * at the end for all that begin so.
+# List of buckets whose reads and writes are also audited. A trailing * matches a prefix.
 # audit-bucket:
 
-# Whether the keys of these are in it.
+# Whether to record the keys of audited reads and writes.
 # audit-keys: off
 
-# The size in bytes above which the file becomes audit.log.1 and a new one begins.
+# Size at which the audit log is rotated to audit.log.1.
 # audit-bytes: 64MiB
 
-# --- The cluster
+# --- Cluster
 
-# Some nodes of the cluster; this one may be among them. Use the same list on all nodes. They may be down when this node
-# starts. A new cluster is founded when more than half of them run, or with 1 replica when the first one runs.
+# Nodes to contact in order to join the cluster. Use the same list on all nodes. It can include this node, and the
+# seeds do not have to be running when this node starts. A new cluster forms when more than half of the seeds are
+# running or, with 1 replica, when the first seed is running.
 seed:
   - 10.0.0.1:7400
   - 10.0.0.2:7400
   - 10.0.0.3:7400
 
-# With on, a new node owns nothing until gyre join or gyre replace says so. Afterwards the line has no effect, and may stay.
+# With on, a new node owns no data until you run "gyre join" or "gyre replace". After that, the setting has no effect
+# and can stay in the file.
 # hold: off
 
-# Nodes with different cluster names refuse each other, so that a wrong seed cannot merge two clusters.
+# Cluster name. Nodes with different cluster names reject each other, so a wrong seed cannot merge two clusters.
 cluster: gyre
 
-# Replicas of a key go to different zones first: a rack, a room, a power feed.
+# Failure domain, such as a rack, room or power feed. Replicas of a key are placed in different zones where possible.
 # zone:
 
-# This node's share of the ring, relative to the others.
+# This node's share of the ring, relative to other nodes.
 # weight: 1
 
-# Slices of the ring; the same on all nodes, fixed when the cluster is created. 1024 serves about 30 nodes evenly, 4096 about 100.
+# Number of ring partitions. It must be the same on all nodes and cannot be changed later. 1024 partitions spread
+# evenly over up to about 30 nodes, and 4096 over about 100.
 # partitions: 1024
 
-# N, the replicas of a key in a new cluster; the same on all nodes. Unless it is set, a node takes that of its cluster. gyre replicas changes it.
+# Number of replicas of each key (N) in a new cluster. It must be the same on all nodes. If it is not set, a joining
+# node uses the value of its cluster. Use "gyre replicas" to change it later.
 # replicas: 3
 
-# R, the replicas that a read asks unless it says another number; should be the same on all nodes.
+# Default read quorum (R), the number of replicas that a read waits for. Use the same value on all nodes. This setting
+# can also be written as "r".
 # reads: 2
 
-# W, the replicas that must have a write on disk unless it says another number; should be the same on all nodes.
+# Default write quorum (W), the number of replicas that must have a write on disk before it is acknowledged. Use the
+# same value on all nodes. This setting can also be written as "w".
 # writes: 2
 
-# --- Disk and healing
+# --- Storage, repair and resources
 
-# When a write counts as on disk. With always it is synced first; interval and none are faster, and a power cut may take
-# what was acknowledged.
+# When to fsync writes. With always, each write is synced before it is acknowledged. The values interval and none are
+# faster, but a power failure can lose acknowledged writes.
 # durability: always
 
-# How often each partition is compared with its other owners, or off.
+# How often each partition is compared with its other replicas, or off.
 # anti-entropy: 10m
 
-# How long one pass takes that reads everything on the disk.
+# Duration of one scrub, a background pass that checks all data for corruption.
 # scrub: 24h
 
-# How fast repairs, transfers and hints go, 1% to 1000% of what is usual.
+# Speed of repairs, data transfers and hinted handoff, from 1% to 1000%.
 # pace: 100%
 
-# The most bytes of hints that this node keeps for others.
+# Size limit for hints (writes stored on behalf of unreachable nodes).
 # hints: 1GiB
 
-# Bytes that clients may make this node keep: requests, and answers that they do not take. A quarter of what it may use unless it is set.
+# Memory limit for client requests and replies. The default is a quarter of the memory of the machine or container.
 # memory: 1GiB
 
-# Bytes for the store's caches. Half of `memory` unless it is set, and at least 128MiB if the node may use 1GiB or more.
+# Memory limit for the storage caches. The default is half of "memory", but at least 128MiB if the machine or
+# container has 1GiB or more.
 # cache: 512MiB
 
-# Threads that read, write and encrypt for Redis clients, 0 to 32. Unless it is set, a quarter of the processors, at most 4; with fewer than 8, none.
+# Number of threads for network I/O and TLS of Redis clients, from 0 to 32. The default is a quarter of the CPU cores,
+# up to 4. With fewer than 8 cores, the default is 0, or 1 with TLS.
 # io-threads: 2
 
-# Whether healthy nodes take the place of owners that cannot be reached, on or off.
+# Whether to use sloppy quorums, in which fallback nodes stand in for unreachable replicas.
 # sloppy: on
 
-# Whether Redis clients may run Lua scripts, on or off.
+# Whether Redis clients may run Lua scripts.
 # scripts: on
 
-# Whether a write goes to the other owners during the own sync, on or off. For disks whose sync takes a millisecond or more.
+# Whether to send each write to the other replicas while the local fsync is still running. This helps if an fsync
+# takes a millisecond or more.
 # send-early: off
 
-# How long after their time expired values are taken from the disk.
+# How long expired values stay on disk before they are removed.
 # expiry-delay: 2m
 
-# How long this node may have been away from a cluster that went on without it, or off.
+# Longest absence from a running cluster after which this node may still rejoin with its data, or off for no limit.
 # away-max: 30d
 
-# How long a dead node must be down before this one takes its place, if it has its name and an empty disk, or off.
+# If this node starts with an empty data directory and the name of a dead node, it replaces that node once that node
+# has been down for this long. Use off to disable.
 # replace-after: 10m
 
-# --- What it tells
+# --- Logging and tracing
 
-# How much goes to the log: trace, debug, info, notice, warning, error or critical.
+# Log level: trace, debug, info, notice, warning, error or critical.
 # log-level: info
 
-# Requests that take this long get a line in the log, or off.
+# Log requests that take at least this long. Use off to disable.
 # slow: 500ms
 
-# The file for the spans of traced requests.
+# File for the spans of traced requests.
 # trace-file:
 
-# The bytes at which that file is renamed and a new one begins.
+# Size at which the trace file is rotated.
 # trace-file-max: 64MiB

@@ -2,9 +2,9 @@
 # What the scripts of this folder and Tests/run share. Sourced, never run; needs bash and coreutils only.
 #
 # Overrides, all optional:
-#   GYRE_BINARY        a ready gyre executable; nothing is installed or built then
-#   GYRE_CLUSTER_HOME  where data/ and logs/ go (default: this directory)
-#   GYRE_CLUSTER_PORT  where the first node listens (default: 7400; node i listens 10*(i-1) above it)
+#   GYRE_BINARY        an existing gyre binary to use; nothing is installed or built
+#   GYRE_CLUSTER_HOME  the directory for data/ and logs/ (default: this directory)
+#   GYRE_CLUSTER_PORT  the port of the first node (default: 7400); each further node adds 10
 
 project_root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 cluster_home=${GYRE_CLUSTER_HOME:-$project_root/cluster}
@@ -20,7 +20,7 @@ fail() {
 # Puts `swift` in PATH: the one already there, else the usual place of a tarball.
 find_swift() {
     command -v swift >/dev/null && return
-    [[ -x /opt/swift/usr/bin/swift ]] || fail "no swift in PATH and none in /opt/swift/usr/bin; get 6.3 from https://swift.org/install"
+    [[ -x /opt/swift/usr/bin/swift ]] || fail "swift was not found in PATH or /opt/swift/usr/bin; install Swift 6.3 from https://swift.org/install"
     export PATH="/opt/swift/usr/bin:$PATH"
 }
 
@@ -65,8 +65,8 @@ install_packages() {
     say "installing ${missing[*]} (Debian packages)"
     # A fresh machine has no package lists, an old one may have stale ones: either way one update cures it.
     apt_install "${missing[@]}" && return
-    as_root apt-get update --quiet || fail "apt-get update failed; install ${missing[*]} by hand"
-    apt_install "${missing[@]}" || fail "apt-get install failed; install ${missing[*]} by hand"
+    as_root apt-get update --quiet || fail "apt-get update failed; install ${missing[*]} manually"
+    apt_install "${missing[@]}" || fail "apt-get install failed; install ${missing[*]} manually"
 }
 
 apt_install() {

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints the manual page gyre(1):  gyre --experimental-dump-help | cluster/manual.py DATE
 
-All words are those of `gyre help`. swift-argument-parser's own generator takes minutes to build and leaves one page for each command.
+All text comes from `gyre help`. The generator in swift-argument-parser takes minutes to build and writes a separate page for each command.
 """
 
 import json
@@ -49,7 +49,7 @@ def discuss(text):
         if line.isupper():
             print(f".SH {roff(line)}")
         elif line.startswith("  "):
-            print(f"{roff(line.strip())}\n.br")
+            print(f".RS 2\n{roff(line[2:])}\n.RE")
         else:
             print(roff(line) if line else ".PP")
 
@@ -60,6 +60,8 @@ def commands(parent, path=()):
             continue
         name = (*path, command["commandName"])
         if "subcommands" in command:
+            if "discussion" in command:
+                yield " ".join(name), command
             yield from commands(command, name)
         else:
             yield " ".join(name), command
@@ -72,7 +74,7 @@ def main(date):
     shared = [json.loads(text) for text, uses in count.items() if uses >= SHARED_BY_MIN]
     abstract = gyre["abstract"].rstrip(".")
     print(f'.TH GYRE 1 {date} Gyre "User Commands"\n.nh\n.SH NAME\ngyre \\- {roff(abstract[0].lower() + abstract[1:])}')
-    print(".SH SYNOPSIS\n.B gyre\n.I COMMAND\n.RI [ OPTIONS ]\n.SH DESCRIPTION")
+    print(".SH SYNOPSIS\n.B gyre\n.RI [ \"CONNECTION OPTIONS\" ]\n.I COMMAND\n.RI [ OPTIONS ]\n.SH DESCRIPTION")
     discuss(gyre["discussion"])
     print(".SH COMMANDS")
     for name, command in every:
@@ -82,7 +84,7 @@ def main(date):
             print(".PP")
             discuss(command["discussion"])
         describe(own)
-    print(".SH COMMON OPTIONS\nMost commands take these as well.")
+    print(".SH COMMON OPTIONS\nMost commands also accept these options, either before or after the command name.")
     describe(shared)
 
 

@@ -1,6 +1,6 @@
-# Three nodes of Gyre. docs/operating/kubernetes.md says how to run them.
+# A three-node Gyre cluster. See docs/operating/kubernetes.md for instructions.
 
-# For clients: any node takes any request.
+# Service for clients. Any node accepts any request.
 apiVersion: v1
 kind: Service
 metadata:
@@ -13,7 +13,7 @@ spec:
     - { name: http, port: 7401 }
     - { name: redis, port: 6379, targetPort: redis }
 ---
-# For the nodes: a name for each pod that stays when its address changes.
+# Headless service for the nodes. It gives each pod a DNS name that stays the same when its IP address changes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -21,13 +21,13 @@ metadata:
   labels: { app: gyre }
 spec:
   clusterIP: None
-  # Nodes must find each other before they can serve.
+  # Nodes must find each other before they can become ready.
   publishNotReadyAddresses: true
   selector: { app: gyre }
   ports:
     - { name: gyre, port: 7400 }
 ---
-# With R = W = 2 of N = 3, one node may be away.
+# With N = 3 and R = W = 2, the cluster tolerates one unavailable node.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -45,9 +45,10 @@ metadata:
   labels: { app: gyre }
 spec:
   serviceName: gyre-nodes
-  # Before you lower this, let the last node leave: gyre leave gyre-3
+  # Before scaling down, make the highest-numbered node leave the cluster, for example: gyre leave gyre-3
   replicas: 3
-  # After an outage of all nodes, more than half must be up before any is ready. An update still takes one after the other.
+  # After a full outage, no node is ready until more than half are running, so the pods must start in parallel.
+  # Rolling updates still replace one pod at a time.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: gyre }
@@ -56,10 +57,10 @@ spec:
       labels: { app: gyre }
       annotations: { prometheus.io/scrape: "true", prometheus.io/port: "7401" }
     spec:
-      # Otherwise Kubernetes sets variables such as GYRE_SERVICE_HOST, and GYRE_… are settings.
+      # Service links would set variables such as GYRE_SERVICE_HOST, and Gyre uses the GYRE_ prefix for its settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # The pause below, and 8 s for a graceful stop.
+      # Covers the preStop sleep below, plus 8 seconds for a graceful shutdown.
       terminationGracePeriodSeconds: 50
       securityContext:
         runAsNonRoot: true
@@ -70,7 +71,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
-          # Two replicas on one machine would be lost together.
+          # Run at most one node per machine, so that a machine failure affects only one replica of each key.
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
@@ -90,7 +91,8 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
-            # Kubernetes 1.35 and later copy this label from the machine; before, it is empty, and all nodes are in one zone.
+            # Kubernetes 1.35 and later copy this label from the Kubernetes node to the pod. In earlier versions it is
+            # empty, so all Gyre nodes are in the same zone.
             - name: GYRE_ZONE
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
             - { name: GYRE_DATA, value: /data }
@@ -99,19 +101,20 @@ spec:
             - { name: GYRE_HTTP, value: "0.0.0.0:7401" }
             - { name: GYRE_RESP, value: "0.0.0.0:7402" }
             - { name: GYRE_ADVERTISE, value: "$(GYRE_NAME).gyre-nodes.$(NAMESPACE).svc:7400" }
-            # Enough for any number of nodes. Two of them found the cluster, or the first alone if GYRE_REPLICAS is 1.
+            # These seeds are enough for a cluster of any size. The cluster forms when two of them are running or,
+            # if GYRE_REPLICAS is 1, when the first one is running.
             - name: GYRE_SEED
               value: "gyre-0.gyre-nodes.$(NAMESPACE).svc:7400,gyre-1.gyre-nodes.$(NAMESPACE).svc:7400,gyre-2.gyre-nodes.$(NAMESPACE).svc:7400"
           ports:
             - { name: gyre, containerPort: 7400 }
             - { name: http, containerPort: 7401 }
             - { name: redis, containerPort: 7402 }
-          # Opening a large store and waiting for a seed take their time; nothing is won by a restart.
+          # Opening a large store or waiting for a seed can take a long time, and a restart would not help.
           startupProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 2
             failureThreshold: 1800
-          # Says only that the process lives. A node that rebuilds its disk or waits for the others passes.
+          # Checks only that the process is alive. It also passes while a node rebuilds its data or waits for other nodes.
           livenessProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 10
@@ -122,8 +125,9 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
           lifecycle:
-            # New clients are sent elsewhere meanwhile, and the node that was restarted before gets the writes that it missed. minReadySeconds
-            # would not do: before Kubernetes 1.34, updates ignore it with the policy Parallel. The node stays a member.
+            # During this sleep, new clients are routed to other pods, and the previously restarted node receives the
+            # writes that it missed. The stopping node remains a cluster member. minReadySeconds is not an alternative,
+            # because before Kubernetes 1.34 rolling updates ignore it when podManagementPolicy is Parallel.
             preStop: { sleep: { seconds: 30 } }
           securityContext:
             allowPrivilegeEscalation: false
@@ -131,13 +135,13 @@ spec:
             capabilities: { drop: [ALL] }
           resources:
             requests: { cpu: 500m, memory: 1Gi }
-            # No limit of CPU time: a node that is held up looks dead to the others.
+            # There is no CPU limit, because other nodes can mistake a throttled node for a dead one.
             limits: { memory: 2Gi }
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
       volumes:
-        # The root file system is read-only, and gyre import keeps a snapshot in TMPDIR.
+        # The root file system is read-only, and 'gyre import' stores a snapshot in TMPDIR.
         - { name: tmp, emptyDir: {} }
   volumeClaimTemplates:
     - metadata:

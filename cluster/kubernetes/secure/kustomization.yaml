@@ -1,4 +1,4 @@
-# Encryption and users for the nodes of ../gyre.yaml. docs/operating/kubernetes.md says how to make the secret that it needs.
+# Enables TLS and authentication for ../gyre.yaml. See docs/operating/kubernetes.md for how to create the required secret.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
