@@ -15,10 +15,10 @@ struct AuditCommandTests {
             """
         let whole = try await Command.inDirectory("\(lines)\n$GYRE audit verify audit.log; echo $before")
         let text = whole.out.split(separator: "\n")
-        #expect(text.count == 3 && text[0].hasPrefix("events 1 to 3, last hash ") && text[1] == "whole", "\(whole)")
+        #expect(text.count == 3 && text[0].hasPrefix("events 1 to 3, last hash ") && text[1] == "intact", "\(whole)")
         #expect(text[0].hasSuffix(text[2]))
         let broken = try await Command.inDirectory("\(lines)\nsed -i 2s/n1/n2/ audit.log; $GYRE audit verify audit.log")
-        #expect(broken.code == 1 && broken.out.hasPrefix("audit.log:2: event 2 was changed\n"), "\(broken)")
+        #expect(broken.code == 1 && broken.out.hasPrefix("audit.log:2: event 2 was modified\n"), "\(broken)")
         let json = try await Command.inDirectory("\(lines)\nsed -i 2d audit.log; $GYRE audit verify --json audit.log")
             .json
         #expect(

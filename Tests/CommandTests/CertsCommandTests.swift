@@ -15,10 +15,11 @@ struct CertsCommandTests {
             """)
         #expect(outcome.code == 0 && outcome.error.isEmpty, "\(outcome)")
         for text in [
-            "next    gyre certs node n1 --host", "wrote   certs/n1.pem\n        certs/n1-key.pem (secret)\n",
-            "for     gyre://shop/node/n1\nhosts   db.example, localhost, 127.0.0.1, ::1\nsigner  'shop CA ",
-            "file    certs/ada.pem\nfor     gyre://shop/user/ada\nsigner",
-            "for     the CA of cluster shop\nsigner  itself",
+            "next    gyre certs node n1 --host",
+            "wrote   certs/n1.pem\n        certs/n1-key.pem (private key, keep it secret)\n",
+            "subject gyre://shop/node/n1\nhosts   db.example, localhost, 127.0.0.1, ::1\nissuer  'shop CA ",
+            "file    certs/ada.pem\nsubject gyre://shop/user/ada\nissuer",
+            "subject the CA of cluster shop\nissuer  'shop CA ", "' (self-signed)\n",
         ] { #expect(outcome.out.contains(text), "\(text)") }
     }
 
@@ -45,7 +46,7 @@ struct CertsCommandTests {
             ("$GYRE certs init >out; $GYRE certs init", "--renew"),
             ("$GYRE certs init --drop-old --renew", "--drop-old"),
             ("$GYRE certs init >out; $GYRE certs node n1 --host db:1", "without a port"),
-            ("$GYRE certs init --renew", "gyre certs init"), ("$GYRE certs", "nothing was done"),
+            ("$GYRE certs init --renew", "gyre certs init"), ("$GYRE certs", "no subcommand was given"),
         ])
     func refused(_ script: String, _ words: String) async throws {
         let outcome = try await Command.inDirectory(script)

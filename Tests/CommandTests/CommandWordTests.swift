@@ -13,7 +13,7 @@ struct CommandWordTests {
             ("status --wacth", "Did you mean '--watch'?"),
             ("serve --anti-entorpy off", "Did you mean '--anti-entropy'?"),
             ("cat k", "gyre get KEY"), ("info", "gyre status"), ("scan 0", "gyre keys"), ("ttl k", "--head"),
-            ("start", "gyre serve"), ("frob", "'gyre --help' lists all"), ("bucket frob", "'gyre bucket --help'"),
+            ("start", "gyre serve"), ("frob", "run 'gyre --help' to list"), ("bucket frob", "'gyre bucket --help'"),
         ])
     func mistyped(_ line: String, _ words: String) async throws {
         let outcome = try await Command.run(line.split(separator: " ").map(String.init))

@@ -114,7 +114,7 @@ struct DataCommandTests {
         let node = try await ServedNode.start()
         for words in ["put \"$(printf 'k\\377')\" v", "put k \"$(printf 'v\\377')\"", "delete \"$(printf 'k\\377')\""] {
             let outcome = try await Command.script("$GYRE \(words) --node \(node.address) --json")
-            #expect(outcome.code == 64 && outcome.error.contains("not UTF-8"), "\(words): \(outcome)")
+            #expect(outcome.code == 64 && outcome.error.contains("not valid UTF-8"), "\(words): \(outcome)")
             #expect(try outcome.json["error"] as? String == "badRequest")
         }
         #expect(try await node.gyre(["keys"]).out.contains("k") == false)

@@ -47,7 +47,7 @@ struct LinkCommandTests {
             try await self.status(first.address, ca: "\(path)/a/ca.pem", "\nn2 ", "\nn3 ", "\nhealthy\n")
             #expect(try await Command.script("cp \(path)/b/ca.pem \(path)/b/n3* \(path)/own").code == 0)
             kill(third.pid, SIGHUP)
-            let cause = " (its certificate comes from no trusted authority"
+            let cause = " (the peer's certificate is not signed by a trusted CA"
             let (out, back) = ("n1, n2 cannot reach n3" + cause, "n3 cannot reach n1, n2" + cause)
             let seen = [
                 try await self.status(first.address, ca: "\(path)/a/ca.pem", out, "\nn3     unreachable"),
@@ -68,11 +68,12 @@ struct LinkCommandTests {
         try await self.withCertificates { path in
             let first = try await self.start("n1", "\(path)/a")
             let second = try await self.start("n2", "\(path)/a", ["--seed", first.address, "--listen", "127.0.0.2:0"])
-            let cause = "no encrypted connection to \(second.address): the certificate is not for this host"
+            let cause = "no encrypted connection to \(second.address): the certificate does not match the host name"
             try await self.status(first.address, ca: "\(path)/a/ca.pem", "n2 does not answer (\(cause)", "--host")
             let third = try await self.start("n3", "\(path)/b", ["--seed", first.address])
             try await self.status(
-                third.address, ca: "\(path)/b/ca.pem", "n3 is refused by its seed \(first.address) (its certificate")
+                third.address, ca: "\(path)/b/ca.pem",
+                "n3 is refused by its seed \(first.address) (the peer's certificate")
             #expect(try await second.stop() == 0)
         }
     }

@@ -10,7 +10,9 @@ struct QuorumCommandTests {
         #expect(try await node.gyre(["put", "k", "old"]).code == 2)
         for value in ["old", "new"] {
             let put = try await node.gyre(["put", "k", value, "--w", "1", "--json"])
-            #expect(try put.json["read_below_quorum"] as? Bool == true && put.error.contains("no quorum"), "\(put)")
+            #expect(
+                try put.json["read_below_quorum"] as? Bool == true && put.error.contains("from only W replicas"),
+                "\(put)")
         }
         #expect(try await node.gyre(["get", "k", "--r", "1", "--raw"]).out == "new")
         #expect(try await node.gyre(["delete", "k", "--w", "one"]).code == 0)

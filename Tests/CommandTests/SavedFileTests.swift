@@ -12,7 +12,10 @@ struct SavedFileTests {
         "spellings are taken",
         arguments: [
             "auth: true\nsloppy: false\nscripts: No\ntls: false\naudit: /tmp/a\naudit-keys: True\nhold: yes",
-            "anti-entropy: false\naway-max: false\nreplace-after: 'OFF'\nslow: false\nhttp: false\nresp: ''\nadvertise: None",
+            """
+            anti-entropy: false\naway-max: false\nreplace-after: 'OFF'\nslow: false\nhttp: false\nresp: \
+            ''\nadvertise: None
+            """,
             "seed: a:1, b:2", "seed: [a, 10.0.0.1, '[::1]']", "listen: 0.0.0.0\nadvertise: a", "log-level: INFO",
             "log-level: warn\ndurability: Always\nscrub: 1h30m\nhints: 1.5GiB\naway-max: 2 weeks",
         ])
@@ -24,16 +27,16 @@ struct SavedFileTests {
     @Test(
         "what is read shows in the refusal, and what is unclear is refused",
         arguments: [
-            ("listen: 10.1.2.3\nresp: 7400", "listen and resp are both 10.1.2.3:7400"),
-            ("listen: 7500\nhttp: ':7500'", "listen and http are both 127.0.0.1:7500"),
-            ("tls: true", "encryption needs --tls-cert"), ("seed: a:1, b:0", "seed b:0 needs"),
+            ("listen: 10.1.2.3\nresp: 7400", "listen and resp are both set to 10.1.2.3:7400"),
+            ("listen: 7500\nhttp: ':7500'", "listen and http are both set to 127.0.0.1:7500"),
+            ("tls: true", "you must also set --tls-cert"), ("seed: a:1, b:0", "seed b:0 needs"),
             ("seed: 7400", "not '7400'"), ("seed: 10.0.0.1.7400", "not '10.0.0.1.7400'"), ("seed: '::1'", "not '::1'"),
             ("seed: false", "not 'false'"), ("resp: true", "not 'true'"), ("resp: 65536", "not '65536'"),
-            ("listen: off", "not 'off'"), ("audit: true", "the path of a file"), ("hold: maybe", "on or off"),
-            ("zone:\u{A0}a\nweight: 1", "line 3: there is a no-break space"), ("auth: ''", "auth must be"),
-            ("scrub: false", "a time"), ("scrub: 1h30", "a time"),
-            ("scrub: 1M", "a time"),
-            ("scrub: 30m1h", "a time"), ("scrub: 1,5h", "a time"), ("scrub: 0h0m", "a time"),
+            ("listen: off", "not 'off'"), ("audit: true", "a file path"), ("hold: maybe", "on or off"),
+            ("zone:\u{A0}a\nweight: 1", "line 3: found a no-break space"), ("auth: ''", "auth must be"),
+            ("scrub: false", "a duration"), ("scrub: 1h30", "a duration"),
+            ("scrub: 1M", "a duration"),
+            ("scrub: 30m1h", "a duration"), ("scrub: 1,5h", "a duration"), ("scrub: 0h0m", "a duration"),
         ])
     func refused(lines: String, words: String) async throws {
         let outcome = try await Self.check(lines)
@@ -69,7 +72,7 @@ struct SavedFileTests {
             """)
         let expected = [
             "n1-key.pem: cannot be read", "exit 64", "is the certificate of", "exit 64", "GYRE_TLS_CA is ignored", "ok",
-            "exit 0", "ok", "exit 0", "since GYRE_TLS_CA is set", "exit 64", "ok", "exit 0",
+            "exit 0", "ok", "exit 0", "because GYRE_TLS_CA is set", "exit 64", "ok", "exit 0",
         ]
         let lines = outcome.out.split(separator: "\n")
         #expect(lines.count == expected.count && zip(lines, expected).allSatisfy { $0.contains($1) }, "\(outcome)")

@@ -114,9 +114,9 @@ struct ServeCommandTests {
         #expect(misspelt.code == 64)
         #expect(misspelt.error.contains("'write'"))
         for (text, words) in [
-            ("- just\n- a list\n", "line 1: a file of settings"), ("name: n1\ndata: [a\n", "line 3"),
+            ("- just\n- a list\n", "line 1: expected lines of the form"), ("name: n1\ndata: [a\n", "line 3"),
             ("name: n1\nname: n2\n", "line 2: 'name' is set twice"), ("seed:\n  - {a: b}\n", "line 2: 'seed'"),
-            ("name:\n  first: n1\n", "line 2: 'name' must be"), ("? [a]\n: b\n", "must be a word"),
+            ("name:\n  first: n1\n", "line 2: 'name' must be"), ("? [a]\n: b\n", "must be a string"),
             ("name: n1\n---\nname: n2\n", "line 3: only one YAML document is allowed"), ("name: \u{1}\n", "YAML"),
             ("", "--name"), ("name: n1\ndata: /tmp/x\nweight: [2]\n", "'weight' takes one value"),
         ] {

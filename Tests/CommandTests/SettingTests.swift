@@ -14,10 +14,11 @@ struct SettingTests {
         ]
         let check = ["serve", "--name", "n1", "--data", "/tmp/x", "--check"]
         let lines = [
-            "gyre: GYRE_FROBNICATE is not a setting",
-            "gyre: GYRE_LOGLEVEL is not a setting; did you mean GYRE_LOG_LEVEL?",
-            "gyre: GYRE_NAEM is not a setting; did you mean GYRE_NAME?",
-            "gyre: GYRE_NODE is not a setting; did you mean GYRE_NODES?", "gyre: GYRE_PORT is not a setting",
+            "gyre: GYRE_FROBNICATE is not a setting and is ignored",
+            "gyre: GYRE_LOGLEVEL is not a setting and is ignored; did you mean GYRE_LOG_LEVEL?",
+            "gyre: GYRE_NAEM is not a setting and is ignored; did you mean GYRE_NAME?",
+            "gyre: GYRE_NODE is not a setting and is ignored; did you mean GYRE_NODES?",
+            "gyre: GYRE_PORT is not a setting and is ignored",
         ]
         let served = try await Command.run(check, environment: mistyped)
         #expect(served.code == 0 && served.out == "ok\n")

@@ -31,7 +31,7 @@ private final class AuditBench {
     func open() throws -> AuditLog {
         for _ in 0..<3_000 {
             do { return try self.openAtOnce() } catch {
-                guard "\(error)".contains("another process writes") else { throw error }
+                guard "\(error)".contains("another process is using") else { throw error }
                 usleep(10_000)
             }
         }

@@ -147,7 +147,7 @@ struct CertificateDirectoryTests {
         let error = #expect(throws: CertificateMakingError.self) {
             try directory.certify(.node, "n1", hosts: [host], days: 5)
         }
-        #expect(error?.description.contains("is no host") == true)
+        #expect(error?.description.contains("invalid host") == true)
     }
 
     @Test("without a CA, the message says how to make one")
