@@ -43,7 +43,7 @@ class GrownLog final : public leveldb::WritableFile {
     Status Sync() override {
         Status status = Flush();
         if (!status.ok()) return status;
-        if (is_lost_) return Status::IOError(name_, "the log before it could not be written to the disk");
+        if (is_lost_) return Status::IOError(name_, "the previous log file could not be written to disk");
         if (fdatasync(descriptor_) != 0) return failure(name_);
         is_synced_ = true;
         return status;

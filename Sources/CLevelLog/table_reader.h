@@ -29,7 +29,7 @@ class TableReader final : public leveldb::RandomAccessFile {
         const std::string &name, DescriptorBudget &budget, Shortage &shortage, leveldb::RandomAccessFile **result) {
         *result = nullptr;
         const int descriptor = openFile(name, O_RDONLY, shortage);
-        if (descriptor < 0) return fault(name, errno, "it cannot be opened");
+        if (descriptor < 0) return fault(name, errno, "cannot open the file");
         const bool isKept = budget.take();
         if (!isKept) close(descriptor);
         *result = new TableReader(name, isKept ? descriptor : -1, budget, shortage);
@@ -45,7 +45,7 @@ class TableReader final : public leveldb::RandomAccessFile {
     Status Read(uint64_t offset, size_t count, Slice *result, char *scratch) const override {
         *result = Slice(scratch, 0);
         const int descriptor = descriptor_ >= 0 ? descriptor_ : openFile(name_, O_RDONLY, shortage_);
-        if (descriptor < 0) return fault(name_, errno, "it cannot be opened");
+        if (descriptor < 0) return fault(name_, errno, "cannot open the file");
         Status status;
         size_t filled = 0;
         while (filled < count && status.ok()) {
@@ -53,9 +53,9 @@ class TableReader final : public leveldb::RandomAccessFile {
             if (got > 0) {
                 filled += static_cast<size_t>(got);
             } else if (got == 0) {
-                status = Status::Corruption(name_, "it ends before offset " + std::to_string(offset + count));
+                status = Status::Corruption(name_, "the file ends before offset " + std::to_string(offset + count));
             } else if (errno != EINTR) {
-                status = fault(name_, errno, "no bytes at offset " + std::to_string(offset + filled));
+                status = fault(name_, errno, "cannot read at offset " + std::to_string(offset + filled));
             }
         }
         if (descriptor != descriptor_) close(descriptor);

@@ -31,3 +31,18 @@ package enum DecodeError: Error, Equatable, Sendable {
         }
     }
 }
+
+extension DecodeError: CustomStringConvertible {
+    /// The cause in one clause, for logs and error messages.
+    @usableFromInline package var description: String {
+        switch self {
+        case .truncated: "the data is truncated"
+        case .malformedInteger: "an integer is malformed"
+        case .tooLong(let bytes, let bytesMax): "a length of \(bytes) bytes exceeds the limit of \(bytesMax)"
+        case .tooMany(let count, let countMax): "a count of \(count) exceeds the limit of \(countMax)"
+        case .invalid(let field): "the field '\(field)' is invalid"
+        case .trailing(let bytes): "the data ends with \(bytes) unexpected \(bytes == 1 ? "byte" : "bytes")"
+        case .checksumMismatch: "the checksum does not match"
+        }
+    }
+}

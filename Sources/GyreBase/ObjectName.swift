@@ -1,11 +1,19 @@
 public import NIOCore
 
 /// Why a bucket or key cannot name an object.
-package enum ObjectNameError: Error, Equatable, Sendable {
+package enum ObjectNameError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The bucket is empty or longer than the limit.
     case bucket(bytes: Int, bytesMax: Int)
     /// The key is empty or longer than the limit.
     case key(bytes: Int, bytesMax: Int)
+
+    /// The limit and the rejected length.
+    package var description: String {
+        switch self {
+        case .bucket(let bytes, let bytesMax): "a bucket name must be 1 to \(bytesMax) bytes long, not \(bytes)"
+        case .key(let bytes, let bytesMax): "a key must be 1 to \(bytesMax) bytes long, not \(bytes)"
+        }
+    }
 }
 
 /// What a client calls an object, `(bucket, key)`, with the token both hash to.

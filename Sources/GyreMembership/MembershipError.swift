@@ -31,3 +31,31 @@ package enum MembershipError: Error, Hashable, Sendable {
         case suspicionFactor, localHealth
     }
 }
+
+extension MembershipError: CustomStringConvertible {
+    /// The rejected value and its limit.
+    package var description: String {
+        switch self {
+        case .zeroNode: "a node ID must not be zero"
+        case .invalidName(let name, let most):
+            "invalid node name '\(name)': use 1 to \(most) letters, digits, dots, underscores or hyphens"
+        case .invalidHost(let host, let most):
+            "invalid host '\(host)': use a host name or IP address of at most \(most) bytes"
+        case .zeroPort: "the port of a node must not be 0"
+        case .tooLong(let field, let bytes, let most):
+            "the \(field.words) must be at most \(most) bytes long, not \(bytes)"
+        case .invalidWeight(let weight, let most): "the weight must be between 1 and \(most), not \(weight)"
+        case .tooHigh(let field, let value, let most): "the \(field.words) must be at most \(most), not \(value)"
+        case .tooManyLabels(let count, let most): "a node can have at most \(most) labels, not \(count)"
+        case .unsortedLabels: "the labels of a node must be sorted and unique"
+        case .tooManyMembers(let count, let most): "a cluster can have at most \(most) members, not \(count)"
+        case .invalidOption(let field, let value, let least, let most):
+            "the setting '\(field.words)' must be between \(least) and \(most), not \(value)"
+        }
+    }
+}
+
+extension MembershipError.Field {
+    /// The name as separate words, such as "software version".
+    fileprivate var words: String { "\(self)".map { $0.isUppercase ? " \($0.lowercased())" : "\($0)" }.joined() }
+}

@@ -58,10 +58,41 @@ extension Failure {
     package var isRetryableConflict: Bool { self == .lockBusy || self == .conflict || self == .exists }
 }
 
+extension Failure {
+    /// The cause in one clause, for a message that a node composes itself.
+    ///
+    /// This is not `description`, because the simulator's trace hashes and scenario files use the names of the cases.
+    package var explanation: String {
+        switch self {
+        case .unavailable(let needed, let got): "only \(got) of \(needed) required replicas could be reached"
+        case .unknown(let needed, let got):
+            "\(got) of \(needed) required replicas acknowledged the write; it may still take effect"
+        case .overloaded: "a node is overloaded"
+        case .tooLarge(let limit): "the request exceeds the limit of \(limit)"
+        case .timeout: "the request timed out"
+        case .badRequest(let reason), .denied(let reason): reason
+        case .notMember: "a node is not a full member of the cluster"
+        case .diskFull: "the disks of all reachable replicas are full"
+        case .clocksDisagree: "the clocks of the nodes disagree"
+        case .readOnly(let home): home.refusalText
+        case .longList: "the list is stored in segments, which this request cannot read"
+        case .corrupt: "the record is corrupt on every replica that responded"
+        case .missingSegment: "a segment of the list is missing"
+        case .exists: "the key already exists"
+        case .lockBusy: "the key is locked by another request"
+        case .conflict: "another request changed the key concurrently"
+        case .unexpectedResponse: "a node sent an unexpected response"
+        }
+    }
+}
+
 extension BucketHome {
     /// Why a write in another region is refused.
     package var refusalText: String {
-        if self.isRemoved { return "the bucket is read-only here: its home is the removed region \(self.region)" }
-        return "the bucket is read-only here: its home \(self.isMoving ? "is moving to" : "is") region \(self.region)"
+        if self.isRemoved {
+            return "the bucket is read-only in this region: its home region, \(self.region), was removed"
+        }
+        let change = self.isMoving ? "is changing to" : "is"
+        return "the bucket is read-only in this region: its home region \(change) \(self.region)"
     }
 }

@@ -61,7 +61,7 @@ package struct LastCopies: Hashable, Sendable {
     /// Keys are spread evenly, so the share of partitions is that of keys.
     private var amount: String {
         let percent = max(1, (self.partitions * 100 + self.partitionCount / 2) / self.partitionCount)
-        return "\(self.partitions) of \(self.partitionCount) partitions, about \(percent)% of all keys"
+        return "\(self.partitions) of \(self.partitionCount) partitions (about \(percent)% of all keys)"
     }
 
     /// Why nothing was done, with the `command` that does it all the same once it has `--force`.
@@ -69,12 +69,13 @@ package struct LastCopies: Hashable, Sendable {
         let names = self.going + self.down
         let (have, start) = names.count == 1 ? ("has the last copy", "it") : ("have the last copies", "them")
         return "\(names.joined(separator: ", ")) \(have) of \(self.amount). Start \(start) again to keep these keys. "
-            + "To give them up: \(command) --force"
+            + "To discard them, run: \(command) --force"
     }
 
     /// What it has cost to go on.
     package var outcome: String {
-        "\(self.amount), are lost"
-            + (self.down.isEmpty ? "" : ", except for what comes back with \(self.down.joined(separator: ", "))")
+        "\(self.amount) \(self.partitions == 1 ? "is" : "are") lost"
+            + (self.down.isEmpty
+                ? "" : ", except for data that is recovered by starting \(self.down.joined(separator: ", "))")
     }
 }

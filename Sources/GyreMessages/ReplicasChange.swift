@@ -8,7 +8,7 @@ package struct ReplicasChange: Sendable {
     package static let counts = RingOptions.replicasRange
 
     /// Why nothing can be planned during a change.
-    package static let busy = "the ring is changing already; gyre status says how far it is"
+    package static let busy = "a ring change is already in progress; 'gyre status' shows its progress"
 
     private let count: Int
     /// N once the change that goes on is over.
@@ -33,22 +33,26 @@ package struct ReplicasChange: Sendable {
     ///   - nodes: how many would own the next ring.
     ///   - silent: the owners that cannot be reached.
     package func objection(nodes: Int, silent: [NodeID]) -> String? {
-        guard self.state.version > 0 else { return "the cluster is still forming; ask again in a moment" }
+        guard self.state.version > 0 else { return "the cluster is still forming; try again in a moment" }
         if self.isGranted { return nil }
         if let old = self.members.first(where: { $0.format < .replicas }) {
             return
-                "\(old.name) runs \(old.softwareVersion), which cannot change N; upgrade all nodes to 0.7.0 or later first"
+                "\(old.name) runs version \(old.softwareVersion), which cannot change the number of replicas; "
+                + "upgrade all nodes to 0.7.0 or later first"
         }
         guard self.state.next == nil else { return Self.busy }
         // A change waits for every owner, and cannot be taken back. The other members have to note the format on their disks.
         if let away = self.members.first(where: {
             silent.contains($0.node) || $0.liveness == .dead && $0.diskFormat < .replicas
         }) {
-            return "\(away.name) cannot be reached, and a change of N needs every node; gyre status says what helps"
+            return
+                "\(away.name) is unreachable, and changing the number of replicas requires all nodes; "
+                + "run 'gyre status' for advice"
         }
         guard self.count > max(nodes, self.coming) else { return nil }
         let seed = self.members.first?.address.description ?? "HOST:PORT"
-        return "\(self.count) replicas need \(self.count) nodes, and \(nodes) \(nodes == 1 ? "has" : "have") joined; "
-            + "start another one first: gyre serve --name NAME --data DIR --seed \(seed)"
+        return
+            "\(self.count) replicas need \(self.count) nodes, but only \(nodes) \(nodes == 1 ? "has" : "have") joined; "
+            + "start another node first: gyre serve --name NAME --data DIR --seed \(seed)"
     }
 }

@@ -21,11 +21,13 @@ package struct SettingsRefusal: Hashable, Sendable {
         let me = "the node at \(address)"
         let difference: String
         if mine.cluster != yours.cluster {
-            difference = "you belong to cluster '\(yours.cluster)', \(me) to '\(mine.cluster)'"
+            difference =
+                "the connecting node belongs to cluster '\(yours.cluster)', but \(me) belongs to '\(mine.cluster)'"
         } else if mine.partitions != yours.partitions {
-            difference = "you have \(yours.partitions) partitions, \(me) has \(mine.partitions)"
+            difference = "the connecting node has \(yours.partitions) partitions, but \(me) has \(mine.partitions)"
         } else if mine.replicas != yours.replicas, ![mine.replicas, yours.replicas].contains(Self.replicasOfRing) {
-            difference = "you keep \(yours.replicas) replicas, \(me) keeps \(mine.replicas)"
+            difference =
+                "the connecting node uses --replicas \(yours.replicas), but \(me) uses --replicas \(mine.replicas)"
         } else {
             return nil
         }
@@ -36,13 +38,16 @@ package struct SettingsRefusal: Hashable, Sendable {
     package init(address: PeerAddress, region: String, yours: String) {
         self.reason =
             Self.beginning
-            + "you are in region \(yours), the node at \(address) in \(region); seeds are nodes of the own region"
+            + "the connecting node is in region \(yours), but the node at \(address) is in region \(region); "
+            + "a seed must be in the same region"
     }
 
     /// The one who refuses has forms of records that a program must read `needed` for.
     package init(needed: FormatVersion, yours: FormatVersion) {
         self.reason =
-            Self.beginning + "this cluster uses format \(needed), and your program reads \(yours); start a newer one"
+            Self.beginning
+            + "this cluster uses format \(needed), but the connecting node supports only format \(yours); "
+            + "upgrade that node"
     }
 
     /// Whether a node that gave this reason refuses for its settings.

@@ -33,8 +33,8 @@ package struct TwinRefusal: Hashable, Comparable, Sendable {
 
     /// The text of the refusal.
     package var reason: String {
-        "[twin \(self.startedAt.milliseconds) \(String(self.process, radix: 16)) \(self.address)] two processes use one"
-            + " node's identity; the other one is at \(self.address)"
+        "[twin \(self.startedAt.milliseconds) \(String(self.process, radix: 16)) \(self.address)] "
+            + "two processes are using the same node identity; the other process is at \(self.address)"
     }
 
     /// The process that started earlier, which stays, first.

@@ -3,9 +3,17 @@ package import GyreMembership
 package import GyreMessages
 
 /// Why settings cannot be those of a node; the message names value and limit.
-package enum NodeOptionsError: Error, Equatable, Sendable {
+package enum NodeOptionsError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A setting is outside its range.
     case outOfRange(setting: StaticString, value: Int, least: Int, most: Int)
+
+    /// The setting, its range and the rejected value.
+    package var description: String {
+        switch self {
+        case .outOfRange(let setting, let value, let least, let most):
+            "\(setting) must be between \(least) and \(most), not \(value)"
+        }
+    }
 
     /// Equal when setting and numbers are.
     package static func == (a: Self, b: Self) -> Bool {

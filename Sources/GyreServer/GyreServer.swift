@@ -63,7 +63,8 @@ package final class GyreServer: Sendable {
         _ options: ServerOptions, limits: ShellLimits = ShellLimits(), tracer: FileTracer? = nil, log: Logger
     ) async throws(ServerError) -> GyreServer {
         try options.validate()
-        let log = log.live
+        var log = log.live
+        log[metadataKey: "name"] = "\(options.name)"
         OpenFiles.raise()
         var limits = limits
         var options = options
@@ -72,7 +73,7 @@ package final class GyreServer: Sendable {
         limits.runsScripts = options.runsScripts
         limits.requestBytesMax = min(limits.requestBytesMax, limits.memoryMax / 2)
         log.info(
-            "connections are limited",
+            "client connection limit set",
             metadata: ["clients": "\(limits.connectionsMax)", "open_files": "\(OpenFiles.most)"])
         let security = try ShellSecurity(options, log)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -153,7 +154,7 @@ package final class GyreServer: Sendable {
         } catch {
             await listeners.close()
             ended.succeed()
-            throw (error as? ServerError) ?? .storage("\(error)")
+            throw (error as? ServerError) ?? .storage(plainText(of: error))
         }
     }
 
@@ -167,7 +168,7 @@ package final class GyreServer: Sendable {
                 guard let shell = shell.value, !shell.isOver else { throw ServerError.refused("the node has stopped") }
                 return LocalClient(shell.makeLocalClient(limits))
             }.get()
-        } catch { throw (error as? ServerError) ?? .storage("\(error)") }
+        } catch { throw (error as? ServerError) ?? .storage(plainText(of: error)) }
     }
 
     /// What happened in the last seconds, for code outside the node's loop. Throws once the node has stopped.
@@ -178,7 +179,7 @@ package final class GyreServer: Sendable {
                 guard let shell = shell.value else { throw ServerError.refused("the node has stopped") }
                 return shell.board
             }.get()
-        } catch { throw (error as? ServerError) ?? .storage("\(error)") }
+        } catch { throw (error as? ServerError) ?? .storage(plainText(of: error)) }
     }
 
     /// Sets the gauges of LevelDB's levels; takes the database's own lock for a moment. From any thread.
@@ -262,17 +263,20 @@ extension GyreServer {
         switch directory.origin {
         case .kept, .created: break
         case .storeWasLost(let previous):
-            let what = directory.storeSetAside == nil ? "store was lost" : "store was put back from an older copy"
+            let what = directory.storeSetAside == nil ? "store is missing" : "store was restored from an older copy"
             var metadata: Logger.Metadata = ["previous": "\(previous)"]
             if let place = directory.storeSetAside { metadata["kept"] = "\(place)" }
-            log.warning("\(what), node takes a new identity", metadata: metadata)
+            log.warning("\(what); the node starts with a new identity", metadata: metadata)
             if directory.identity.numbers?.replicas ?? UInt64(options.replicas) == 1 {
-                log.error("no other node has the keys of that store: there is only 1 replica")
+                log.error("cannot rebuild the keys of the previous store: the cluster keeps only 1 replica")
             }
-        case .identityWasLost: log.warning("identity file was lost, node takes a new identity and keeps its data")
+        case .identityWasLost:
+            log.warning("identity.json is missing; the node keeps its data and starts with a new identity")
         }
         let cut = directory.engine.bytesCutOff
-        if cut > 0 { log.notice("removed an unfinished write at the end of the log", metadata: ["bytes": "\(cut)"]) }
+        if cut > 0 {
+            log.notice("discarded an incomplete write at the end of the write-ahead log", metadata: ["bytes": "\(cut)"])
+        }
         return directory
     }
 
@@ -332,7 +336,7 @@ extension GyreServer {
             case .none: return PresenceState(check, isConfirmed: !check.isInDoubt(at: now))
             }
         } catch {
-            log.critical("node may not start", metadata: ["reason": "\(error)"])
+            log.critical("node cannot start", metadata: ["reason": "\(error)"])
             throw error
         }
     }
@@ -343,8 +347,6 @@ extension GyreServer {
         _ storage: StorageThreads, _ loop: any EventLoop, _ ended: EventLoopPromise<Void>,
         _ tracer: FileTracer?, _ security: ShellSecurity, _ log: Logger
     ) throws -> NodeShell {
-        var log = log
-        log[metadataKey: "name"] = "\(options.name)"
         var me = try MemberRecord(
             node: directory.identity.node, name: options.name, address: options.advertise ?? listen, zone: options.zone,
             weight: options.weight, softwareVersion: gyreVersion,
@@ -353,7 +355,9 @@ extension GyreServer {
         me.note(format: options.format, disk: directory.identity.format)
         let recovered = directory.engine.recovered
         let known = recovered.members.flatMap(MembersDocument.decoded)
-        if recovered.members != nil, known == nil { log.warning("saved member list is unreadable, asking the seeds") }
+        if recovered.members != nil, known == nil {
+            log.warning("cannot read the stored member list; fetching it from the seeds")
+        }
         let clock = ShellClock()
         let node = try Node(
             options: options.makeNodeOptions(), me: me, seeds: options.allSeeds, known: known ?? [],
@@ -383,7 +387,8 @@ extension GyreServer {
                 if format >= .valueFiles { engine.keepValueFiles() }
             }, clusterID: { id in try directory.note { $0.clusterID = id } },
             numbers: { numbers in try directory.note { $0.numbers = numbers } },
-            replicas: Int(RingNumbers(options, directory).replicas))
+            replicas: Int(RingNumbers(options, directory).replicas),
+            upgrades: FormatUpgrades(isNewDirectory: directory.origin != .kept || !directory.hasPlacement))
         return shell
     }
 

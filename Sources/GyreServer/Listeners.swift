@@ -123,8 +123,8 @@ struct Listeners: Sendable {
             if descriptor < 0 { self.socket = path }
         } catch {
             log.warning(
-                "socket for the node's owner cannot be opened, so nobody gets in without a secret",
-                metadata: ["path": "\(path)", "error": "\(error)"])
+                "cannot open the admin socket; local administration without credentials is unavailable",
+                metadata: ["path": "\(path)", "error": "\(plainText(of: error))"])
         }
     }
 
@@ -195,12 +195,16 @@ struct Listeners: Sendable {
     }
 
     private static func explanation(_ error: any Error, _ address: PeerAddress, _ flag: String) -> String {
+        if error is SocketAddressError {
+            return "cannot listen on \(address): the host name cannot be resolved; check \(flag)"
+        }
         guard let error = error as? IOError else { return "cannot listen on \(address): \(error)" }
         switch error.errnoCode {
-        case EADDRINUSE: return "\(address) is in use by another process; choose another \(flag), or stop that one"
-        case EACCES: return "may not listen on \(address); choose a port above 1023"
-        case EADDRNOTAVAIL: return "\(address) is not an address of this machine; choose another \(flag)"
-        default: return "cannot listen on \(address): \(error)"
+        case EADDRINUSE:
+            return "\(address) is in use by another process; stop that process, or choose another address with \(flag)"
+        case EACCES: return "cannot listen on \(address): permission denied; choose a port above 1023 with \(flag)"
+        case EADDRNOTAVAIL: return "\(address) is not an address of this machine; choose another address with \(flag)"
+        default: return "cannot listen on \(address): \(plainText(of: error))"
         }
     }
 }

@@ -9,19 +9,22 @@ extension NodeShell {
     /// A member's clock differs from the others' so far, or agrees with them again.
     func noteClock(of name: String, ahead milliseconds: Int64?) {
         guard let milliseconds else {
-            return self.log.notice("clock agrees with the others' again", metadata: ["member": "\(name)"])
+            return self.log.notice("the clock of node \(name) is correct again", metadata: ["member": "\(name)"])
         }
         let seconds = Double(abs(milliseconds) / 100) / 10
         self.log.warning(
-            "clock of a member is wrong: set it, for instance with chronyc makestep",
+            "the clock of node \(name) is wrong; correct it, for example with 'chronyc makestep'",
             metadata: ["member": "\(name)", "seconds_\(milliseconds > 0 ? "ahead" : "behind")": "\(seconds)"])
     }
 
     /// The node has begun or ceased to refuse requests that depend on the time.
     func noteClockDispute(_ isRefusing: Bool) {
-        guard isRefusing else { return self.log.notice("requests that depend on the time are accepted again") }
+        guard isRefusing else { return self.log.notice("accepting time-dependent requests again") }
         self.log.error(
-            "clocks disagree without a majority, so requests that depend on the time are refused: set the clocks, or start the nodes that are down"
+            """
+            refusing time-dependent requests because no majority of nodes agrees on the time; correct the clocks, \
+            or start the nodes that are down
+            """
         )
     }
 }

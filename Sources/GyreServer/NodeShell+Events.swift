@@ -11,33 +11,34 @@ extension NodeShell {
     func onEvent(_ event: NodeEvent) {
         switch event {
         case .normal:
-            self.log.info("node is a normal member")
+            self.log.info("node \(self.name) is now a full member of the cluster")
         case .member(let node, let liveness):
-            self.log.notice("member changed", metadata: ["member": "\(node)", "liveness": "\(liveness)"])
+            self.logLiveness(liveness, of: node)
             self.warnOfNamesake(self.member(node), of: self.name)
         case .ring(let hash, let members):
             self.log.info("ring changed", metadata: ["hash": "\(hexadecimal(hash))", "members": "\(members)"])
             self.noteReplicas()
         case .corruptRecord(let token):
-            self.log.warning("corrupt record found, fetching it from other replicas", metadata: ["token": "\(token)"])
+            self.log.warning("found a corrupt record; fetching it from other replicas", metadata: ["token": "\(token)"])
         case .diskFull(let isFull):
             if isFull {
                 self.log.error(
-                    "disk is full, and writes are refused: make room or add a node; deletes and removals still work")
+                    "disk is full: refusing writes except deletes and removals; free some space or add a node")
             } else {
-                self.log.notice("disk has room again, writes are accepted")
+                self.log.notice("disk has free space again; accepting writes")
             }
         case .healed(let token):
-            self.log.notice("corrupt record healed", metadata: ["token": "\(token)"])
+            self.log.notice("repaired a corrupt record", metadata: ["token": "\(token)"])
         case .refilled:
-            self.log.notice("lost disk is rebuilt")
+            self.log.notice("finished rebuilding the data from the other nodes")
         case .dotClash(let token):
-            self.log.error("one dot names two values", metadata: ["token": "\(token)"])
+            self.log.error(
+                "two different values of a key have the same write ID (dot)", metadata: ["token": "\(token)"])
         case .duplicateIdentity(let address):
             self.onDuplicateIdentity(address)
         case .diskIsBehind: self.onDiskIsBehind()
         case .left:
-            self.log.notice("node has left the cluster and stops")
+            self.log.notice("node has left the cluster and is shutting down")
             let bound = NIOLoopBound(self, eventLoop: self.loop)
             self.loop.assumeIsolated().execute { bound.value.beginStop() }
         case .drained:
@@ -45,20 +46,44 @@ extension NodeShell {
         case .clock(_, let name, let ahead): self.noteClock(of: name, ahead: ahead)
         case .clocksDisagree(let isRefusing): self.noteClockDispute(isRefusing)
         case .accessMode(let mode):
-            self.log.notice("access mode changed", metadata: ["mode": "\(mode.text)"])
+            self.log.notice("authentication mode changed", metadata: ["mode": "\(mode.text)"])
             self.refreshAccess()
         case .user(let name, let isEnabled):
             self.log.notice("user changed", metadata: ["user": "\(name)", "enabled": "\(isEnabled)"])
             self.refreshAccess()
         case .region(let region, let news):
-            self.log.notice("region changed", metadata: ["region": "\(region)", "news": "\(news)"])
+            self.log.notice("region status changed", metadata: ["region": "\(region)", "news": "\(news)"])
         case .published(let channel, let message): self.redis.publishInRegion(message, on: channel)
         case .collecting(let marks): self.redis.onCollecting(marks)
         case .expired(let names): self.redis.onExpired(names)
         case .changed(let change): self.redis.onChange(change)
         case .slow(let slow):
-            self.notice("slow request", slow.metadata)
+            self.notice("slow request", self.metadata(of: slow))
             self.slowLog.note(slow, at: self.clusterTime)
         }
+    }
+
+    /// The name of a member, or its ID if this node does not know it.
+    func called(_ node: NodeID) -> String { self.member(node)?.name ?? node.description }
+
+    /// The field `name` is the node that logs, so the message itself names the node whose state has changed.
+    private func logLiveness(_ liveness: Liveness, of node: NodeID) {
+        let state =
+            switch liveness {
+            case .alive: "is up"
+            case .suspect: "is not responding and may be down"
+            case .dead: "is down"
+            }
+        let name = self.called(node)
+        var metadata: Logger.Metadata = ["member": "\(node)", "member_name": "\(name)", "liveness": "\(liveness)"]
+        metadata["address"] = self.member(node).map { "\($0.address)" }
+        self.log.notice("node \(name) \(state)", metadata: metadata)
+    }
+
+    /// The fields of a slow request, with the names of the nodes that they give by ID.
+    private func metadata(of slow: SlowRequest) -> Logger.Metadata {
+        var metadata = slow.metadata
+        metadata["owner_names"] = "\(slow.asked.map(self.called).joined(separator: ","))"
+        return metadata
     }
 }

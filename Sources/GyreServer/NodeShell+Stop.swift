@@ -92,7 +92,7 @@ extension NodeShell {
             return self.deliver(.rest)
         }
         if stop.drainedAt == nil {
-            self.log.warning("stopping with requests unanswered", metadata: ["in_flight": "\(self.inFlight)"])
+            self.log.warning("stopping with requests still in flight", metadata: ["in_flight": "\(self.inFlight)"])
         }
         self.finish(.success(()))
     }

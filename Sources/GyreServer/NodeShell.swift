@@ -366,7 +366,7 @@ final class NodeShell {
         self.metrics.sample(self.counters, sample)
         self.noticeDamage(sample.storage?.damage)
         let suppressed = self.notices.beginSecond()
-        if suppressed > 0 { self.log.notice("more messages were left out", metadata: ["count": "\(suppressed)"]) }
+        if suppressed > 0 { self.log.notice("log messages suppressed", metadata: ["count": "\(suppressed)"]) }
     }
 
     // MARK: - Effects

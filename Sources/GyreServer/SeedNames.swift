@@ -75,7 +75,9 @@ extension ServerOptions {
     mutating func resolveSeeds(_ log: Logger) {
         for seed in self.seeds where seed.isName && seed != self.listen && seed != self.advertise {
             let addresses = SeedNames.addresses(of: seed)
-            if addresses.isEmpty { log.warning("seed cannot be resolved", metadata: ["address": "\(seed)"]) }
+            if addresses.isEmpty {
+                log.warning("cannot resolve the host name of a seed", metadata: ["address": "\(seed)"])
+            }
             self.resolvedSeeds[seed] = addresses.count > 1 ? addresses.sorted() : nil
         }
     }
@@ -110,7 +112,7 @@ extension NodeShell {
         self.seedNames.awaited = seeds
         guard !seeds.isEmpty else { return }
         self.log.warning(
-            "node waits for seeds before it founds or joins a cluster",
+            "waiting for seeds before forming or joining a cluster",
             metadata: ["seeds": "\(seeds.map(\.description).joined(separator: ","))"])
     }
 
@@ -127,10 +129,12 @@ extension NodeShell {
             } else { false }
         guard isUnresolved else {
             self.unresolved.remove(address)
-            return self.log.debug("dial failed", metadata: ["address": "\(address)", "error": "\(error)"])
+            return self.log.debug(
+                "cannot connect to \(self.member(at: address)?.name ?? "a seed")",
+                metadata: ["address": "\(address)", "error": "\(self.fault(of: error, at: address).reason)"])
         }
         if self.unresolved.count >= Self.unresolvedMax { self.unresolved.removeAll() }
         guard self.unresolved.insert(address).inserted else { return }
-        self.notice("address cannot be resolved", ["address": "\(address)"], level: .warning)
+        self.notice("cannot resolve the host name of a node", about: address, [:], level: .warning)
     }
 }

@@ -1,3 +1,6 @@
+import Glibc
+import NIOCore
+
 /// Why a node does not start, or stops by itself. The text is one line for a person: what happened and what to try.
 package enum ServerError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A setting makes no sense; the operator must change it.
@@ -15,4 +18,10 @@ package enum ServerError: Error, Equatable, Sendable, CustomStringConvertible {
         case .invalidOption(let text), .cannotListen(let text), .storage(let text), .refused(let text): text
         }
     }
+}
+
+/// The text of an error for a person. NIO's own description of a system error names Swift functions and `errno`.
+func plainText(of error: any Error) -> String {
+    guard let error = error as? IOError else { return "\(error)" }
+    return String(cString: strerror(error.errnoCode))
 }

@@ -156,42 +156,51 @@ package struct ServerOptions: Sendable {
     static func check(pace: Int) throws(ServerError) {
         let range = NodeOptions.paces
         guard !range.contains(pace) else { return }
-        throw .invalidOption("pace must be \(range.lowerBound)% to \(range.upperBound)%, not \(pace)%")
+        throw .invalidOption("pace must be between \(range.lowerBound)% and \(range.upperBound)%, not \(pace)%")
     }
 
     /// Refuses what no node can be started with, naming the setting, its value and what would do.
     package func validate() throws(ServerError) {
         guard MemberRecord.isName(self.name) else {
             throw .invalidOption(
-                "name '\(self.name)' is not a node's name; use 1 to \(MemberRecord.nameBytesMax) of A-Z a-z 0-9 . _ -")
+                "invalid node name '\(self.name)': use 1 to \(MemberRecord.nameBytesMax) letters, digits, dots, "
+                    + "underscores or hyphens"
+            )
         }
-        guard !self.dataDirectory.isEmpty else { throw .invalidOption("data must name a directory") }
+        guard !self.dataDirectory.isEmpty else { throw .invalidOption("--data must be the path of a directory") }
         guard (1...64).contains(self.cluster.utf8.count) else {
-            throw .invalidOption("cluster must have 1 to 64 bytes, not \(self.cluster.utf8.count)")
+            throw .invalidOption("--cluster must be 1 to 64 bytes long, not \(self.cluster.utf8.count)")
         }
         guard self.zone.utf8.count <= MemberRecord.zoneBytesMax else {
-            throw .invalidOption("zone must have at most \(MemberRecord.zoneBytesMax) bytes")
+            throw .invalidOption("--zone must be at most \(MemberRecord.zoneBytesMax) bytes long")
         }
         guard (1...MemberRecord.weightMax).contains(self.weight) else {
-            throw .invalidOption("weight must be 1 to \(MemberRecord.weightMax), not \(self.weight)")
+            throw .invalidOption("--weight must be between 1 and \(MemberRecord.weightMax), not \(self.weight)")
         }
         if self.advertise == nil, ["0.0.0.0", "::"].contains(self.listen.host) {
             throw .invalidOption(
-                "other nodes cannot dial listen \(self.listen); add --advertise HOST:PORT")
+                "other nodes cannot connect to the wildcard address \(self.listen) given in --listen; "
+                    + "add --advertise HOST:PORT"
+            )
         }
-        if let port = self.advertise?.port, port == 0 { throw .invalidOption("advertise needs a port other than 0") }
+        if let port = self.advertise?.port, port == 0 { throw .invalidOption("--advertise needs a port other than 0") }
         if let given = self.respAdvertise {
-            guard self.resp != nil else { throw .invalidOption("resp-advertise needs resp; add --resp HOST:PORT") }
+            guard self.resp != nil else {
+                throw .invalidOption("--resp-advertise requires a Redis listener; add --resp HOST:PORT")
+            }
             guard !["0.0.0.0", "::"].contains(given.host) else {
-                throw .invalidOption("resp-advertise must be an address that clients can dial, not \(given.host)")
+                throw .invalidOption(
+                    "--resp-advertise must be an address that clients can connect to, not \(given.host)")
             }
         }
         if let seed = self.seeds.first(where: { $0.port == 0 }) {
-            throw .invalidOption("seed \(seed) needs a port other than 0")
+            throw .invalidOption("--seed \(seed) needs a port other than 0")
         }
         guard self.expiryDelay >= Self.expiryDelayLeast else {
             throw .invalidOption(
-                "expiry-delay must be 10s or longer: a clock that is off by a tenth of it is not noticed")
+                "--expiry-delay must be at least 10s, because a clock error of up to one tenth of the delay goes "
+                    + "undetected"
+            )
         }
         try Self.check(pace: self.pace)
         try self.validateRegion()
@@ -202,13 +211,15 @@ package struct ServerOptions: Sendable {
         if !self.region.isEmpty, let reason = RegionRecord.objection(toName: self.region) {
             throw .invalidOption(reason)
         }
-        guard self.changeLogBytes >= 1 << 20 else { throw .invalidOption("change-log must be at least 1MiB") }
+        guard self.changeLogBytes >= 1 << 20 else { throw .invalidOption("--change-log must be at least 1MiB") }
         let most = MemberRecord.labelBytesMax - MemberRecord.regionAddressLabel.utf8.count
         if let given = self.regionAdvertise,
             given.port == 0 || ["0.0.0.0", "::"].contains(given.host) || given.description.utf8.count > most
         {
             throw .invalidOption(
-                "advertise-region must be an address that other regions can dial, of up to \(most) bytes")
+                "--advertise-region must be an address that other regions can connect to, "
+                    + "and at most \(most) bytes long"
+            )
         }
     }
 
@@ -219,9 +230,11 @@ package struct ServerOptions: Sendable {
             quorum = try Quorum(replicas: self.replicas, reads: self.reads, writes: self.writes, given: self.given)
         } catch {
             switch error {
-            case .replicas(let n, let most): throw .invalidOption("replicas (N) must be 1 to \(most), not \(n)")
+            case .replicas(let n, let most):
+                throw .invalidOption("--replicas (N) must be between 1 and \(most), not \(n)")
             case .size(let size, let n):
-                throw .invalidOption("reads (R) and writes (W) must be 1 to replicas (N = \(n)), not \(size)")
+                throw .invalidOption(
+                    "--reads (R) and --writes (W) must be between 1 and the number of replicas (N = \(n)), not \(size)")
             }
         }
         do {
@@ -229,7 +242,7 @@ package struct ServerOptions: Sendable {
         } catch {
             let range = RingOptions.partitionCountRange
             throw .invalidOption(
-                "partitions must be a power of two in \(range.lowerBound) to \(range.upperBound),"
+                "--partitions must be a power of two between \(range.lowerBound) and \(range.upperBound),"
                     + " not \(self.partitionCount)")
         }
         var options = NodeOptions(quorum: quorum, cluster: self.cluster)

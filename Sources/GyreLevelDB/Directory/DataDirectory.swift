@@ -25,25 +25,25 @@ package enum DataDirectoryError: Error, Equatable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .notDirectory(let path):
-            "\(path) is not a directory; choose another place with --data"
+            "\(path) is not a directory; choose another path with --data"
         case .inaccessible(let path, let reason):
-            "the data directory \(path) cannot be used: \(reason); make it writable for this user or choose another "
-                + "place with --data"
+            "cannot use \(path): \(reason); make the data directory writable for this user, "
+                + "or choose another directory with --data"
         case .locked(let path, let pid):
-            "the data directory \(path) is in use by the process with pid \(pid); stop that one first, or choose "
-                + "another place with --data"
+            "the data directory \(path) is in use by \(pid == 0 ? "another process" : "process \(pid)"); "
+                + "stop that process, or choose another directory with --data"
         case .cluster(let path, let found, let expected):
-            "the data directory \(path) belongs to the cluster \"\(found)\", not \"\(expected)\"; start with --cluster "
-                + "\(found), or choose another place with --data"
+            "the data directory \(path) belongs to cluster \"\(found)\", not \"\(expected)\"; start with --cluster "
+                + "\(found), or choose another directory with --data"
         case .newerFormat(let path, let found, let newestKnown):
-            "the data directory \(path) has format \(found), and this version reads up to \(newestKnown); start a newer "
-                + "version of gyre"
+            "the data directory uses format \(found) (recorded in \(path)), "
+                + "but this version supports formats only up to \(newestKnown); run a newer version of Gyre"
         case .identity(let path, let reason):
-            "\(path) cannot be read: \(reason); restore it from a backup, or remove it: the node then takes a new "
-                + "identity and keeps the data"
+            "cannot read \(path): \(reason). Restore the file from a backup, or delete it. Without the file, "
+                + "the node keeps its data and starts with a new identity."
         case .storeIncomplete(let path):
-            "the store in \(path) has lost its file CURRENT; restore it from a backup, or move the store away: the node "
-                + "then takes a new identity and is rebuilt from the others"
+            "the file CURRENT is missing from the store in \(path). Restore the store from a backup, or move it "
+                + "away. Without a store, the node starts with a new identity and is rebuilt from the other nodes."
         case .store(let error): error.description
         }
     }

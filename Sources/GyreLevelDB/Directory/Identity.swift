@@ -66,22 +66,26 @@ package struct NodeIdentity: Hashable, Sendable {
 
     /// Reads what `json` wrote; white space, order and further fields do not matter. `newest` is what this program reads.
     package init(json: [UInt8], newest: FormatVersion = .newest) throws(ParseError) {
-        guard let text = String(validating: json, as: UTF8.self) else { throw .malformed("not UTF-8") }
+        guard let text = String(validating: json, as: UTF8.self) else {
+            throw .malformed("the file is not valid UTF-8")
+        }
         var reader = FlatJSON(text)
         let fields = try reader.object()
-        guard case .number(let version)? = fields["format_version"] else { throw .malformed("no format_version") }
+        guard case .number(let version)? = fields["format_version"] else {
+            throw .malformed("the field format_version is missing")
+        }
         guard let format = UInt16(exactly: version).map(FormatVersion.init), format <= newest else {
             throw .newerFormat(version)
         }
         guard case .text(let hexadecimal)? = fields["node"], let node = NodeID(hexadecimal: hexadecimal) else {
-            throw .malformed("the node is not sixteen hexadecimal digits")
+            throw .malformed("the field node must be 16 hexadecimal digits")
         }
-        guard case .text(let cluster)? = fields["cluster"] else { throw .malformed("no cluster") }
-        guard case .text(let name)? = fields["name"] else { throw .malformed("no name") }
+        guard case .text(let cluster)? = fields["cluster"] else { throw .malformed("the field cluster is missing") }
+        guard case .text(let name)? = fields["name"] else { throw .malformed("the field name is missing") }
         var replaces: NodeID?
         if case .text(let hexadecimal)? = fields["replaces"] {
             guard let earlier = NodeID(hexadecimal: hexadecimal) else {
-                throw .malformed("replaces is not sixteen hexadecimal digits")
+                throw .malformed("the field replaces must be 16 hexadecimal digits")
             }
             replaces = earlier
         }
@@ -91,7 +95,7 @@ package struct NodeIdentity: Hashable, Sendable {
         self.format = format
         if let field = fields["cluster_id"] {
             guard case .text(let hexadecimal) = field, let id = ClusterID(hexadecimal: hexadecimal) else {
-                throw .malformed("cluster_id is not sixteen hexadecimal digits")
+                throw .malformed("the field cluster_id must be 16 hexadecimal digits")
             }
             self.clusterID = id
         }
@@ -99,7 +103,7 @@ package struct NodeIdentity: Hashable, Sendable {
         case (nil, nil): break
         case (.number(let replicas)?, .number(let partitions)?):
             self.numbers = RingNumbers(replicas: replicas, partitions: partitions)
-        default: throw .malformed("replicas and partitions are not two whole numbers")
+        default: throw .malformed("the fields replicas and partitions must both be integers")
         }
     }
 
@@ -140,12 +144,12 @@ private struct FlatJSON {
             let name = try self.string()
             try self.expect(":")
             guard fields.updateValue(try self.value(), forKey: name) == nil else {
-                throw .malformed("field \(name) twice")
+                throw .malformed("the field \(name) appears twice")
             }
         } while self.skip(",")
         try self.expect("}")
         self.skipSpace()
-        guard self.rest.isEmpty else { throw .malformed("something after the object") }
+        guard self.rest.isEmpty else { throw .malformed("unexpected text after the JSON object") }
         return fields
     }
 
@@ -157,7 +161,7 @@ private struct FlatJSON {
             digits.unicodeScalars.append(scalar)
             self.rest.removeFirst()
         }
-        guard let number = UInt64(digits) else { throw .malformed("neither a string nor a whole number") }
+        guard let number = UInt64(digits) else { throw .malformed("expected a string or an integer") }
         return .number(number)
     }
 
@@ -169,7 +173,7 @@ private struct FlatJSON {
             guard scalar.value >= 0x20 else { throw .malformed("control character in a string") }
             result.unicodeScalars.append(scalar == "\\" ? try self.escaped() : scalar)
         }
-        throw .malformed("a string without an end")
+        throw .malformed("unterminated string")
     }
 
     private mutating func escaped() throws(NodeIdentity.ParseError) -> Unicode.Scalar {
@@ -185,18 +189,18 @@ private struct FlatJSON {
         case "u":
             let high = try self.codeUnit()
             guard high & 0xFC00 == 0xD800 else {
-                guard let scalar = Unicode.Scalar(high) else { throw .malformed("half a surrogate pair") }
+                guard let scalar = Unicode.Scalar(high) else { throw .malformed("unpaired surrogate in a string") }
                 return scalar
             }
             guard self.rest.popFirst() == "\\", self.rest.popFirst() == "u" else {
-                throw .malformed("half a surrogate pair")
+                throw .malformed("unpaired surrogate in a string")
             }
             let low = try self.codeUnit()
             guard low & 0xFC00 == 0xDC00,
                 let scalar = Unicode.Scalar(0x10000 + ((high & 0x3FF) << 10) + (low & 0x3FF))
-            else { throw .malformed("half a surrogate pair") }
+            else { throw .malformed("unpaired surrogate in a string") }
             return scalar
-        default: throw .malformed("an unknown escape")
+        default: throw .malformed("invalid escape sequence")
         }
     }
 
@@ -204,7 +208,7 @@ private struct FlatJSON {
         var value: UInt32 = 0
         for _ in 0..<4 {
             guard let scalar = self.rest.popFirst(), let digit = Character(scalar).hexDigitValue else {
-                throw .malformed("an unknown escape")
+                throw .malformed("invalid escape sequence")
             }
             value = value << 4 | UInt32(digit)
         }
@@ -212,7 +216,7 @@ private struct FlatJSON {
     }
 
     private mutating func expect(_ scalar: Unicode.Scalar) throws(NodeIdentity.ParseError) {
-        guard self.skip(scalar) else { throw .malformed("no \(scalar) where one belongs") }
+        guard self.skip(scalar) else { throw .malformed("invalid JSON: expected '\(scalar)'") }
     }
 
     private mutating func skip(_ scalar: Unicode.Scalar) -> Bool {

@@ -6,11 +6,18 @@ import NIOCore
 import Synchronization
 
 /// Why LevelDB could not look something up.
-enum LookupError: Error {
+enum LookupError: Error, CustomStringConvertible {
     /// The bytes on disk fail LevelDB's own checksum.
     case corrupt(String)
     /// The system refused to read.
     case unreadable(String)
+
+    /// LevelDB's own text.
+    var description: String {
+        switch self {
+        case .corrupt(let text), .unreadable(let text): text
+        }
+    }
 
     /// What LevelDB's `text` says.
     init(_ text: String) { self = text.hasPrefix("Corruption") ? .corrupt(text) : .unreadable(text) }
@@ -38,11 +45,11 @@ final class LevelDB: @unchecked Sendable {
     /// Opens or creates the database in the directory `path`; every check that LevelDB has is on.
     init(path: String, _ settings: LevelDBOptions) throws(StorageFailure) {
         do throws(FileError) { self.bytesCutOff = try LogTail.cut(inDirectory: path) } catch {
-            throw StorageFailure("the store in \(path) cannot be opened: \(error)")
+            throw StorageFailure("cannot open the store in \(path): \(error)")
         }
         guard let options = leveldb_options_create(), let reads = leveldb_readoptions_create(),
             let plain = leveldb_writeoptions_create(), let synced = leveldb_writeoptions_create()
-        else { throw StorageFailure("LevelDB gave no memory for its options") }
+        else { throw StorageFailure("LevelDB could not allocate its options") }
         self.options = options
         self.reads = reads
         (self.plainWrites, self.syncedWrites) = (plain, synced)
@@ -78,7 +85,7 @@ final class LevelDB: @unchecked Sendable {
         guard let database = leveldb_open(options, path, &error) else {
             let text = Self.taken(&error) ?? "no reason given"
             Self.release(options, reads, plain, synced, self.policy, self.environment)
-            throw StorageFailure("the store in \(path) cannot be opened: \(text)")
+            throw StorageFailure("cannot open the store in \(path): \(text)")
         }
         self.database = database
         if let environment = self.environment { gyre_log_env_set_waits(environment, true) }
@@ -122,7 +129,7 @@ final class LevelDB: @unchecked Sendable {
         let nothing = try WriteBatch()
         var error: UnsafeMutablePointer<CChar>?
         leveldb_write(self.database, self.syncedWrites, nothing.raw, &error)
-        if let text = Self.taken(&error) { throw StorageFailure("a sync of the store failed: \(text)") }
+        if let text = Self.taken(&error) { throw StorageFailure("an fsync of the store failed: \(text)") }
     }
 
     /// Calls `body` with key and value of each entry from `start` on, in order, until it returns false.
@@ -145,7 +152,7 @@ final class LevelDB: @unchecked Sendable {
     /// A cursor over the database as it is now.
     func cursor() throws(LookupError) -> LevelDBCursor {
         guard let iterator = leveldb_create_iterator(self.database, self.reads) else {
-            throw .unreadable("LevelDB gave no iterator")
+            throw .unreadable("LevelDB could not create an iterator")
         }
         return LevelDBCursor(iterator, of: self)
     }
@@ -273,7 +280,9 @@ struct WriteBatch: ~Copyable {
     var garbageBytes = 0
 
     init() throws(StorageFailure) {
-        guard let raw = leveldb_writebatch_create() else { throw StorageFailure("LevelDB gave no write batch") }
+        guard let raw = leveldb_writebatch_create() else {
+            throw StorageFailure("LevelDB could not create a write batch")
+        }
         self.raw = raw
     }
 

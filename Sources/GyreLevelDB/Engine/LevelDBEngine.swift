@@ -21,9 +21,9 @@ package enum StoreOpenError: Error, Equatable, CustomStringConvertible {
         case .store(let failure): "\(failure); \(failure.advice)"
         case .record(let what): "the store's record of \(what) is corrupt; \(advice)"
         case .owner(let found, let expected):
-            "the store belongs to node \(found), the directory to node \(expected); put back the store that belongs "
-                + "here, or \(advice)"
-        case .ownerMissing: "the store has objects but no owner; \(advice)"
+            "the store belongs to node \(found), but the data directory belongs to node \(expected); "
+                + "restore the original store, or \(advice)"
+        case .ownerMissing: "the store contains data but no record of the node that owns it; \(advice)"
         }
     }
 }
@@ -338,24 +338,24 @@ package final class LevelDBEngine: Sendable {
         _ database: LevelDB, _ owner: NodeID, _ adopting: Bool, into counters: EngineCounters
     ) throws -> RecoveredState {
         var state = RecoveredState()
-        guard let ownerBody = try self.body(.owner, database, "owner") else {
+        guard let ownerBody = try self.body(.owner, database, "its node ID") else {
             try self.claim(database, owner: owner)
             return state
         }
         guard ownerBody.readableBytes == 8, let found = ownerBody.getInteger(at: ownerBody.readerIndex, as: UInt64.self)
-        else { throw StoreOpenError.record("owner") }
+        else { throw StoreOpenError.record("its node ID") }
         if found != owner.rawValue, adopting {
             try self.note(owner, in: database)
         } else if found != owner.rawValue {
             throw StoreOpenError.owner(found: NodeID(rawValue: found), expected: owner)
         }
-        if let body = try self.body(.counts, database, "counts") {
-            guard let counts = try? ObjectCounts(decoding: body) else { throw StoreOpenError.record("counts") }
+        if let body = try self.body(.counts, database, "the key counts") {
+            guard let counts = try? ObjectCounts(decoding: body) else { throw StoreOpenError.record("the key counts") }
             counters.set(counts)
         }
-        if let body = try self.body(.lease, database, "the dot lease") {
+        if let body = try self.body(.lease, database, "the reserved sequence numbers") {
             guard body.readableBytes == 8, let ceiling = body.getInteger(at: body.readerIndex, as: UInt64.self) else {
-                throw StoreOpenError.record("the dot lease")
+                throw StoreOpenError.record("the reserved sequence numbers")
             }
             state.counterFloor = max(1, ceiling)
         }
@@ -365,14 +365,14 @@ package final class LevelDBEngine: Sendable {
             state.hints = totals.backlogs
         }
         state.members = try self.body(.members, database, "the members")
-        if let body = try self.body(.author, database, "the author") {
+        if let body = try self.body(.author, database, "the writer ID") {
             // Without it dots might be issued under a name that a record here no longer vouches for.
-            guard let author = RecoveredState.author(from: body) else { throw StoreOpenError.record("the author") }
+            guard let author = RecoveredState.author(from: body) else { throw StoreOpenError.record("the writer ID") }
             state.author = author
         }
-        state.isRefilled = try self.body(.refilled, database, "the refill") != nil
+        state.isRefilled = try self.body(.refilled, database, "the rebuild") != nil
         // One that cannot be read is as good as none: the index is made up for once more.
-        state.hasEndings = (try? self.body(.endings, database, "the index of endings")) != nil
+        state.hasEndings = (try? self.body(.endings, database, "the expiry index")) != nil
         state.holdsObjects = counters.objectCounts != ObjectCounts()
         state.trees = self.trees(database)
         state.transactions = try database.transactions()
@@ -385,9 +385,9 @@ package final class LevelDBEngine: Sendable {
         }
         state.mayHaveForgotten = try self.body(.unsynced, database, "unsynced writes") != nil
         state.ring = try self.body(.ring, database, "the ring")
-        state.presence = try self.body(.presence, database, "the presence")
+        state.presence = try self.body(.presence, database, "its last contact with the cluster")
         // What cannot be read is found out anew.
-        state.bucketLeaves = try? self.body(.bucketLeaves, database, "the leaves of buckets")
+        state.bucketLeaves = try? self.body(.bucketLeaves, database, "the Merkle leaves of buckets")
         state.usage = try? self.body(.usage, database, "the usage of buckets")
         return state
     }
@@ -431,7 +431,7 @@ package final class LevelDBEngine: Sendable {
             guard let value = try database.value(record.key) else { return nil }
             return try record.body(value)
         } catch LookupError.unreadable(let text) {
-            throw StorageFailure("the store's record of \(what) cannot be read: \(text)")
+            throw StorageFailure("cannot read the store's record of \(what): \(text)")
         } catch { throw StoreOpenError.record(what) }
     }
 
@@ -456,7 +456,7 @@ package final class LevelDBEngine: Sendable {
                 isEmpty = false
                 return .end
             }
-        } catch { throw StorageFailure("the store cannot be looked through: \(error)") }
+        } catch { throw StorageFailure("a scan of the store failed: \(error)") }
         guard isEmpty else { throw StoreOpenError.ownerMissing }
         try self.note(owner, in: database, isNew: true)
     }

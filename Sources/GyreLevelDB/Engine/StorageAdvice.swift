@@ -4,7 +4,8 @@ package import GyreStorage
 extension StorageFailure {
     /// What to do about a store that is damaged.
     static let refillAdvice =
-        "once all other nodes are up, move the store directory away and start again: the node takes a new identity and is rebuilt from the others"
+        "make sure that all other nodes are up, then move the store directory away and restart the node, "
+        + "which gets a new identity and is rebuilt from the other nodes"
 
     /// What to do about it; the store is to be moved away for damage only. LevelDB gives its errors as text.
     package var advice: String {
@@ -12,13 +13,13 @@ extension StorageFailure {
             codes.contains { self.description.contains(String(cString: strerror($0))) }
         }
         if names(ENOSPC, EDQUOT) {
-            return "nothing is lost: make room on the disk and start again, and leave the store where it is"
+            return "no data is lost: free some disk space without moving the store, then restart the node"
         }
         if names(EACCES, EPERM, EROFS) {
-            return "nothing is lost: let this user write to the store and start again"
+            return "no data is lost: make the store writable for this user, then restart the node"
         }
         if names(EMFILE, ENFILE) {
-            return "nothing is lost: raise the limit of open files (ulimit -n) and start again"
+            return "no data is lost: raise the open file limit (ulimit -n), then restart the node"
         }
         return Self.refillAdvice
     }

@@ -350,7 +350,7 @@ package final class StorageThreads: Sendable {
             }, body.toOpaque())
         guard result == 0 else {
             body.release()
-            throw StorageFailure("the thread \(name) cannot be started: \(String(cString: strerror(result)))")
+            throw StorageFailure("cannot start the thread \(name): \(String(cString: strerror(result)))")
         }
         return thread
     }

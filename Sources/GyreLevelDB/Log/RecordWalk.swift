@@ -34,7 +34,7 @@ struct RecordWalk: ~Copyable {
     init(_ engine: LevelDBEngine) throws(StorageFailure) {
         self.engine = engine
         do { self.cursor = try engine.database.cursor() } catch {
-            throw StorageFailure("a walk of the store failed: \(error)")
+            throw StorageFailure("a scan of the store failed: \(error)")
         }
     }
 
@@ -47,7 +47,7 @@ struct RecordWalk: ~Copyable {
         do { try self.move() } catch {
             switch error {
             case .corrupt: self.isOver = true
-            case .unreadable(let text): throw StorageFailure("a walk of the store failed: \(text)")
+            case .unreadable(let text): throw StorageFailure("a scan of the store failed: \(text)")
             }
             return nil
         }

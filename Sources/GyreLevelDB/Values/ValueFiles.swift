@@ -105,7 +105,7 @@ final class ValueFiles: Sendable {
     }
 
     private func failure(_ call: String, _ number: UInt64) -> StorageFailure {
-        StorageFailure("a large value cannot be written: \(FileError(call, self.name(number)))")
+        StorageFailure("failed to store a large value: \(FileError(call, self.name(number)))")
     }
 
     // MARK: - Authors
@@ -182,7 +182,7 @@ final class ValueFiles: Sendable {
         let descriptor = Int32(self.call { Int(open(self.name(place.file), O_RDONLY | O_CLOEXEC)) })
         guard descriptor >= 0 else {
             guard errno == EMFILE || errno == ENFILE else { return nil }
-            throw StorageFailure("no descriptor is left to read a large value")
+            throw StorageFailure("cannot read a large value: no file descriptors are available")
         }
         defer { close(descriptor) }
         var status = stat()

@@ -11,17 +11,18 @@ package enum AccessDecision: Hashable, Sendable {
 extension UserRights {
     /// Why the user `name`, who has these rights, has no grant for something; nil if it has. Rules are not looked at here.
     package func objection(to need: AccessNeed, of name: UserName) -> String? {
-        guard self.isEnabled else { return "there is no user \(name), or it is disabled" }
+        guard self.isEnabled else { return "user \(name) does not exist or is disabled" }
         switch need {
         case .nothing, .login, .status: return nil
         case .bucket(let permissions, let bucket):
             if self.allows(permissions, on: bucket) { return nil }
-            return "\(name) needs \(permissions.text) on \(BucketScope.text(of: bucket))"
+            return "user \(name) needs \(permissions.text) permission on bucket \(BucketScope.text(of: bucket))"
         case .everywhere(let permissions):
-            return self.allowsEverywhere(permissions) ? nil : "\(name) needs \(permissions.text) on *"
+            if self.allowsEverywhere(permissions) { return nil }
+            return "user \(name) needs \(permissions.text) permission on all buckets (*)"
         case .own(let other):
             if name == other || self.allowsEverywhere(.admin) { return nil }
-            return "\(name) needs admin on * for any other user than itself"
+            return "user \(name) needs admin permission on all buckets (*) to view or change other users"
         }
     }
 }

@@ -44,14 +44,17 @@ package struct LinkAccess: Hashable, Sendable {
         guard let own = self.stored, let theirs = other.stored, own != theirs,
             max(own, theirs) > min(self.least, other.least)
         else { return nil }
-        return "'gyre auth' is set to \(own.text) in region \(region) and to \(theirs.text) in region \(otherRegion); "
-            + "make them the same first"
+        return
+            "the authentication mode is '\(own.text)' in region \(region) but '\(theirs.text)' in region "
+            + "\(otherRegion); set the same mode in both with 'gyre auth' first"
     }
 
     private func shortfall(in region: String, from other: LinkAccess, in otherRegion: String) -> String? {
         guard self.inForce < other.least else { return nil }
         let mode = other.least.text
-        return "auth is \(self.inForce.text) in region \(region), but region \(otherRegion) runs with --auth \(mode); "
+        return
+            "the authentication mode is '\(self.inForce.text)' in region \(region), "
+            + "but region \(otherRegion) runs with --auth \(mode); "
             + "run 'gyre auth \(mode)' in \(region), or start its nodes with --auth \(mode)"
     }
 }

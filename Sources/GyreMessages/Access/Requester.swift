@@ -10,7 +10,7 @@ package enum Requester: Hashable, Sendable {
     case removedNode
 
     /// What is said to whoever has not said who it is.
-    package static let loginFirst = "log in first"
+    package static let loginFirst = "authentication required"
 
     /// The user, if it is one.
     package var user: UserName? { if case .user(let name) = self { name } else { nil } }

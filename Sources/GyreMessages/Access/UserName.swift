@@ -11,8 +11,8 @@ package enum UserNameError: Error, Equatable, Sendable, CustomStringConvertible 
     /// For a person.
     package var description: String {
         switch self {
-        case .length(let bytes, let bytesMax): "a user's name has 1 to \(bytesMax) bytes, this one \(bytes)"
-        case .character: "a user's name is text without spaces, control characters and colons"
+        case .length(let bytes, let bytesMax): "a user name must be 1 to \(bytesMax) bytes long, not \(bytes)"
+        case .character: "a user name must be UTF-8 text without spaces, control characters or colons"
         }
     }
 }

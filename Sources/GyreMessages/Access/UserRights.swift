@@ -154,7 +154,10 @@ extension UserRights {
             self.add(grant)
             guard self.grants.count <= Self.grantsMax else {
                 throw UserChangeError(
-                    reason: "a user has at most \(Self.grantsMax) grants; grant a prefix, as in carts*")
+                    reason:
+                        "a user can have at most \(Self.grantsMax) grants; "
+                        + "use a prefix such as carts* to cover several buckets"
+                )
             }
         case .disable:
             self.isEnabled = false
@@ -176,9 +179,11 @@ extension UserRights {
             self = .removed
             return true
         case .setRules(let rules, let was):
-            guard rules.isSound else { throw UserChangeError(reason: "the rules are too many or too long") }
+            guard rules.isSound else {
+                throw UserChangeError(reason: "the user has too many ACL rules, or a rule is too long")
+            }
             guard self.rules == was else {
-                throw UserChangeError(reason: "the user's rules have changed meanwhile; try again")
+                throw UserChangeError(reason: "the user's ACL rules were changed concurrently; try again")
             }
             self.rules = rules
             return true
@@ -198,19 +203,24 @@ extension UserRights {
             guard left.isEmpty else {
                 // An exception to a grant is nothing that a grant can say.
                 throw UserChangeError(
-                    reason: "the user has \(left.text) on \(grant.scope.text), which covers \(revoked.scope.text); "
-                        + "revoke \(Grant(left, on: grant.scope)) and grant what it should keep")
+                    reason:
+                        "the user has \(left.text) permission on \(grant.scope.text), "
+                        + "which includes \(revoked.scope.text); "
+                        + "revoke \(Grant(left, on: grant.scope)), then grant the permissions that the user still needs"
+                )
             }
         }
     }
 
     private static func check(_ grant: Grant) throws(UserChangeError) {
         guard !grant.permissions.isEmpty, Permissions.all.isSuperset(of: grant.permissions) else {
-            throw UserChangeError(reason: "a grant is for read, write, list or admin, or for several of them")
+            throw UserChangeError(reason: "a grant must include one or more of read, write, list and admin")
         }
     }
 
     private static func check(_ secret: StoredSecret) throws(UserChangeError) {
-        guard secret.isSound else { throw UserChangeError(reason: "the stored secret is none, or too costly to check") }
+        guard secret.isSound else {
+            throw UserChangeError(reason: "the hashed secret is invalid or too expensive to verify")
+        }
     }
 }

@@ -34,7 +34,7 @@ package struct RegionRecord: GossipedRecord, Field {
             (1...32).contains(text.utf8.count)
             && text.utf8.allSatisfy("abcdefghijklmnopqrstuvwxyz0123456789-_".utf8.contains)
         return isName && !["default", "none"].contains(text)
-            ? nil : "a region's name has 1 to 32 of a-z 0-9 _ -, and is not 'default' or 'none'"
+            ? nil : "a region name must be 1 to 32 characters (a-z, 0-9, _ and -) and cannot be 'default' or 'none'"
     }
 
     package func merged(with other: Self) -> Self {

@@ -28,7 +28,7 @@ package enum RemovalCause: UInt64, Field, Comparable, CaseIterable, Sendable {
         switch self {
         case .removed: "region \(region) was removed"
         case .copy: "region \(region) was removed because this cluster is a copy and the original is still linked"
-        case .putBack: "region \(region) was removed because it was put back from a copy of its disks"
+        case .putBack: "region \(region) was removed because its disks were restored from an older copy"
         case .linksOff: "region \(region) was removed because it was started with --region-links off"
         }
     }

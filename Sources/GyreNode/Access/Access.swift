@@ -110,18 +110,24 @@ extension Node {
             guard mode >= staged.leastMode else {
                 throw UserChangeError(
                     reason:
-                        "auth is \(staged.leastMode.text) in the settings of this node; change it there, and restart it"
+                        "this node was started with --auth \(staged.leastMode.text), which is its minimum mode; "
+                        + "change that setting and restart the node"
                 )
             }
             if mode == staged.clusterMode, isKept { return nil }
             guard mode != .on || staged.hasAdministrator(withCertificate: self.options.takesCertificates) else {
                 throw UserChangeError(
                     reason:
-                        "nobody could change anything any more: add an enabled user with admin on * and a secret first, "
-                        + "such as gyre user add ops --grant 'admin:*'")
+                        "cannot require authentication, because no user could administer the cluster afterwards. "
+                        + "First add an enabled user that has a secret and the grant admin:*, for example: "
+                        + "gyre user add ops --grant 'admin:*'"
+                )
             }
             let (counter, overflow) = (staged.modeRecord?.counter ?? 0).addingReportingOverflow(1)
-            if overflow { throw UserChangeError(reason: "the versions of the mode are used up") }
+            if overflow {
+                throw UserChangeError(
+                    reason: "cannot change the authentication mode: its version counter is at the maximum")
+            }
             return .mode(AccessModeRecord(counter: counter, mode: mode, node: self.me))
         case .change(let name, let changes, let mustBeNew):
             let known = staged.rights(of: name)
@@ -145,7 +151,8 @@ extension Node {
         else { return }
         throw UserChangeError(
             reason:
-                "\(name) is the last user with admin on *; give it to another one first, or turn access off: gyre auth off"
+                "\(name) is the last administrator; grant admin:* to another user first, "
+                + "or turn authentication off with 'gyre auth off'"
         )
     }
 
@@ -154,23 +161,27 @@ extension Node {
     ) throws(UserChangeError) -> Bool {
         guard (1...UserChange.countMax).contains(changes.count) else {
             throw UserChangeError(
-                reason: "1 to \(UserChange.countMax) changes can be made at once, not \(changes.count)")
+                reason: "a request must contain 1 to \(UserChange.countMax) changes, not \(changes.count)")
         }
         guard isNew == mustBeNew else {
-            throw UserChangeError(reason: isNew ? "there is no user \(name)" : "there is a user \(name) already")
+            throw UserChangeError(reason: isNew ? "user \(name) does not exist" : "user \(name) already exists")
         }
         let staged = self.access.spread.staged
         if isNew, staged[name] == nil, staged.userCount >= AccessTable.usersMax {
             throw UserChangeError(
                 reason:
-                    "\(AccessTable.usersMax) users are known, removed ones too, and no more can be; add a removed one again"
+                    "the limit of \(AccessTable.usersMax) users, including removed users, has been reached; "
+                    + "reuse the name of a removed user"
             )
         }
         var takesAway = false
         for change in changes { if try rights.apply(change) { takesAway = true } }
         if !takesAway, staged.document.readableBytes > AccessTable.documentBytesMax {
             throw UserChangeError(
-                reason: "users and grants take more than \(AccessTable.documentBytesMax >> 20) MiB; revoke some first")
+                reason:
+                    "users and grants exceed the size limit of \(AccessTable.documentBytesMax >> 20) MiB; "
+                    + "revoke some grants first"
+            )
         }
         return takesAway
     }
@@ -249,12 +260,14 @@ extension Node {
         if let old = members.first(where: { $0.format < format }) {
             let harm =
                 format == .access
-                ? "knows no users and would let everybody in" : "would ignore rules about keys, channels and commands"
-            return "\(old.name) runs an older program, which \(harm); upgrade all nodes first"
+                ? "does not support authentication and would accept every client"
+                : "would ignore ACL rules for keys, channels and commands"
+            return "\(old.name) runs an older version, which \(harm); upgrade all nodes first"
         }
         if let away = members.first(where: { $0.liveness == .dead && $0.diskFormat < format }) {
-            return "\(away.name) is down; every node has to note once that older programs may not open its disk, "
-                + "so start it, or remove it from the cluster"
+            return
+                "\(away.name) is down, and this change must first upgrade the data format on every node; "
+                + "start \(away.name) or remove it from the cluster"
         }
         return nil
     }

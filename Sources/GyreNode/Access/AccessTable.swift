@@ -12,7 +12,7 @@ package struct AccessDocumentError: Error, Equatable, Sendable, CustomStringConv
 
     /// For a person.
     package var description: String {
-        "the kept users cannot be read (\(self.reason)); a newer version of Gyre wrote them, or it is a bug"
+        "cannot read the stored users (\(self.reason)); either a newer version of Gyre wrote them or this is a bug"
     }
 }
 

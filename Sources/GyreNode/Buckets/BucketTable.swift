@@ -12,7 +12,8 @@ package struct BucketDocumentError: Error, Equatable, Sendable, CustomStringConv
 
     /// For a person.
     package var description: String {
-        "the kept bucket properties cannot be read (\(self.reason)); a newer version of Gyre wrote them, or it is a bug"
+        "cannot read the stored bucket properties (\(self.reason)); "
+            + "either a newer version of Gyre wrote them or this is a bug"
     }
 }
 

@@ -49,10 +49,10 @@ extension Node {
         if self.draining || self.ring.members.isEmpty || self.isBanned || self.isOut { return .notMember }
         if self.buckets.keepsInFlight >= GossipedTable<BucketTable>.keepsInFlightMax { return .overloaded }
         guard (1...BucketChange.countMax).contains(changes.count) else {
-            return .badRequest("1 to \(BucketChange.countMax) properties can be set at once, not \(changes.count)")
+            return .badRequest("a request must set 1 to \(BucketChange.countMax) properties, not \(changes.count)")
         }
         if self.buckets.staged[name] == nil, self.buckets.staged.records.count >= BucketTable.recordsMax {
-            return .badRequest("\(BucketTable.recordsMax) buckets have properties, and no more can")
+            return .badRequest("the limit of \(BucketTable.recordsMax) buckets with custom properties has been reached")
         }
         for change in changes {
             if let reason = self.objection(to: change) { return .badRequest(reason) }
@@ -64,18 +64,21 @@ extension Node {
         let replicas = self.quorum.replicas
         func objection(_ property: String, _ size: QuorumSize) -> String? {
             guard case .count(let count) = size, !(1...replicas).contains(Int(count)) else { return nil }
-            return "\(property)=\(count) is not possible: it must be 1 to n=\(replicas), one, quorum or all"
+            return
+                "\(property)=\(count) is invalid: use a number from 1 to \(replicas) (the number of replicas), "
+                + "or 'one', 'quorum' or 'all'"
         }
         switch change {
         case .replicas(let count):
             if Int(count) == replicas { return nil }
-            return "n=\(count) is not possible: every bucket has the cluster's n=\(replicas), because placement and "
-                + "hash trees are the same for all buckets; gyre replicas changes it for all"
+            return
+                "n=\(count) is invalid: all buckets use the cluster's number of replicas, n=\(replicas); "
+                + "to change it for the whole cluster, use 'gyre replicas'"
         case .reads(let size): return objection("r", size)
         case .writes(let size): return objection("w", size)
         case .primaryReads(let size): return objection("pr", size)
         case .primaryWrites(let size): return objection("pw", size)
-        case .timeToLive(let milliseconds): return milliseconds == 0 ? "ttl must be longer than zero" : nil
+        case .timeToLive(let milliseconds): return milliseconds == 0 ? "ttl must be greater than zero" : nil
         case .siblings, .sloppy, .home: return nil
         }
     }
@@ -86,7 +89,7 @@ extension Node {
         for change in changes {
             properties.apply(change)
             guard case .home(let home?) = change else { continue }
-            do { properties.home = try self.home(home, after: known.properties.home) } catch {
+            do { properties.home = try self.home(home, of: name, after: known.properties.home) } catch {
                 return self.answer(target, .failed(error))
             }
         }
@@ -96,7 +99,8 @@ extension Node {
         }
         let (counter, overflow) = known.version.counter.addingReportingOverflow(1)
         guard !overflow else {
-            return self.answer(target, .failed(.badRequest("the bucket's versions are used up")))
+            return self.answer(
+                target, .failed(.badRequest("cannot change the bucket: its version counter is at the maximum")))
         }
         let record = BucketRecord(
             name: name, properties: properties, version: BucketVersion(counter: counter, node: self.me))

@@ -55,17 +55,18 @@ extension Node {
     /// A client starts a repair on this node.
     mutating func startRepair(_ request: RepairRequest, _ target: ReplyTarget) {
         guard Self.isFree(repair: request.id) else {
-            return self.answer(target, .failed(.badRequest("repair id \(request.id) is reserved; draw another one")))
+            return self.answer(target, .failed(.badRequest("repair ID \(request.id) is reserved; use a different ID")))
         }
         if let partition = request.partition, Int(partition) >= self.options.partitionCount {
-            let reason = "there is no partition \(partition); they are 0 to \(self.options.partitionCount - 1)"
+            let reason =
+                "partition \(partition) does not exist; partitions are numbered 0 to \(self.options.partitionCount - 1)"
             return self.answer(target, .failed(.badRequest(reason)))
         }
         if let node = request.node, !self.ring.members.contains(where: { $0.node == node }) {
-            return self.answer(target, .failed(.badRequest("\(node) owns no part of the ring")))
+            return self.answer(target, .failed(.badRequest("node \(self.nameOf(node)) does not own any partitions")))
         }
         guard self.trees.options.isOn else {
-            return self.answer(target, .failed(.badRequest("this node keeps no trees")))
+            return self.answer(target, .failed(.badRequest("cannot repair: Merkle trees are disabled on this node")))
         }
         if !self.healing.repairRuns.contains(where: { $0.request.id == request.id }) {
             if self.healing.repairRuns.count >= RepairRun.runsMax { self.healing.repairRuns.removeFirst() }
@@ -82,7 +83,8 @@ extension Node {
     /// Tells a client how far a repair is.
     mutating func answerRepair(_ id: UInt64, _ target: ReplyTarget) {
         guard let run = self.healing.repairRuns.first(where: { $0.request.id == id }) else {
-            let reason = "no repair of that id was started on this node, or it was forgotten"
+            let reason =
+                "unknown repair ID: the repair was not started on this node, or the node no longer has a record of it"
             return self.answer(target, .failed(.badRequest(reason)))
         }
         let silent = run.parts.filter { !$0.isOver && !self.isReachable($0.node) }

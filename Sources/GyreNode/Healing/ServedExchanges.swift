@@ -18,7 +18,11 @@ extension Node {
     mutating func onCompare(_ partition: Int, _ question: ExchangeQuestion, _ target: ReplyTarget) {
         let shape = self.trees.forest.shape
         guard partition < shape.partitionCount else {
-            return self.answer(target, .failed(.badRequest("there are \(shape.partitionCount) partitions")))
+            return self.answer(
+                target,
+                .failed(
+                    .badRequest(
+                        "partition \(partition) does not exist; the cluster has \(shape.partitionCount) partitions")))
         }
         // What a node without its old disk lacks is no sign that it is not there.
         guard !self.isNoMember, !self.isRebuilding(shape.tokens(of: partition).lowerBound) else {
@@ -27,7 +31,8 @@ extension Node {
         self.clientJobs.noteBackup(at: self.now.instant)
         switch question {
         case .root, .leaves, .keys, .records, .objects: self.admit(question, of: partition, .client(target))
-        case .merge, .suspect: self.answer(target, .failed(.badRequest("only nodes change what others hold")))
+        case .merge, .suspect:
+            self.answer(target, .failed(.badRequest("only nodes can send anti-entropy requests that modify data")))
         }
     }
 

@@ -12,7 +12,7 @@ package struct ForeignStoreError: Error, Equatable, Sendable, CustomStringConver
 
     /// For a person.
     package var description: String {
-        "identity.json names cluster ID \(self.directory), but the store holds data of cluster ID \(self.store);"
+        "identity.json has cluster ID \(self.directory), but the store has cluster ID \(self.store);"
             + " restore both from the same data directory"
     }
 }

@@ -15,14 +15,14 @@ package enum ClusterMismatch: Hashable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .different(let own, let peer):
-            "it belongs to another cluster: its cluster ID is \(peer) instead of \(own)"
+            "the peer belongs to another cluster: its cluster ID is \(peer) instead of \(own)"
         case .peerHasNone(let own):
-            "it has no cluster ID; to join cluster \(own), it needs one of the members as a seed"
+            "the peer has no cluster ID yet; to join cluster \(own), it needs a member of that cluster as a seed"
         case .peerIsOlder(let own):
-            "it runs a version without cluster IDs, so it cannot be part of cluster \(own)"
+            "the peer runs an older version without cluster IDs, so it cannot join cluster \(own)"
         case .notAdopted(let peer):
-            "it has cluster ID \(peer), and this node has none; a node takes an ID only from an owner in its ring, or from"
-                + " a seed while it is new"
+            "the peer has cluster ID \(peer), but this node has none; an existing node accepts an ID only from an "
+                + "owner in its ring, and a new node only from a seed"
         }
     }
 }

@@ -143,14 +143,17 @@ extension Node {
     }
 
     /// The home that a bucket gets for the one that an operator wants.
-    func home(_ wanted: BucketHome, after known: BucketHome?) throws(Failure) -> BucketHome {
+    func home(_ wanted: BucketHome, of bucket: BucketName, after known: BucketHome?) throws(Failure) -> BucketHome {
         if let cause = self.regions.removal {
-            throw .badRequest("\(cause.text(for: self.regions.name)), so no bucket can have a home; use home=none")
+            throw .badRequest(
+                "\(cause.text(for: self.regions.name)), so a bucket cannot have a home region. "
+                    + "To make the bucket writable, run: gyre bucket set \(Self.argument(for: bucket)) home=none"
+            )
         }
         let regions =
             self.regions.table.records.isEmpty ? [] : [self.regions.name] + self.regions.remoteRecords.map(\.region)
         guard regions.contains(wanted.region) else {
-            throw .badRequest("there is no linked region \(wanted.region); see gyre region list")
+            throw .badRequest("region \(wanted.region) is not linked; 'gyre region list' shows the linked regions")
         }
         guard wanted.isMoving, let known, regions.contains(known.region) || known.isMoving else {
             return BucketHome(wanted.region)
@@ -158,9 +161,19 @@ extension Node {
         if known.region == wanted.region { return known }
         guard self.collectorsMissing == 0 else {
             throw .badRequest(
-                "a home moves only while all nodes of all regions are up; with --force it does not wait for their writes"
+                "cannot move the home region unless all nodes in all regions are up; "
+                    + "use --force to move it without waiting for their writes"
             )
         }
         return wanted
+    }
+
+    /// The bucket's name for a suggested command, or a placeholder if the name would need quoting in a shell.
+    private static func argument(for bucket: BucketName) -> String {
+        let bytes = bucket.bytes.readableBytesView
+        let isPlain = bytes.allSatisfy { byte in
+            (0x30...0x3A).contains(byte) || (0x61...0x7A).contains(byte | 0x20) || "._-".utf8.contains(byte)
+        }
+        return isPlain && bytes.first != UInt8(ascii: "-") ? String(decoding: bytes, as: UTF8.self) : "BUCKET"
     }
 }

@@ -78,8 +78,8 @@ final class ClusterSurvey {
         case .listed(let page): self.onListed(page)
         case .found(let record): self.onNotes(record)
         case .notFound: break
-        case .failed(let failure): self.failure = "not all replicas could be read (\(failure))"
-        default: self.failure = "a node sent an unexpected answer"
+        case .failed(let failure): self.failure = "not all replicas could be read (\(failure.explanation))"
+        default: self.failure = "a node sent an unexpected response"
         }
     }
 
@@ -107,7 +107,7 @@ final class ClusterSurvey {
                 "a key under \(RestoreNoteKeys.prefix) in bucket \(RestoreNoteKeys.bucket) is not a restore note"
         }
         if self.restoredFrom.count > Self.sourcesMax {
-            self.failure = "the restore notes name more than \(Self.sourcesMax) clusters"
+            self.failure = "the restore notes refer to more than \(Self.sourcesMax) clusters"
         }
     }
 }

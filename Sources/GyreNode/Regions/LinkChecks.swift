@@ -48,7 +48,7 @@ extension Node {
         case .inventory(let inventory): invitation.remoteInventory = inventory
         case .keys(let names, let next) where invitation.join.add(names, next: next, from: .remote):
             invitation.isAwaitingPage = false
-        case .keys, .list: self.close(connection, fault: "it sent an invalid list of keys")
+        case .keys, .list: self.close(connection, fault: "the remote node sent an invalid list of keys")
         }
     }
 
@@ -58,9 +58,14 @@ extension Node {
     mutating func isChecked(_ connection: RemoteConnection) -> Bool {
         if let survey = connection.survey {
             if survey.sentInventory == self.inventory(survey) { return true }
-            self.refuse(connection, "its members, users or bucket properties changed during the check; try again")
+            self.refuse(
+                connection,
+                "the members, users or bucket properties of the remote region changed during the conflict check; "
+                    + "try again"
+            )
         } else if self.regions.connections.values.count(where: { $0.survey != nil }) >= Self.surveysMax {
-            self.refuse(connection, "it is checking \(Self.surveysMax) other links; try again")
+            self.refuse(
+                connection, "the remote node is already checking \(Self.surveysMax) other links; try again later")
         } else {
             connection.survey = self.newSurvey()
             self.say(.region(.check(.working)), over: connection)
@@ -114,13 +119,15 @@ extension Node {
         guard let connection = invitation.connection else {
             let seeds = invitation.change.seeds
             guard isDue || seeds.allSatisfy({ faults[$0] != nil }) else { return }
-            return self.endInvitation(seeds.map { "\($0): \(faults[$0] ?? "no answer")" }.joined(separator: "; "))
+            return self.endInvitation(seeds.map { "\($0): \(faults[$0] ?? "no response")" }.joined(separator: "; "))
         }
         guard self.regions.connections[connection.number] != nil else {
             return self.endInvitation(
                 connection.dialled.flatMap { faults[$0.description] } ?? "the connection was closed")
         }
-        if self.draining || isDue && invitation.target == nil { return self.endInvitation("the check was interrupted") }
+        if self.draining || isDue && invitation.target == nil {
+            return self.endInvitation("the conflict check was interrupted")
+        }
         if isDue, let target = invitation.target.take() {
             invitation.deadline = self.now.instant.advanced(by: Invitation.unattendedMost)
             self.answer(target, .failed(.timeout))

@@ -19,7 +19,9 @@ struct LinkConflicts {
     /// Why the clusters must not be linked even with `--merge`; nil if nothing forbids it.
     var refusal: String? {
         if !Set(self.local.inventory.nodes).isDisjoint(with: self.remote.inventory.nodes) {
-            return "one cluster is a copy of the other's disks; start the new region with empty data directories"
+            return
+                "one cluster runs on a copy of the other cluster's disks; "
+                + "start the new region with empty data directories"
         }
         return Self.restoreRefusal(self.local, self.remote) ?? Self.restoreRefusal(self.remote, self.local)
             ?? self.userRefusal
@@ -35,7 +37,8 @@ struct LinkConflicts {
         if self.haveCommonSource, !keys.isEmpty {
             return
                 "\(self.local.region) and \(self.remote.region) were both restored from backups of the same cluster, "
-                + "so a link would undo later writes. Start one of them with empty data directories; the link copies all keys"
+                + "so linking them would undo later writes. Start one of them with empty data directories, "
+                + "and the link will copy all keys to it"
         }
         return isMerging ? nil : self.collisions(keys: keys)
     }
@@ -56,15 +59,17 @@ struct LinkConflicts {
         }
         guard !parts.isEmpty else { return nil }
         return "\(self.local.region) and \(self.remote.region) \(parts.joined(separator: ", and ")). "
-            + "A link would overwrite, combine or delete them in both regions; use --merge if that is intended"
-            + (keys.isEmpty ? "" : ". A deleted or expired key counts until its tombstone is collected")
+            + "Linking would overwrite, merge or delete these in both regions. Use --merge if that is intended"
+            + (keys.isEmpty ? "" : ". A deleted or expired key counts until its tombstone is garbage-collected")
     }
 
     /// A restore writes old values as new writes, which would then compete with the writes made since the backup.
     private static func restoreRefusal(_ restored: Party, _ source: Party) -> String? {
         guard !Set(restored.inventory.restoredFrom).isDisjoint(with: source.inventory.nodes) else { return nil }
-        return "\(restored.region) was restored from a backup of \(source.region), so a link would undo later writes "
-            + "and count others twice. Start \(restored.region) with empty data directories; the link copies all keys"
+        return
+            "\(restored.region) was restored from a backup of \(source.region), so linking them would undo some "
+            + "writes and apply others twice. Start \(restored.region) with empty data directories, "
+            + "and the link will copy all keys to it"
     }
 
     /// The removal of a user is a record too. It would cross the link and remove the other cluster's user of that name.
@@ -75,8 +80,8 @@ struct LinkConflicts {
             .union(Set(remote.users).intersection(local.removedUsers))
         guard !names.isEmpty else { return nil }
         return "\(self.local.region) and \(self.remote.region) both have or had the user "
-            + "\(Self.list(names.sorted().map(\.bytes))), and a link would invalidate a secret. "
-            + "Remove each such user in both regions, and add it again after linking"
+            + "\(Self.list(names.sorted().map(\.bytes))), so linking them would invalidate one of the secrets. "
+            + "Remove these users in both regions, and add them again after linking"
     }
 
     private static func list(_ names: [ByteBuffer]) -> String {

@@ -49,7 +49,7 @@ extension Node {
         guard let address = missing?.address ?? (remote.connections.isEmpty ? remote.record.seeds.first : nil) else {
             return nil
         }
-        let reason = self.linkObstacle ?? self.regions.faults[address] ?? "no answer"
+        let reason = self.linkObstacle ?? self.regions.faults[address] ?? "no response"
         return "\(missing?.name.prefix(64) ?? "a node") at \(address.prefix(270)): \(reason)"
     }
 

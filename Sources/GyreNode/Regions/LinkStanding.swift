@@ -41,9 +41,9 @@ extension Node {
         if let member = self.membership.members.first(where: { $0.state != .removed && $0.hasLinksOff }) {
             return "\(member.name) runs with --region-links off"
         }
-        if self.regions.standing.isDiskBehind { return "the disk of \(name) was put back from a copy" }
+        if self.regions.standing.isDiskBehind { return "the disk of \(name) was restored from an older copy" }
         return self.regions.standing.hasMetRegion || self.hasMetRegion
-            ? nil : "\(name) has not met another node of region \(self.regions.name) since it started"
+            ? nil : "\(name) has not reached any other node in region \(self.regions.name) since it started"
     }
 
     private var hasMetRegion: Bool {

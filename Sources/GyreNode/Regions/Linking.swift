@@ -16,7 +16,7 @@ extension Node {
                 invitation.deadline = deadline
                 return
             }
-            self.endInvitation("the check was interrupted")
+            self.endInvitation("the conflict check was interrupted")
         }
         guard state.invitation == nil, state.pendingRemoval == nil, state.operators.count < 16 else {
             return self.answer(target, .failed(.overloaded))
@@ -35,17 +35,19 @@ extension Node {
 
     private func objection(to change: RegionChange) -> String? {
         if let reason = RegionRecord.objection(toName: change.region) { return reason }
-        if self.regions.name.isEmpty { return "\(self.membership.me.name) has no region; start it with --region NAME" }
+        if self.regions.name.isEmpty {
+            return "\(self.membership.me.name) is not in a region; restart it with --region NAME"
+        }
         if change.region == self.regions.name {
-            return "this is region \(change.region) itself; ask a node of another region"
+            return "this node is in region \(change.region) itself; run the command against a node in another region"
         }
         if change.seeds.isEmpty, !self.regions.staged.records.contains(where: { $0.region == change.region }) {
-            return "there is no region \(change.region)"
+            return "region \(change.region) is unknown; 'gyre region list' shows the linked regions"
         }
         if !change.seeds.isEmpty, let reason = self.objectionToLinks { return reason }
         let areAddresses = change.seeds.allSatisfy { PeerAddress(parsing: $0)?.description == $0 }
         return areAddresses && change.seeds.count <= RegionRecord.seedsMax
-            ? nil : "give 1 to \(RegionRecord.seedsMax) addresses, as HOST:PORT"
+            ? nil : "specify 1 to \(RegionRecord.seedsMax) addresses in the form HOST:PORT"
     }
 
     private var objectionToLinks: String? {
@@ -54,7 +56,8 @@ extension Node {
         // A new region of that name would be the home before it has the keys.
         let linked = self.regions.staged.records.filter { !$0.isRemoved }.map(\.region)
         return self.buckets.table.records.compactMap(\.properties.home?.region).first { !linked.contains($0) }.map {
-            "in region \(self.regions.name) a bucket has its home in \($0), which was removed; give it another first (gyre status names it)"
+            "a bucket in region \(self.regions.name) still has the removed region \($0) as its home. "
+                + "Find the bucket with 'gyre status', then run: gyre bucket set BUCKET home=none"
         }
     }
 
@@ -134,7 +137,7 @@ extension Node {
         } else if let record, record.isRemoved {
             reason = "region \(record.region) was removed"
         } else if self.regions[hello.region] == nil || self.regions.kept == nil || self.isBanned {
-            reason = "\(self.membership.me.name) does not know this link"
+            reason = "\(self.membership.me.name) has no record of this region link"
         } else if record?.banned.contains(hello.node) ?? false {
             reason = "node \(hello.node) was removed from its region"
         } else if let objection = self.copyObjection(to: hello) {
@@ -163,9 +166,11 @@ extension Node {
         // An older program does not report its `--auth`. Its existing links stay, or every rolling upgrade would cut them.
         guard isNewLink || hello.format >= FormatVersion.safeguards.rawValue else { return nil }
         let own = self.access.spread.table.linkAccess
-        let region = hello.table.first { $0.name == hello.region }?.region ?? "(unknown)"
+        let region = hello.regionName
         guard let theirs = LinkAccess(text: hello.access) else {
-            return "region \(region) has an auth mode that region \(self.regions.name) does not know; upgrade that"
+            return
+                "region \(region) uses an authentication mode that region \(self.regions.name) does not support; "
+                + "upgrade region \(self.regions.name)"
         }
         return isNewLink
             ? own.objection(in: self.regions.name, toLinking: theirs, in: region)
@@ -192,13 +197,13 @@ extension Node {
             reason = self.objectionToLinks ?? self.refusalOfRegions ?? self.copyObjection(to: hello)?.reason
         }
         if self.isNoMember || self.isOut || self.ringChange.state.version == 0 {
-            reason = "it is no member of a cluster that has formed"
+            reason = "the remote node is not a member of a formed cluster"
         }
         if hello.invites != state.name {
             reason =
                 state.name.isEmpty
-                ? "it has no region; start it with --region \(hello.invites.prefix(32))"
-                : "it is in region \(state.name)"
+                ? "the remote node is not in a region; restart it with --region \(hello.invites.prefix(32))"
+                : "the remote node is in region \(state.name)"
         }
         if let reason { return self.refuse(connection, reason) }
         if isNewLink, self.checksNewLinks, !self.isChecked(connection) { return }
@@ -214,16 +219,28 @@ extension Node {
 }
 
 extension LinkHello {
+    /// The name of the sender's region, for messages.
+    fileprivate var regionName: String {
+        let name = self.table.first { $0.name == self.region }?.region ?? ""
+        return name.isEmpty ? "(unknown)" : name
+    }
+
     fileprivate static func objection(toRemoved region: String) -> String {
-        "region \(region) was removed, and can come back only empty: with new data directories for the nodes of \(region)"
+        "region \(region) was removed; to link it again, first restart all its nodes with empty data directories"
     }
 
     fileprivate func difference(from other: LinkHello) -> String? {
         if self.partitions != other.partitions {
-            return "one region has \(self.partitions) partitions, the other \(other.partitions)"
+            return
+                "region \(self.regionName) has \(self.partitions) partitions, "
+                + "but region \(other.regionName) has \(other.partitions); linked regions need the same number"
         }
         let needed = max(self.diskFormat, other.diskFormat)
-        return min(self.format, other.format) < needed ? "one region uses format \(needed); upgrade the other" : nil
+        let older = self.format < other.format ? self : other
+        guard older.format < needed else { return nil }
+        return
+            "the link requires format \(needed), but region \(older.regionName) supports only format "
+            + "\(older.format); upgrade region \(older.regionName)"
     }
 
     fileprivate func objection(toJoining other: LinkHello) -> String? {
@@ -235,11 +252,15 @@ extension LinkHello {
         }
         if let twice = linked.first(where: { one in linked.contains { $0.region == one.region && $0.name != one.name } }
         ) {
-            return "another cluster is linked as region \(twice.region); remove that first"
+            return
+                "a different cluster is already linked as region \(twice.region); "
+                + "remove it first with 'gyre region remove \(twice.region)'"
         }
         if Set(linked.map(\.name)).count > RegionRecord.linkedMax || Set(all.map(\.name)).count > RegionRecord.countMax
         {
-            return "at most \(RegionRecord.linkedMax) regions can be linked, and \(RegionRecord.countMax) over time"
+            return
+                "at most \(RegionRecord.linkedMax) regions can be linked at a time, "
+                + "and at most \(RegionRecord.countMax) in total, including removed regions"
         }
         return nil
     }

@@ -23,14 +23,15 @@ extension Node {
         guard let known = remote.note.nodes.first(where: { $0.member.node == hello.node }),
             known.isAhead(of: hello.lives)
         else { return nil }
-        let disk = "the disk of \(known.member.name) in region \(remote.record.region) was put back from a copy"
+        let disk = "the disk of \(known.member.name) in region \(remote.record.region) was restored from an older copy"
         // A node that has stayed connected since the lost state was reported proves that the region as a whole was not put back.
         let reportedAt = remote.pingedAt[hello.node]
         let isAlone = remote.connections.contains { open in reportedAt.map { open.openedAt < $0 } ?? false }
         let objection =
             isAlone
-            ? CopyObjection(reason: "\(disk); restart that node without its store")
-            : CopyObjection(reason: "\(disk); remove the region and add it empty", cause: .putBack)
+            ? CopyObjection(reason: "\(disk); move that node's store directory away and restart the node")
+            : CopyObjection(
+                reason: "\(disk); remove the region, then add it again with empty data directories", cause: .putBack)
         self.regions.faults[known.member.address] = objection.reason
         return objection
     }
@@ -38,7 +39,7 @@ extension Node {
     /// The rival is a copy if the connected process has answered a ping that was sent after the rival's first hello: both ran at the
     /// same time. If the node has merely restarted, the old connection falls silent and is closed.
     private mutating func objection(toRival life: UInt64, of open: RemoteConnection) -> CopyObjection {
-        let reason = "region \(self.regions.name) is still connected to another process of this node"
+        let reason = "region \(self.regions.name) is still connected to another process that has this node's identity"
         if let firstHello = open.rivals[life] {
             return CopyObjection(reason: reason, cause: open.answeredPing > firstHello ? .copy : nil)
         }

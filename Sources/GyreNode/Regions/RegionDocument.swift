@@ -91,7 +91,7 @@ extension RegionDocument {
     /// What a node that is started in a region, or in none, goes on with.
     init(_ bytes: ByteBuffer?, region: String) throws(RegionDocumentError) {
         do { self = try bytes.map(Self.init(fieldBytes:)) ?? Self() } catch {
-            throw RegionDocumentError(description: "the kept regions cannot be read (\(error))")
+            throw RegionDocumentError(description: "cannot read the stored region links (\(error))")
         }
         if self.table.isEmpty { self.name = region }
         guard region.isEmpty || region == self.name else {

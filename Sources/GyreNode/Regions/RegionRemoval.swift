@@ -64,8 +64,10 @@ extension Node {
             return self.end(
                 removal,
                 objection: removal.sampleCount >= 2
-                    ? "it has writes that it has not sent. Stop its writers and run 'gyre region wait'"
-                    : "not all of its nodes have reported their unsent writes. Start, connect or upgrade them")
+                    ? "has writes that are not yet replicated. Stop writing to it and run 'gyre region wait'"
+                    : "some of its nodes have not reported their unreplicated writes. "
+                        + "Start, connect or upgrade those nodes"
+            )
         }
         guard now >= removal.askAt else { return }
         removal.askAt = now.advanced(by: RegionRemoval.sampleInterval)
@@ -84,7 +86,8 @@ extension Node {
         self.regions.pendingRemoval = nil
         guard let objection else { return self.removeRegion(removal.region, removal.target) }
         let reason =
-            "region \(removal.region) was not removed: it is running, and \(objection), or use --force to lose them"
+            "region \(removal.region) was not removed: it is still running and \(objection), "
+            + "or use --force to discard those writes"
         self.answer(removal.target, .failed(.badRequest(reason)))
     }
 }

@@ -44,7 +44,9 @@ extension Node {
         mutating get {
             self.enableMerging()
             guard self.diskFormat < .regions else { return nil }
-            return "regions and the change feed need 0.10.0 or later on all nodes, and all of them up once"
+            return
+                "regions and the change feed require version 0.10.0 or later on all nodes; after the upgrade, "
+                + "all nodes must be up at the same time once"
         }
     }
 
@@ -60,7 +62,7 @@ extension Node {
             } else {
                 self.change(try RegionChange(fieldBytes: inquiry.body), target, until: deadline)
             }
-        } catch { self.answer(target, .failed(.badRequest("the request cannot be read: \(error)"))) }
+        } catch { self.answer(target, .failed(.badRequest("cannot decode the request: \(error)"))) }
     }
 
     /// A member, or this node itself, says something.
@@ -192,10 +194,10 @@ extension Node {
             for connection in remote.connections {
                 if let hello = connection.hello { _ = self.admits(hello, over: connection) }
             }
-            if remote.record.isRemoved { self.event(.region(remote.record.region, "is removed")) }
+            if remote.record.isRemoved { self.event(.region(remote.record.region, "was removed")) }
         }
         if let cause = state.removal, !state.remotes.isEmpty {
-            self.event(.region(state.name, "was removed, and goes on alone (cause: \(cause.word))"))
+            self.event(.region(state.name, "was removed and continues as a standalone cluster (cause: \(cause.word))"))
         }
         for record in state.remoteRecords where state[record.name] == nil {
             self.event(.region(record.region, "is linked"))

@@ -84,7 +84,7 @@ extension Node {
         let obstacle = self.linkObstacle
         for connection in state.connections.values.sorted(by: { $0.number < $1.number }) {
             if self.now.instant.since(connection.heardAt) > Self.remoteSilenceMost {
-                self.close(connection, fault: "no answer")
+                self.close(connection, fault: "no response")
             } else if let obstacle {
                 self.refuse(connection, obstacle)
             } else if connection.survey != nil {

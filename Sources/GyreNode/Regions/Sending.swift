@@ -42,7 +42,10 @@ extension Node {
         remote.outbox.endPage()
         guard epoch == remote.note.epoch else { return }
         guard let next = page.next else {
-            self.event(.region(remote.record.region, "is behind the change log; all partitions are compared"))
+            self.event(
+                .region(
+                    remote.record.region, "needs changes that are no longer in the change log; comparing all partitions"
+                ))
             return self.skipLog(for: remote)
         }
         remote.outbox.add(page, next: next)

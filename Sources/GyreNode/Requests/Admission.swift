@@ -44,18 +44,20 @@ extension Node {
         case .moment(let date): self.tellMoment(after: date, target, timeout: timeout)
         case .clear(let clear): self.startClear(clear, target, timeout: timeout)
         case .access(let request): self.onAccess(request, target, timeout: timeout)
-        case .transact: self.answer(target, .failed(.badRequest("a transaction is run by the node that a client asks")))
-        case .operate: self.answer(target, .failed(.badRequest("a key operation is run by the executor")))
+        case .transact: self.answer(target, .failed(.badRequest("a transaction cannot be forwarded to another node")))
+        case .operate:
+            self.answer(target, .failed(.badRequest("a key operation must be sent directly over a client connection")))
         case .inquire(let inquiry) where inquiry.topic == .keyCounts:
             self.answerAfterTransactions(
                 .count(inquiry.body, target), about: Token(rawValue: 0)...Token(rawValue: .max))
         case .inquire(let inquiry) where [.changeRegions, .regionBarrier, .changes].contains(inquiry.topic):
             self.onRegionInquiry(inquiry, target, timeout: timeout)
-        case .inquire: self.answer(target, .failed(.badRequest("an inquiry is answered by the process")))
+        case .inquire:
+            self.answer(target, .failed(.badRequest("an inquiry must be sent directly over a client connection")))
         case .relay(let node, let request): self.relay(request, to: node, target, timeout: timeout)
         case .login:
             // Who somebody is, the connection knows and not the node.
-            self.answer(target, .failed(.badRequest("a login is for the connection that it comes over")))
+            self.answer(target, .failed(.badRequest("an authentication request cannot be forwarded to another node")))
         }
     }
 
@@ -309,7 +311,8 @@ extension Node {
         if self.isNoMember { return .notMember }
         if self.inFlight >= self.options.inFlightMax, !self.isLocked(request) { return .overloaded }
         if !isPossible {
-            return .badRequest("r, w, pr and pw must be 1 to n=\(self.quorums.replicasMost)")
+            return .badRequest(
+                "r, w, pr and pw must be between 1 and the number of replicas (n=\(self.quorums.replicasMost))")
         }
         guard case .write(let write) = request else { return nil }
         return self.refusal(of: write)
@@ -337,7 +340,9 @@ extension Node {
                 }
             }
             if request.metadata.hasTooManyFields { return .tooLarge(limit: UInt64(VersionMetadata.fieldsMax)) }
-            if request.metadata.appendsTo == .start { return .badRequest("only a node begins a journal") }
+            if request.metadata.appendsTo == .start {
+                return .badRequest("a client cannot start the journal of a collection")
+            }
             if self.writes.silentBytes >= self.options.recordBytesMax { return .overloaded }
         }
         return self.refusal(of: write.seen)
@@ -347,7 +352,8 @@ extension Node {
         guard case .given(let context) = seen else { return nil }
         // A context that covers dots of the future would silently swallow them.
         if context.counter(of: self.dots.author) >= self.dots.unissued {
-            return .badRequest("the context names a dot that was never issued; read the key again")
+            return .badRequest(
+                "the causal context refers to a write that does not exist; read the key again to get a valid context")
         }
         return nil
     }

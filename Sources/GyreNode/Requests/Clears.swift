@@ -98,7 +98,7 @@ extension Node {
             if self.isTimeDisputed { return .clocksDisagree }
             guard self.mayWrite(.tombstoneGC) else {
                 return .badRequest(
-                    "a member runs an older program, which cannot clear buckets; upgrade all nodes first")
+                    "a node runs an older version that cannot clear buckets; upgrade all nodes first")
             }
             guard self.clears.count < ClearOperation.countMax, self.inFlight < self.options.inFlightMax else {
                 self.counters.overloaded += 1
@@ -110,12 +110,12 @@ extension Node {
 
     private static func refusal(of request: ClearRequest) -> Failure? {
         guard (1...ObjectName.bucketBytesMax).contains(request.bucket.readableBytes) else {
-            return .badRequest("a bucket's name has 1 to \(ObjectName.bucketBytesMax) bytes")
+            return .badRequest("a bucket name must be 1 to \(ObjectName.bucketBytesMax) bytes long")
         }
         guard request.prefix.readableBytes <= ObjectName.keyBytesMax else {
-            return .badRequest("a prefix has at most \(ObjectName.keyBytesMax) bytes")
+            return .badRequest("a prefix must be at most \(ObjectName.keyBytesMax) bytes long")
         }
-        if let end = request.end, end <= request.from { return .badRequest("the part to be cleared is empty") }
+        if let end = request.end, end <= request.from { return .badRequest("the token range to clear is empty") }
         return nil
     }
 

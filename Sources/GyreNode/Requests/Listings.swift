@@ -35,13 +35,13 @@ extension Node {
             return .overloaded
         }
         guard (1...ListRequest.limitMax).contains(Int(request.limit)) else {
-            return .badRequest("a page has 1 to \(ListRequest.limitMax) names, not \(request.limit)")
+            return .badRequest("the page size must be 1 to \(ListRequest.limitMax) keys, not \(request.limit)")
         }
         if let bucket = request.bucket, !(1...ObjectName.bucketBytesMax).contains(bucket.readableBytes) {
-            return .badRequest("a bucket's name has 1 to \(ObjectName.bucketBytesMax) bytes")
+            return .badRequest("a bucket name must be 1 to \(ObjectName.bucketBytesMax) bytes long")
         }
         guard request.prefix.readableBytes <= ObjectName.keyBytesMax else {
-            return .badRequest("a prefix has at most \(ObjectName.keyBytesMax) bytes")
+            return .badRequest("a prefix must be at most \(ObjectName.keyBytesMax) bytes long")
         }
         return nil
     }

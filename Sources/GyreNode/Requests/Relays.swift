@@ -11,7 +11,9 @@ extension Node {
             return self.answer(target, .failed(.unavailable(needed: 1, got: 0)))
         }
         if case .inquire = request, record.format < .inquiries {
-            let reason = "\(record.name) runs \(record.softwareVersion): upgrade it to 0.7.0 or later"
+            let reason =
+                "\(record.name) runs version \(record.softwareVersion), which does not support this request; "
+                + "upgrade it to 0.7.0 or later"
             return self.answer(target, .failed(.badRequest(reason)))
         }
         self.pass(.admin(.relay(node, request)), to: node, target, timeout: timeout)

@@ -11,7 +11,7 @@ package struct RingDocumentError: Error, Equatable, Sendable, CustomStringConver
 
     /// For a person.
     package var description: String {
-        "the kept ring cannot be read (\(self.reason)); a newer version of Gyre wrote it, or it is a bug"
+        "cannot read the stored ring (\(self.reason)); either a newer version of Gyre wrote it or this is a bug"
     }
 }
 

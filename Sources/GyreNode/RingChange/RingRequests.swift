@@ -45,8 +45,9 @@ extension Node {
         guard self.isReachable(subject), target.mayForward else {
             let reason =
                 self.membership.record(of: subject) == nil
-                ? "there is no member \(subject)"
-                : "\(self.nameOf(subject)) cannot be reached: start it, or gyre remove \(self.argument(for: subject))"
+                ? "node \(subject) is not a member of the cluster"
+                : "\(self.nameOf(subject)) is unreachable; start it, "
+                    + "or remove it with 'gyre remove \(self.argument(for: subject))'"
             return self.answer(target, .failed(.badRequest(reason)))
         }
         self.pass(.admin(.ring(request)), to: subject, target, timeout: timeout)
@@ -62,7 +63,7 @@ extension Node {
         }
     }
 
-    private func nameOf(_ node: NodeID) -> String { self.membership.record(of: node)?.name ?? node.description }
+    func nameOf(_ node: NodeID) -> String { self.membership.record(of: node)?.name ?? node.description }
 
     /// What commands take for a member: its name, or its NodeID where several have that name.
     private func argument(for node: NodeID) -> String {
@@ -86,11 +87,14 @@ extension Node {
         guard owners.contains(where: { $0.node == node }), left + joining < replicas else { return nil }
         let argument = self.argument(for: node)
         let held = waiting.first(where: \.isHeld).map {
-            "gyre replace \(argument) --with \(self.argument(for: $0.node)) puts the node that waits in its place"
+            "To replace it with the node that is on hold, run: "
+                + "gyre replace \(argument) --with \(self.argument(for: $0.node))"
         }
-        return "only \(left + joining) nodes would remain, but every key needs \(replicas) replicas; "
-            + (held ?? "start another node first: \(self.start)")
-            + ". To do it anyway: gyre \(verb) \(argument) --force"
+        let nodes = left + joining == 1 ? "1 node" : "\(left + joining) nodes"
+        let needed = replicas == 1 ? "1 replica" : "\(replicas) replicas"
+        return "only \(nodes) would remain, but every key needs \(needed). "
+            + (held ?? "Start another node first: \(self.start)")
+            + ". To proceed anyway, run: gyre \(verb) \(argument) --force"
     }
 
     /// The partitions that have no known copy without `node`; nil when there are none.
@@ -108,18 +112,18 @@ extension Node {
         case .replicas(let count): return self.objection(toReplicas: count)
         case .join:
             if self.isBanned {
-                return "\(self.nameOf(self.me)) was removed and cannot come back; start it with a new data directory: "
+                return "\(self.nameOf(self.me)) was removed and cannot rejoin; start it with a new data directory: "
                     + self.start
             }
             if self.membership.me.state == .leaving {
-                return "\(self.nameOf(self.me)) is leaving, which cannot be undone. When it has left, start it with a "
+                return "\(self.nameOf(self.me)) is leaving, which cannot be undone. After it has left, start it with a "
                     + "new data directory: \(self.start)"
             }
             return nil
         case .leave(let node, let isForced):
             switch self.membership.me.state {
             case .leaving: return nil
-            case .removed: return "\(self.nameOf(node)) was removed already"
+            case .removed: return "\(self.nameOf(node)) has already been removed"
             case .joining, .normal: break
             }
             let isAlone = owners.allSatisfy { owner in
@@ -127,24 +131,30 @@ extension Node {
             }
             if owners.contains(where: { $0.node == node }), isAlone, !self.hasSuccessor {
                 return "\(self.nameOf(node)) cannot leave: no other node would remain to take over its data. Start "
-                    + "another one first: \(self.start)"
+                    + "another node first: \(self.start)"
             }
             return isForced ? nil : self.tooFew(without: node, owners, "leave")
         case .remove(let node, let isForced):
             if node == self.me {
                 let other = self.membership.members.first { $0.node != node && self.isReachable($0.node) }
-                return "\(self.nameOf(node)) cannot remove itself: gyre leave \(self.argument(for: node)) lets it go"
+                return
+                    "\(self.nameOf(node)) cannot remove itself. To hand over its data and leave, "
+                    + "run 'gyre leave \(self.argument(for: node))'"
                     + (other.map {
-                        ", and gyre remove \(self.argument(for: node)) --node \($0.address) asks another node"
+                        ". To have another node remove it, "
+                            + "run 'gyre remove \(self.argument(for: node)) --node \($0.address)'"
                     } ?? "")
             }
-            guard let record = self.membership.record(of: node) else { return "there is no member \(node)" }
+            guard let record = self.membership.record(of: node) else {
+                return "node \(node) is not a member of the cluster"
+            }
             if record.state == .removed || isForced { return nil }
             if self.isReachable(node) {
                 let argument = self.argument(for: node)
                 return
-                    "\(record.name) is alive: gyre leave \(argument) hands over what it has; gyre remove \(argument) "
-                    + "--force removes it with all that only it holds"
+                    "\(record.name) is still running. To hand over its data first, run 'gyre leave \(argument)'. "
+                    + "To remove it now and lose any data that exists only on that node, "
+                    + "run 'gyre remove \(argument) --force'"
             }
             return self.lastCopies(of: node)?.refusal(of: "gyre remove \(self.argument(for: node))")
                 ?? self.tooFew(without: node, owners, "remove")
@@ -152,10 +162,11 @@ extension Node {
             if self.isBanned { return "\(self.nameOf(self.me)) was removed and cannot replace another node" }
             if self.baseOwners.contains(where: { $0.node == self.me }) {
                 return
-                    "\(self.nameOf(self.me)) already owns a share of the ring; start a new node with \(self.start) --hold"
+                    "\(self.nameOf(self.me)) already owns partitions, so it cannot replace another node; "
+                    + "start a new node with: \(self.start) --hold"
             }
             guard let place = self.place(of: old) else {
-                return "\(self.nameOf(old)) owns no share of the ring, so it cannot be replaced"
+                return "\(self.nameOf(old)) does not own any partitions, so it cannot be replaced"
             }
             let rival = self.membership.members.first {
                 $0.node != self.me && $0.state != .removed && $0.node != old && $0.placeTaken == place

@@ -40,7 +40,7 @@ extension Node {
     /// Applies a write to what all holders have, under the dot of one of them. That one has issued no other dot for the key since it was read.
     private mutating func makeRecord(of write: WriteRequest, in own: Coordination) throws(Failure) {
         guard let place = own.places[write.name], let read = own.keys[place].read else {
-            throw .badRequest("a transaction writes a key that it has not read")
+            throw .badRequest("a transaction cannot write a key that it has not read")
         }
         if let failure = self.refusal(of: write) { throw failure }
         let (replicas, quorums) = (own.keys[place].replicas, own.keys[place].quorums)

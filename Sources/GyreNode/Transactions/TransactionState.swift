@@ -7,7 +7,8 @@ import NIOCore
 package struct TransactionRecordError: Error, CustomStringConvertible {
     /// The explanation, for a person.
     package var description: String {
-        "the store's record of open transactions is corrupt; move the data directory away and start the node with an empty one, which the other nodes fill"
+        "the store's record of open transactions is corrupt; move the data directory away and start the node with "
+            + "an empty one, so that it is rebuilt from the other nodes"
     }
 }
 

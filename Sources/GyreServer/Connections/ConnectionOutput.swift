@@ -269,7 +269,7 @@ extension AnsweringConnection {
             guard let self, let context = self.context else { return }
             self.shell.counters.slowReaders += 1
             self.shell.notice(
-                "client does not read its answers", ["bytes": "\(context.pendingBytes)", "remote": "\(self.remote)"])
+                "client is not reading its replies", ["bytes": "\(context.pendingBytes)", "remote": "\(self.remote)"])
             self.isClosing = true
             context.close(promise: nil)
         }

@@ -178,7 +178,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             }
         } catch {
             self.shell.counters.framesRejected += 1
-            self.shell.notice("frame rejected", ["error": "\(error)", "remote": "\(self.remote)"])
+            self.shell.notice("rejected an invalid frame", ["error": "\(error)", "remote": "\(self.remote)"])
             self.refuse("unreadable frame: \(error)")
         }
     }
@@ -189,7 +189,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         guard bytes != self.unfinishedBytes else { return }
         let total = self.shell.requests.bytes + bytes - self.unfinishedBytes
         guard bytes == 0 || total <= self.shell.limits.requestBytesMax + WireLimits.requestFrameBytesMax else {
-            return self.refuse("the node has no memory left for requests (--memory); try again later")
+            return self.refuse("the node has reached its memory limit for requests (--memory); try again later")
         }
         self.shell.requests.count(bytes - self.unfinishedBytes)
         self.unfinishedBytes = bytes
@@ -223,8 +223,8 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     private func refuseFrame() {
         if case .closed = self.phase { return }
         self.shell.counters.framesRejected += 1
-        self.shell.notice("unexpected frame", ["remote": "\(self.remote)"])
-        self.refuse("a frame that is not allowed here")
+        self.shell.notice("rejected an unexpected frame", ["remote": "\(self.remote)"])
+        self.refuse("the node received a frame that is not allowed at this point")
     }
 
     private func onRequest(_ tag: UInt64, timeout: TimeSpan, _ request: ClientRequest) {
@@ -313,7 +313,8 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     private func answer(to result: LoginResult) -> ClientResponse {
         switch result {
         case .user: .access(AccessReport(mode: self.shell.access.mode, users: []))
-        case .wrong: .failed(.denied("there is no such user, or it is disabled, or the secret is wrong"))
+        case .wrong:
+            .failed(.denied("authentication failed: the user name or secret is wrong, or the user is disabled"))
         case .busy: .failed(.overloaded)
         }
     }
@@ -401,7 +402,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
 
     private func onHello(_ hello: Hello) {
         let identity = self.shell.identity
-        guard hello.protocolVersion >= 1 else { return self.refuseHandshake("protocol version 0 does not exist") }
+        guard hello.protocolVersion >= 1 else { return self.refuseHandshake("protocol version 0 is invalid") }
         switch hello.role {
         case .client(let name):
             if self.shell.connections.count > self.shell.limits.connectionsMax { return self.refuseConnection() }
@@ -417,11 +418,12 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
                 address: identity.address, mine: mine, yours: (hello.cluster, partitionCount, replicas))?.reason
                 ?? self.shell.objection(to: node, self.security)
             {
-                return self.refuseHandshake(reason)
+                return self.refuseHandshake(reason, from: address)
             }
             let format = FormatVersion(rawValue: hello.protocolVersion)
             guard format >= self.shell.diskFormat else {
-                return self.refuseHandshake(SettingsRefusal(needed: self.shell.diskFormat, yours: format).reason)
+                let refusal = SettingsRefusal(needed: self.shell.diskFormat, yours: format)
+                return self.refuseHandshake(refusal.reason, from: address)
             }
             if node == identity.node {
                 let isLoop = self.shell.isOwnDial(from: self.context?.remoteAddress)
@@ -444,19 +446,20 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
 
     private func refuseConnection() {
         self.shell.counters.connectionsRefused += 1
-        self.refuse("\(self.shell.limits.connectionsMax) connections are open; try another node")
+        self.refuse(
+            "the node has reached its limit of \(self.shell.limits.connectionsMax) connections; try another node")
     }
 
-    private func refuseHandshake(_ reason: String) {
+    private func refuseHandshake(_ reason: String, from peer: PeerAddress? = nil) {
         self.shell.counters.handshakesRefused += 1
-        self.shell.notice("handshake refused", ["reason": "\(reason)", "remote": "\(self.remote)"])
+        self.shell.notice("handshake refused", about: peer, ["reason": "\(reason)", "remote": "\(self.remote)"])
         self.refuse(reason)
     }
 
     /// Ends the connection if it has not introduced itself.
     func handshakeTimedOut() {
         guard case .handshake = self.phase, !self.isClosing else { return }
-        self.refuseHandshake("no hello within \(self.shell.limits.handshakeTimeout.wholeMilliseconds) ms")
+        self.refuseHandshake("no handshake received within \(self.shell.limits.handshakeTimeout.wholeMilliseconds) ms")
     }
 
     // MARK: - End

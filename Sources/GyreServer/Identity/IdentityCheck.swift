@@ -88,7 +88,8 @@ struct IdentityCheck {
             .map { RingNumbers(replicas: UInt64($0.replicas), partitions: UInt64($0.partitionCount)) }
         guard let mine = self.firstNumbers, let other = theirs.first, !theirs.contains(mine) else { return }
         throw .refused(
-            "cluster '\(self.cluster)' runs with \(other.flags), and this start has \(mine.flags). Start with \(other.flags)"
+            "cluster '\(self.cluster)' runs with \(other.flags), but this node was started with \(mine.flags); "
+                + "start it with \(other.flags)"
         )
     }
 
@@ -129,10 +130,13 @@ struct IdentityCheck {
 
     private func tooLate(_ absence: TimeSpan, _ most: TimeSpan) -> ServerError {
         .refused(
-            "node \(self.name) was away for \(Self.text(absence)) while cluster '\(self.cluster)' went on without it, and at most"
-                + " \(Self.text(most)) is allowed (--away-max). Move \(self.directory)/store away and start again: the node takes a"
-                + " new identity in its old place and is rebuilt from the others. If only this disk may hold something, start it"
-                + " with --away-max off instead; to give its place up: gyre remove \(self.name)")
+            """
+            node \(self.name) was offline for \(Self.text(absence)) while cluster '\(self.cluster)' kept running, \
+            which exceeds the limit of \(Self.text(most)) (--away-max). Move \(self.directory)/store away and \
+            restart the node. It then gets a new identity, keeps its position in the ring and is rebuilt from the \
+            other nodes. If this disk may hold the only copy of some data, start the node with --away-max off \
+            instead. To remove the node from the cluster, run: gyre remove \(self.name)
+            """)
     }
 
     /// A length of time in the largest unit of which there are two.
@@ -145,14 +149,17 @@ struct IdentityCheck {
 
     private func twin(at address: PeerAddress) -> ServerError {
         .refused(
-            "node \(self.name) is running already, at \(address), under the identity in \(self.directory); stop one of the two,"
-                + " and give a copy a --data directory of its own")
+            "node \(self.name) is already running at \(address) with the identity in \(self.directory); "
+                + "stop one of the two processes, and give each node its own --data directory instead of a copy"
+        )
     }
 
     private var removed: ServerError {
         .refused(
-            "node \(self.name) was removed from cluster '\(self.cluster)' and its identity never comes back; start it with an"
-                + " empty --data directory, or give it a dead node's place with: gyre replace OLD --with \(self.name)")
+            "node \(self.name) was removed from cluster '\(self.cluster)' and cannot rejoin with its old identity. "
+                + "Start it with an empty --data directory. To have it replace a dead node, run: "
+                + "gyre replace OLD --with \(self.name)"
+        )
     }
 
     private func ask(_ addresses: [PeerAddress], on loop: any EventLoop) async -> [(PeerAddress, StatusReport)] {

@@ -46,7 +46,7 @@ extension NodeShell {
         if !isNew { self.counters.handshakesRefused += 1 }
         if !isRepeated {
             self.notice(
-                "peer is not in this cluster", ["address": "\(address)", "reason": "\(mismatch)"], level: level)
+                "peer is not in this cluster", about: address, ["reason": "\(mismatch)"], level: level)
         }
         return false
     }
@@ -55,9 +55,9 @@ extension NodeShell {
     func keepClusterID(_ id: ClusterID?, peers: [NodeID]) {
         do { try self.notes?.clusterID(id) } catch { return self.end("\(error)") }
         if let id {
-            self.log.notice("node belongs to a cluster", metadata: ["cluster_id": "\(id)"])
+            self.log.notice("stored the cluster ID", metadata: ["cluster_id": "\(id)"])
         } else {
-            self.log.notice("node gives up its empty cluster to rejoin one that has no ID yet")
+            self.log.notice("node is leaving its empty cluster to rejoin a cluster that has no ID yet")
         }
         for link in self.linksByAddress.values { link.disconnect(unlessTo: peers) }
         for (connection, claim) in self.peerClaims where !peers.contains(claim.node) {

@@ -18,6 +18,7 @@ struct DirectoryNotes {
     /// Says what keys are placed by, and the N that was said last.
     let numbers: (RingNumbers) throws -> Void
     var replicas: Int
+    var upgrades: FormatUpgrades
 }
 
 extension NodeShell {
@@ -41,7 +42,7 @@ extension NodeShell {
         switch answer {
         case .success(let isAnswered): if isAnswered { self.presence.isConfirmed = true }
         case .failure(let error):
-            self.log.critical("node ends", metadata: ["reason": "\(error)"])
+            self.log.critical("node is shutting down", metadata: ["reason": "\(error)"])
             self.finish(.failure(error))
         }
     }
@@ -49,14 +50,14 @@ extension NodeShell {
     /// The disk was put back from a copy, and nobody could say so when the node started. It must not go on with it.
     func onDiskIsBehind() {
         var reason =
-            "the disk of this node was put back from an older copy. Start the node again: it sets the old store aside, takes a new"
-            + " identity in its old place and is rebuilt from the others"
+            "this node's disk was restored from an older copy. Restart the node. It then moves the old store aside, "
+            + "gets a new identity, keeps its position in the ring and is rebuilt from the other nodes."
         do { try self.notes?.storeWasPutBack() } catch { reason = "\(error)" }
         self.end(reason)
     }
 
     func end(_ reason: String) {
-        self.log.critical("node ends", metadata: ["reason": "\(reason)"])
+        self.log.critical("node is shutting down", metadata: ["reason": "\(reason)"])
         self.finish(.failure(ServerError.refused(reason)))
     }
 
@@ -64,9 +65,10 @@ extension NodeShell {
     func notePlace(of old: NodeID?) {
         do { try self.notes?.place(old) } catch { return self.end("\(error)") }
         if let old {
-            self.log.notice("node takes the place of a dead node of the same name", metadata: ["previous": "\(old)"])
+            self.log.notice(
+                "replacing the dead node that was also named \(self.name)", metadata: ["previous": "\(old)"])
         } else {
-            self.log.warning("the old node is back and keeps its place")
+            self.log.warning("the previous node named \(self.name) is running again, so this node does not replace it")
         }
     }
 
@@ -74,26 +76,29 @@ extension NodeShell {
     /// file, once for each version.
     func keepFormat(_ format: FormatVersion) {
         do { try self.notes?.format(format) } catch { return self.end("\(error)") }
+        let supported = self.members.filter { $0.state != .removed }.map(\.format).min() ?? format
+        guard let target = self.notes?.upgrades.announce(format, supportedByAll: supported) else { return }
+        let older = target.firstRelease.map { "versions before \($0)" } ?? "older versions"
         self.log.notice(
-            "a new form of records is used from now on, and older programs cannot open the data directory any more",
-            metadata: ["format": "\(format)"])
+            "upgrading the data directory to format \(target); \(older) can no longer open it",
+            metadata: ["format": "\(target)"])
     }
 
     /// A living node keeps its name and its place, whoever starts under that name later; both say so.
     func warnOfNamesake(_ record: MemberRecord?, of name: String) {
         guard let record, record.name == name, record.state != .removed, record.liveness == .alive else { return }
         self.log.warning(
-            "another running node has the same name; give one of them another --name",
+            "another running node is also named \(name); restart one of them with a different --name",
             metadata: ["node": "\(record.node)", "address": "\(record.address)"])
     }
 
     /// A node can meet itself under another name of its address, which is no reason to alarm anybody.
     func onDuplicateIdentity(_ address: PeerAddress) {
         if self.linksByAddress[address]?.isLoop == true || address == self.identity.address {
-            self.log.info("a seed is this node itself", metadata: ["address": "\(address)"])
+            self.log.info("a seed address refers to this node itself", metadata: ["address": "\(address)"])
             return
         }
-        self.notice("another process may use this node's identity", ["address": "\(address)"], level: .error)
+        self.notice("another process may be using this node's identity", ["address": "\(address)"], level: .error)
     }
 
     /// The disk failed: nothing is acknowledged any more, since it answers no more, and the process must end.

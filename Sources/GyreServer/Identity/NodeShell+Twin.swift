@@ -14,7 +14,7 @@ extension NodeShell {
     /// at most, whatever strangers may claim.
     func noteTwin(at address: PeerAddress) {
         self.twinAt = self.now.instant
-        self.notice("another process uses this node's identity", ["address": "\(address)"], level: .error)
+        self.notice("another process is using this node's identity", ["address": "\(address)"], level: .error)
         guard self.now.instant >= self.twinDialAt else { return }
         self.twinDialAt = self.now.instant.advanced(by: .seconds(1))
         self.dial(address)
@@ -30,14 +30,14 @@ extension NodeShell {
         self.twinAt = self.now.instant
         guard twin < self.asTwin else {
             self.notice(
-                "another process uses this node's identity and must be stopped", ["address": "\(twin.address)"],
+                "another process is using this node's identity and must be stopped", ["address": "\(twin.address)"],
                 level: .error)
             return false
         }
         let reason =
-            "another process with this node's identity was started earlier, at \(twin.address); stop one of the two, and give"
-            + " a copy a --data directory of its own"
-        self.log.critical("node ends", metadata: ["reason": "\(reason)"])
+            "another process with this node's identity is already running at \(twin.address); "
+            + "stop one of the two processes, and give each node its own --data directory instead of a copy"
+        self.log.critical("node is shutting down", metadata: ["reason": "\(reason)"])
         self.finish(.failure(ServerError.refused(reason)))
         return false
     }

@@ -73,11 +73,14 @@ extension RingNumbers {
         // The note may be behind the ring, after a crash.
         if wanted.partitions == noted.partitions, mayGrow || directory.ring?.replicas != nil { return }
         throw .refused(
-            "the data directory \(options.dataDirectory) holds data for \(noted.flags), and this start has \(wanted.flags). "
-                + "Start with \(noted.flags). "
+            "the data directory \(options.dataDirectory) holds data for \(noted.flags), "
+                + "but the node was started with \(wanted.flags). "
+                + "Start it with \(noted.flags). "
                 + (wanted.partitions == noted.partitions
-                    ? "Then gyre replicas \(wanted.replicas) changes N while the cluster runs"
-                    : "Other partitions need a new cluster: gyre backup and gyre restore move the data"))
+                    ? "Then run 'gyre replicas \(wanted.replicas)' to change the number of replicas."
+                    : "To change the number of partitions, move the data to a new cluster with 'gyre backup' and "
+                        + "'gyre restore'.")
+        )
     }
 }
 

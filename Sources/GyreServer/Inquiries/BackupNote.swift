@@ -23,14 +23,14 @@ final class BackupNote {
     /// Reads the file. One that is damaged is no reason not to serve: other nodes have theirs, and the next backup replaces it.
     init(in directory: DataDirectory, _ log: Logger) {
         self.file = NoteFile("last-backup.json", in: directory)
-        var reason = "it is damaged"
+        var reason = "the file is corrupt"
         do {
             guard let bytes = try self.file.read() else { return }
             self.last = NotedBackup(file: bytes)
         } catch { reason = "\(error)" }
         guard self.last == nil else { return }
         log.warning(
-            "the note of the last backup cannot be read",
+            "cannot read the record of the last backup",
             metadata: ["file": "\(self.file.path)", "reason": "\(reason)"])
     }
 
@@ -39,7 +39,7 @@ final class BackupNote {
         _ backup: BackupEnded, _ shell: NodeShell, then: @escaping (Result<BackupEnded.Answer, Failure>) -> Void
     ) {
         guard backup.path.utf8.count <= BackupEnded.pathBytesMax else {
-            return then(.failure(.badRequest("a path has at most \(BackupEnded.pathBytesMax) bytes")))
+            return then(.failure(.badRequest("the path must be at most \(BackupEnded.pathBytesMax) bytes long")))
         }
         guard self.writes < Self.writesMax, !shell.isStopping else { return then(.failure(.overloaded)) }
         self.writes += 1
@@ -51,7 +51,10 @@ final class BackupNote {
             self.writes -= 1
             shell.readClock()
             if case .success = result { self.last = noted }
-            then(result.map { BackupEnded.Answer() }.mapError { .badRequest("\(shell.name) cannot note it: \($0)") })
+            then(
+                result.map { BackupEnded.Answer() }.mapError {
+                    .badRequest("\(shell.name) cannot record the backup: \($0)")
+                })
         }
     }
 

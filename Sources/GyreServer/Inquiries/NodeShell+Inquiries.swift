@@ -76,7 +76,8 @@ extension NodeShell {
         case .links: self.answer(inquiry, then) { (_: LinksQuestion, done) in done(.success(self.linkFaults)) }
         case .founding: self.answer(inquiry, then) { (_: FoundingQuestion, done) in done(.success(self.foundingWait)) }
 
-        default: then(.failed(.badRequest("\(self.name) runs \(gyreVersion), which does not know this question")))
+        default:
+            then(.failed(.badRequest("\(self.name) runs version \(gyreVersion), which does not support this request")))
         }
     }
 

@@ -14,7 +14,7 @@ extension NodeShell {
             switch response {
             case .status(let report): then(.success(self.jobs(hints: report.hints)))
             case .failed(let failure): then(.failure(failure))
-            default: then(.failure(.badRequest("the node sent an unexpected answer")))
+            default: then(.failure(.badRequest("the node sent an unexpected response")))
             }
         }
     }
@@ -28,7 +28,7 @@ extension NodeShell {
         if let counts = self.node.rebuildCounts {
             answer.jobs.append(
                 Job(
-                    "rebuild", "fills its lost disk from the other nodes", done: counts.compared, total: counts.planned,
+                    "rebuild", "rebuilding its data from the other nodes", done: counts.compared, total: counts.planned,
                     unit: "comparisons"))
         }
         self.addTransfers(to: &answer)
@@ -38,14 +38,14 @@ extension NodeShell {
             answer.jobs.append(
                 Job(
                     "hints",
-                    isAway ? "keeps writes for \(name) until it is back" : "delivers writes that \(name) missed",
+                    isAway ? "storing writes for \(name) until it is back" : "delivering writes that \(name) missed",
                     total: backlog.count, unit: "hints", milliseconds: backlog.ageMilliseconds))
         }
         let seen = self.node.clientJobs
         answer.clears = seen.clears.map(self.part)
         if let (began, last) = seen.backupReads, self.isRecent(last), last > self.backupNote?.cameAt ?? .start {
             answer.shared.append(
-                Job("backup", "a backup reads the keys", milliseconds: self.milliseconds(since: began)))
+                Job("backup", "a backup is reading the keys", milliseconds: self.milliseconds(since: began)))
         }
         answer.lastBackup = self.backupNote?.last
         return answer
@@ -71,17 +71,20 @@ extension NodeShell {
         if ring.partitionsMissing > 0 {
             answer.jobs.append(
                 Job(
-                    "transfer", "fetches its new share of the ring",
+                    "transfer", "fetching its new partitions",
                     done: ring.partitionsGained - min(ring.partitionsGained, ring.partitionsMissing),
                     total: ring.partitionsGained, unit: "partitions", milliseconds: ring.elapsedMilliseconds))
         }
         if ring.partitionsForeign > 0 {
             answer.jobs.append(
-                Job("transfer", "hands over what it no longer owns", total: ring.partitionsForeign, unit: "partitions"))
+                Job(
+                    "transfer", "handing over partitions that it no longer owns", total: ring.partitionsForeign,
+                    unit: "partitions"))
         }
         guard ring.isChanging else { return }
         let names = ring.waitsFor.map(self.called).sorted().joined(separator: ", ")
-        answer.shared.append(Job("transfer", "the ring changes" + (names.isEmpty ? "" : ", and waits for \(names)")))
+        answer.shared.append(
+            Job("transfer", "ring change in progress" + (names.isEmpty ? "" : ", waiting for \(names)")))
     }
 
     private func part(of clear: ClientJobs.Clear) -> JobsQuestion.ClearPart {
@@ -93,7 +96,6 @@ extension NodeShell {
             isActive: self.isRecent(clear.last) || self.node.isUnderWay(clear))
     }
 
-    private func called(_ node: NodeID) -> String { self.member(node)?.name ?? node.description }
     private func isRecent(_ instant: Instant) -> Bool { self.now.instant.since(instant) < ClientJobs.pauseMost }
 
     private func milliseconds(since instant: Instant) -> UInt64 {

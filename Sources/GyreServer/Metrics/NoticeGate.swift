@@ -1,3 +1,4 @@
+import GyreMembership
 import Logging
 
 /// Lets a bounded number of log lines through per second and counts the rest. Confined to its shell.
@@ -33,17 +34,30 @@ struct NoticeGate {
 
 extension NodeShell {
     /// Says something about a connection that misbehaves, unless too much was said this second.
+    ///
+    /// With `address`, the line also has that address and the name of the member that advertises it.
     func notice(
-        _ message: Logger.Message, _ metadata: @autoclosure () -> Logger.Metadata, level: Logger.Level = .notice
+        _ message: Logger.Message, about address: PeerAddress? = nil, _ metadata: @autoclosure () -> Logger.Metadata,
+        level: Logger.Level = .notice
     ) {
         guard self.notices.admit() else { return }
-        self.log.log(level: level, message, metadata: metadata())
+        var metadata = metadata()
+        if let address {
+            metadata["address"] = "\(address)"
+            metadata["member_name"] = self.member(at: address).map { "\($0.name)" }
+        }
+        self.log.log(level: level, message, metadata: metadata)
+    }
+
+    /// The member that advertises `address`, unless it was removed.
+    func member(at address: PeerAddress) -> MemberRecord? {
+        self.members.first { $0.address == address && $0.state != .removed }
     }
 
     /// Says once which file of the store is damaged.
     func noticeDamage(_ damage: String?) {
         guard let damage, damage != self.notices.damage else { return }
         self.notices.damage = damage
-        self.notice("a file of the store is damaged", ["reason": "\(damage)"], level: .warning)
+        self.notice("a file in the store is corrupt", ["reason": "\(damage)"], level: .warning)
     }
 }

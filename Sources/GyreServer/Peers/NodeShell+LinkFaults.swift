@@ -32,7 +32,7 @@ extension NodeShell {
         return switch ((dial?.connectionErrors.first?.error ?? error) as? IOError)?.errnoCode {
         case ECONNREFUSED?: (.absent, "connection refused")
         case let code?: (.silent, String(cString: strerror(code)).lowercased())
-        case nil: (.silent, isUnresolved ? "the name cannot be resolved" : "no answer")
+        case nil: (.silent, isUnresolved ? "the host name cannot be resolved" : "no response")
         }
     }
 
@@ -53,7 +53,7 @@ extension NodeShell {
         }
         return LinkFault(
             node: nil, address: address.description, kind: .refused,
-            reason: "it does not connect back to \(self.identity.address); look at --advertise")
+            reason: "the seed does not connect back to \(self.identity.address); check --advertise")
     }
 
     private func fault(of member: MemberRecord) -> LinkFault? {
@@ -62,13 +62,13 @@ extension NodeShell {
             LinkFault(node: member.node.rawValue, address: member.address.description, kind: kind, reason: reason)
         }
         let isTaken = member.address == self.identity.address || self.linksByAddress[member.address]?.isOpen == true
-        guard let last = isTaken ? fault(.absent, "another node has its address") : self.dialFaults[member.address]
+        guard let last = isTaken ? fault(.absent, "another node is using its address") : self.dialFaults[member.address]
         else { return nil }
         guard last.kind == .absent, self.peerClaims.values.contains(where: { $0.node == member.node }) else {
             var result = fault(last.kind, last.reason)
             result.foreignNode = last.foreignNode
             return result
         }
-        return fault(.refused, "it runs, but does not listen at \(member.address); look at its --advertise")
+        return fault(.refused, "the node is running but not listening at \(member.address); check its --advertise")
     }
 }

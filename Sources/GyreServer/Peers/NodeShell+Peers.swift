@@ -27,7 +27,8 @@ extension NodeShell {
         self.dialFaults[link.address] = nil
         let older = self.links[node]
         self.links = self.links.with(link, to: node)
-        self.log.debug("peer link open", metadata: ["peer": "\(node)", "address": "\(link.address)"])
+        self.log.debug(
+            "connected to peer \(self.called(node))", metadata: ["peer": "\(node)", "address": "\(link.address)"])
         self.deliver(.peerUp(node, link.address))
         self.redis.onPeerUp(node)
         older?.close()
@@ -53,7 +54,9 @@ extension NodeShell {
         guard self.links[node] === link else { return }
         self.links = self.links.with(nil, to: node)
         self.spans?.onLost(node)
-        self.log.debug("peer link lost", metadata: ["peer": "\(node)", "address": "\(link.address)"])
+        self.log.debug(
+            "lost the connection to peer \(self.called(node))",
+            metadata: ["peer": "\(node)", "address": "\(link.address)"])
         self.deliver(.peerDown(node))
         self.redis.onPeerDown(node)
     }

@@ -29,6 +29,7 @@ final class PeerLink: ChannelInboundHandler {
     private let outputMost: Int
     private var context: ChannelHandlerContext?
     private var decoder = FrameDecoder()
+    private var greeting = ForeignGreeting()
     private var phase = Phase.dialling
     private var output = ConnectionOutput()
     /// What the channel says, kept here since every message asks for it.
@@ -95,7 +96,7 @@ final class PeerLink: ChannelInboundHandler {
     func channelInactive(context: ChannelHandlerContext) {
         if context === self.context {
             self.shell.readClock()
-            if case .handshake = self.phase { self.explain(.silent, "the connection ended in the handshake") }
+            if case .handshake = self.phase { self.explain(.silent, "the connection was closed during the handshake") }
             self.end()
         }
         context.fireChannelInactive()
@@ -104,7 +105,9 @@ final class PeerLink: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard context === self.context else { return }
         self.shell.readClock()
-        self.decoder.append(self.unwrapInboundIn(data))
+        let bytes = self.unwrapInboundIn(data)
+        self.greeting.append(bytes)
+        self.decoder.append(bytes)
         do {
             while let frame = try self.decoder.next() {
                 guard case .handshake = self.phase, case .helloReply(let reply) = frame else {
@@ -115,9 +118,11 @@ final class PeerLink: ChannelInboundHandler {
             }
         } catch {
             self.shell.counters.framesRejected += 1
-            self.shell.notice(
-                "peer sent something that is not a frame", ["address": "\(self.address)", "error": "\(error)"])
-            if !self.isOpen { self.explain(.refused, "what listens there does not speak Gyre's protocol") }
+            if self.isOpen {
+                self.shell.notice("peer sent an invalid frame", about: self.address, ["error": "\(error)"])
+            } else {
+                self.explainWrongPort(.refused, self.greeting.diagnosis, ["error": "\(error)"])
+            }
             self.close()
         }
     }
@@ -146,7 +151,7 @@ final class PeerLink: ChannelInboundHandler {
     /// The other end may have another certificate than the node has that was meant.
     private func refuse(_ reason: String) {
         self.shell.notice(
-            "peer is not who it should be", ["address": "\(self.address)", "reason": "\(reason)"], level: .warning)
+            "rejected the certificate of a peer", about: self.address, ["reason": "\(reason)"], level: .warning)
         self.explain(.certificate, reason)
         self.output = ConnectionOutput()
         self.close()
@@ -156,6 +161,24 @@ final class PeerLink: ChannelInboundHandler {
     private func explain(_ kind: LinkFault.Kind, _ reason: String) {
         if !self.isExplained { self.shell.noteFault(at: self.address, kind, reason) }
         self.isExplained = true
+    }
+
+    /// A server that accepts the connection but sends no reply may be Redis, which waits for the end of a line.
+    private func explainTimeout() {
+        guard self.context != nil, self.shell.member(at: self.address) == nil else {
+            return self.explain(.silent, "no response")
+        }
+        self.explainWrongPort(.silent, "no response to the handshake, so the address may be a Redis port")
+    }
+
+    /// Logs a likely wrong port once, not on every dial of the seed.
+    private func explainWrongPort(_ kind: LinkFault.Kind, _ reason: String, _ metadata: Logger.Metadata = [:]) {
+        if !self.isExplained, self.shell.dialFaults[self.address]?.reason != reason {
+            self.shell.notice(
+                "cannot connect to a peer at \(self.address): \(reason); --seed must be the --listen address of a node",
+                about: self.address, metadata, level: kind == .silent ? .notice : .warning)
+        }
+        self.explain(kind, reason)
     }
 
     // MARK: - Handshake
@@ -168,8 +191,8 @@ final class PeerLink: ChannelInboundHandler {
     private func onRefusal(_ reason: String) {
         self.shell.counters.handshakesRefused += 1
         let isSetting = SettingsRefusal.isOne(reason)
-        let rest = isSetting ? "; a node that has not joined yet waits for a seed that welcomes it" : ""
-        self.shell.notice("peer refused the handshake\(rest)", ["address": "\(self.address)", "reason": "\(reason)"])
+        let rest = isSetting ? "; if this node has not joined yet, it waits for a seed that accepts it" : ""
+        self.shell.notice("peer refused the handshake\(rest)", about: self.address, ["reason": "\(reason)"])
         if isSetting { self.shell.deliver(.peerRefused(self.address)) }
         if let twin = TwinRefusal(reason: reason) {
             self.isLoop = self.shell.onTwin(twin)
@@ -185,7 +208,7 @@ final class PeerLink: ChannelInboundHandler {
             return self.onRefusal(refusal.reason)
         }
         guard welcome.cluster == self.shell.identity.cluster else {
-            self.explain(.refused, "it belongs to cluster '\(welcome.cluster)'")
+            self.explain(.refused, "the peer belongs to cluster '\(welcome.cluster)'")
             return self.close()
         }
         if let reason = self.shell.objection(to: node, self.security) { return self.refuse(reason) }
@@ -221,7 +244,7 @@ final class PeerLink: ChannelInboundHandler {
         switch self.phase {
         case .dialling, .handshake:
             guard now >= self.handshakeDeadline else { return }
-            self.explain(.silent, "no answer")
+            self.explainTimeout()
             self.close()
         case .open, .closed: break
         }

@@ -86,8 +86,8 @@ final class PeerSpans {
     /// Ends what has waited longer than anything may.
     func expire(at now: Instant) {
         func isOld(_ key: Key, _ entry: Entry) -> Bool { now.since(entry.began) > Self.lifeMax }
-        self.asked = Self.ending(self.asked, "no answer", isOld)
-        self.served = Self.ending(self.served, "not answered", isOld)
+        self.asked = Self.ending(self.asked, "no response received", isOld)
+        self.served = Self.ending(self.served, "no response sent", isOld)
     }
 
     /// Ends everything: nothing is sent any more.

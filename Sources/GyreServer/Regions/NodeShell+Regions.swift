@@ -49,7 +49,8 @@ extension NodeShell {
     func objection(toRegion hello: Hello, _ security: ConnectionSecurity) -> String? {
         guard hello.cluster == self.identity.cluster else {
             return
-                "it belongs to cluster '\(self.identity.cluster)', not to '\(hello.cluster)'; regions share the cluster's name"
+                "the remote node belongs to cluster '\(self.identity.cluster)', not to '\(hello.cluster)'; "
+                + "all regions must use the same --cluster name"
         }
         return self.objection(to: nil, security)
     }

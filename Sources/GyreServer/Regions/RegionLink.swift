@@ -23,6 +23,7 @@ final class RegionLink: ChannelInboundHandler {
     private let deadline: Instant
     private var context: ChannelHandlerContext?
     private var decoder: FrameDecoder
+    private var greeting = ForeignGreeting()
     private var security = ConnectionSecurity(isEncrypted: false)
     private var version: UInt16
     private var output = ByteBuffer()
@@ -51,7 +52,7 @@ final class RegionLink: ChannelInboundHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        if context === self.context { self.end("the connection ended in the handshake") }
+        if context === self.context { self.end("the connection was closed during the handshake") }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -71,13 +72,15 @@ final class RegionLink: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard context === self.context else { return }
         self.shell.readClock()
-        self.decoder.append(self.unwrapInboundIn(data))
+        let bytes = self.unwrapInboundIn(data)
+        self.greeting.append(bytes)
+        self.decoder.append(bytes)
         do {
             while !self.isOver, let frame = try self.decoder.next() { self.take(frame) }
             if self.decoder.pendingBytes > 0 { self.shell.deliver(.link(.received(self.number, nil))) }
         } catch {
             self.shell.counters.framesRejected += 1
-            self.end("what listens there does not speak Gyre's protocol")
+            self.end(self.greeting.diagnosis)
         }
     }
 
@@ -90,15 +93,16 @@ final class RegionLink: ChannelInboundHandler {
             self.shell.deliver(.link(.opened(self.number, dialled: self.dialled)))
         case .helloReply(.refused(let reason)):
             self.end(
-                reason.hasPrefix("unreadable frame") ? "it knows no regions; upgrade it to 0.10.0 or later" : reason)
-        case .hello, .helloReply, .request, .response: self.end("it sent a frame that is not allowed here")
+                reason.hasPrefix("unreadable frame")
+                    ? "the remote node does not support regions; upgrade it to 0.10.0 or later" : reason)
+        case .hello, .helloReply, .request, .response: self.end("the remote node sent an unexpected frame")
         }
     }
 
     /// Wanted every second.
     func check() {
         if let reason = self.shell.objection(to: nil, self.security) { return self.end(reason) }
-        if self.decoder.isInHandshake, self.shell.now.instant >= self.deadline { self.end("no answer") }
+        if self.decoder.isInHandshake, self.shell.now.instant >= self.deadline { self.end("no response") }
     }
 
     func send(_ message: PeerMessage) {

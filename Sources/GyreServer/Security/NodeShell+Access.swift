@@ -152,7 +152,7 @@ extension NodeShell {
             Denial(
                 at: self.now.instant, isLogin: false, operation: operation,
                 user: access.requester.user?.description ?? "", address: origin.address))
-        let text = isRefused ? "request denied" : "request would be denied with access on"
+        let text = isRefused ? "request denied" : "request would be denied if authentication were required"
         self.notice("\(text)", ["operation": "\(operation)", "reason": "\(reason)", "remote": "\(origin.address)"])
         self.audit?.log.note(
             self.event(.denied, operation, bucket, access, origin, result: isRefused ? "denied" : "would_be_denied"))
@@ -237,7 +237,7 @@ extension NodeShell {
         case .wrong:
             word = "wrong"
             self.counters.loginsFailed += 1
-            self.notice("login failed", ["remote": "\(origin.address)"])
+            self.notice("authentication failed", ["remote": "\(origin.address)"])
             self.keep(
                 Denial(
                     at: self.now.instant, isLogin: true, operation: "AUTH",

@@ -9,7 +9,7 @@ import NIOCore
 
 /// Who may be a peer, where certificates say so.
 extension NodeShell {
-    static let untrusted = "the CA of the certificate is trusted no more"
+    static let untrusted = "the certificate was issued by a CA that is no longer trusted"
 
     /// Why the other side of a connection is not the node that it says it is; nil if it is.
     ///
@@ -19,9 +19,13 @@ extension NodeShell {
         guard tls.stillTrusts(security) else { return Self.untrusted }
         guard let name = security.certificate.flatMap(CertifiedName.init(certificate:)), name.role == .node,
             name.cluster == tls.cluster
-        else { return "only a certificate of a node of cluster '\(tls.cluster)' makes a node: gyre certs node NAME" }
+        else {
+            return
+                "the certificate is not a node certificate for cluster '\(tls.cluster)'; "
+                + "create one with 'gyre certs node NAME'"
+        }
         guard let node, let known = self.member(node)?.name, known != name.name else { return nil }
-        return "the certificate is that of node \(name.name), and this is \(known)"
+        return "node \(known) presented a certificate that was issued for node \(name.name)"
     }
 
     /// What encrypts a dial to `address`. Where encryption is only preferred, a peer that did not answer the last dial in kind gets this
@@ -35,7 +39,7 @@ extension NodeShell {
         if self.tls?.mode == .prefer, failure.mayBePlain {
             self.plainPeers.insert(address)
         } else {
-            self.notice("no encrypted connection to peer", ["address": "\(address)", "reason": "\(failure)"])
+            self.notice("cannot establish a TLS connection to peer", about: address, ["reason": "\(failure)"])
             self.noteFault(at: address, failure.hasAnswered ? .certificate : .silent, "\(failure)")
         }
     }
@@ -85,7 +89,8 @@ extension NodeShell {
             guard case .native(let connection)? = self.connections[id],
                 let reason = self.objection(to: claim.node, connection.security)
             else { continue }
-            self.notice("peer refused", ["reason": "\(reason)", "address": "\(claim.address)"], level: .warning)
+            self.notice(
+                "rejected the certificate of a peer", about: claim.address, ["reason": "\(reason)"], level: .warning)
             connection.close()
         }
     }

@@ -43,12 +43,12 @@ extension NodeShell {
         let cures = [
             (
                 self.openness & 1 != 0,
-                "connections are not encrypted: gyre certs init, then --tls-cert, --tls-key and --tls-ca"
+                "connections are not encrypted; run 'gyre certs init', then set --tls-cert, --tls-key and --tls-ca"
             ),
-            (self.openness & 2 != 0, "nobody has to say who it is: gyre user add, then gyre auth on"),
+            (self.openness & 2 != 0, "authentication is not required; run 'gyre user add', then 'gyre auth on'"),
         ]
         for (isMissing, text) in cures where isMissing {
-            self.log.warning("other machines reach this node, and \(text)")
+            self.log.warning("this node is reachable from other machines, and \(text)")
         }
     }
 }

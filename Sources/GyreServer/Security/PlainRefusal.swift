@@ -5,19 +5,20 @@ package import NIOCore
 
 /// What a client without encryption is told where there has to be some, each in its own protocol.
 enum PlainRefusal {
-    private static let reason = "this node takes encrypted connections only"
+    private static let reason = "this node accepts only TLS connections"
 
     /// Gyre's protocol.
     static var native: ByteBuffer {
         var buffer = ByteBuffer()
-        let reply = HelloReply.refused(reason: "\(self.reason); name its authority with --tls-ca FILE")
+        let reply = HelloReply.refused(reason: "\(self.reason); specify its CA certificate with --tls-ca FILE")
         // A text that is too long would only leave the client without a reason.
         try? FrameEncoder.encode(.helloReply(reply), into: &buffer)
         return buffer
     }
 
     /// The Redis protocol.
-    static let redis = ByteBuffer(string: "-ERR \(reason); use TLS, as in rediss://\r\n")
+    static let redis = ByteBuffer(
+        string: "-ERR \(reason); enable TLS in the client, for example with a rediss:// URL\r\n")
 }
 
 extension ServerTLS {

@@ -143,7 +143,8 @@ package final class ServerTLS: Sendable {
                 return inForce.problem != text
             }
             guard isNews else { return }
-            self.log.warning("renewed certificate cannot be used, the old one stays", metadata: ["reason": "\(text)"])
+            self.log.warning(
+                "cannot use the renewed certificate; continuing with the old one", metadata: ["reason": "\(text)"])
         }
     }
 
@@ -153,7 +154,7 @@ package final class ServerTLS: Sendable {
         _ certificate: LoadedCertificate, _ own: CertifiedName, _ path: String
     ) throws(ServerError) {
         guard let named = certificate.name, named != own else { return }
-        throw .invalidOption("\(path) is the certificate of \(named), and this node is \(own)")
+        throw .invalidOption("\(path) is a certificate for \(named), but this node is \(own)")
     }
 }
 

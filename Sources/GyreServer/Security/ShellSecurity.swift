@@ -29,10 +29,10 @@ struct ShellSecurity {
             let file = try AuditLog(settings.log) { failure in
                 if let failure {
                     log.error(
-                        "audit log cannot be written, and commands of administrators are refused",
+                        "cannot write the audit log; refusing administrative commands",
                         metadata: ["reason": "\(failure)"])
                 } else {
-                    log.notice("audit log can be written again")
+                    log.notice("audit log is writable again")
                 }
             }
             self.audit = AuditTrail(file, buckets: settings.buckets)
@@ -47,7 +47,7 @@ extension NodeShell {
         let bound = NIOLoopBound(then, eventLoop: self.loop)
         let loop = self.loop
         audit.log.record(event) { error in
-            let reason = error.map { "nothing was done, because the audit log cannot be written: \($0)" }
+            let reason = error.map { "the command was not run because the audit log cannot be written: \($0)" }
             loop.execute { bound.value(reason) }
         }
     }

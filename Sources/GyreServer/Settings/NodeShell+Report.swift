@@ -37,8 +37,9 @@ extension LiveLog.Line {
     /// The fields that never say anything of a key, a value, a user or a client. A token is not among them: it confirms a guessed key.
     private static let harmless: Set<String> = [
         "address", "bucket", "bytes", "change", "clients", "count", "format", "got", "handed_to", "hedged", "in_flight",
-        "liveness", "member", "members", "mode", "needed", "node", "open_files", "operation", "outcome", "own_disk_ms",
-        "owners", "peer", "previous", "replicas_ms", "seconds", "seconds_ahead", "seconds_behind", "total_ms", "until",
+        "liveness", "member", "member_name", "members", "mode", "needed", "node", "open_files", "operation", "outcome",
+        "own_disk_ms", "owner_names", "owners", "peer", "previous", "replicas_ms", "seconds", "seconds_ahead",
+        "seconds_behind", "total_ms", "until",
     ]
 
     /// The reason of a line that speaks of one of these is about nodes or files. Others may quote a request or a record.

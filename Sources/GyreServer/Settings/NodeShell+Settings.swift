@@ -39,7 +39,7 @@ extension NodeShell {
         self.deliver(.tune(settings.tuning))
         self.log.handler.log(
             event: LogEvent(
-                level: .notice, message: "settings changed until the next start",
+                level: .notice, message: "settings changed until the next restart",
                 metadata: ["change": "\(change.text)"], source: nil, file: #fileID, function: #function, line: #line))
         return .success(self.settingsAnswer)
     }

@@ -23,7 +23,9 @@ package struct SettingsInForce: Sendable {
     package static func check(_ change: SettingsChange) throws(ServerError) {
         var named: Set<SettingsChange.Name> = []
         for item in change.items {
-            guard named.insert(item.name).inserted else { throw .invalidOption("\(item.name.rawValue) is named twice") }
+            guard named.insert(item.name).inserted else {
+                throw .invalidOption("\(item.name.rawValue) is specified more than once")
+            }
             try Self.check(item)
         }
     }
@@ -36,9 +38,9 @@ package struct SettingsInForce: Sendable {
         case (.slow, .nanoseconds(let count)), (.antiEntropy, .nanoseconds(let count)),
             (.scrub, .nanoseconds(let count)):
             guard count > 0, count <= Self.timeMax.nanoseconds else {
-                throw .invalidOption("\(item.name.rawValue) must be more than no time, and a hundred years at most")
+                throw .invalidOption("\(item.name.rawValue) must be greater than zero and at most 100 years")
             }
-        default: throw .invalidOption("\(item.name.rawValue) cannot be \(item.value)")
+        default: throw .invalidOption("\(item.name.rawValue) cannot be set to \(item.value)")
         }
     }
 

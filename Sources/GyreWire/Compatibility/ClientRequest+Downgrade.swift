@@ -33,7 +33,7 @@ extension ClientRequest {
         case .bucketSet(_, let changes) where changes.contains { if case .home = $0 { true } else { false } }:
             (.regions, "regions")
         case .inquire, .relay: (.inquiries, "this command")
-        case .ring(.replicas): (.replicas, "a change of N")
+        case .ring(.replicas): (.replicas, "changing the number of replicas")
         default: nil
         }
     }

@@ -165,3 +165,20 @@ package enum WireError: Error, Equatable, Sendable {
     /// A message to be sent holds something that the other side would refuse.
     case unencodable(FrameKind, DecodeError)
 }
+
+extension WireError: CustomStringConvertible {
+    /// The cause in one clause, for logs and error messages.
+    package var description: String {
+        switch self {
+        case .frameTooLong(let bytes, let bytesMax): "a frame of \(bytes) bytes exceeds the limit of \(bytesMax) bytes"
+        case .unsupportedFrameVersion: "the data is not in Gyre's native protocol"
+        case .reservedBitsSet: "reserved bits are set in the frame header"
+        case .unknownKind(let number): "unknown frame type \(number)"
+        case .unexpectedKind(let kind):
+            "frame type \(kind.rawValue) is not allowed \(kind.isHandshake ? "after" : "before") the handshake"
+        case .checksumMismatch(let kind): "checksum mismatch in a frame of type \(kind.rawValue)"
+        case .malformed(let kind, let cause): "cannot decode a frame of type \(kind.rawValue): \(cause)"
+        case .unencodable(let kind, let cause): "cannot encode a frame of type \(kind.rawValue): \(cause)"
+        }
+    }
+}

@@ -1,0 +1,46 @@
+"""A log line names the node that it is about, and explains a likely mistake once."""
+
+import re
+
+from harness import until
+
+UPGRADE = "can no longer open it|older programs cannot open"
+
+
+def lines(node, pattern):
+    return [line for line in node.log().splitlines() if re.search(pattern, line)]
+
+
+def test_a_line_about_a_member_names_that_member(cluster):
+    n1, n2 = cluster(2)
+    n2.stop()
+    (line,) = until(lambda: lines(n1, "liveness=dead"), "n1 logs that n2 is down")
+    assert line.endswith("node n2 is down")
+    assert {"member_name=n2", f"address={n2.address}", "name=n1"} <= set(line.split())
+    assert all("name=n1" in line.split() for line in lines(n1, r"\[Gyre"))
+
+
+def test_only_an_existing_directory_is_reported_as_upgraded(cluster):
+    (node,) = cluster(1)
+    identity = node.data / "identity.json"
+    node.stop()
+    assert not lines(node, UPGRADE)
+
+    newest = re.search(r'"format_version":(\d+)', identity.read_text())[1]
+    identity.write_text(identity.read_text().replace(f'"format_version":{newest}', '"format_version":1'))
+    node.start()
+    until(lambda: f'"format_version":{newest}' in identity.read_text(), "the directory has the newest format")
+    node.stop()
+    (line,) = lines(node, UPGRADE)
+    assert f"upgrading the data directory to format {newest};" in line
+
+
+def test_a_seed_that_is_a_redis_or_http_port_is_named_as_such(cluster):
+    nodes = cluster(1)
+    seeds = {kind: f"{nodes[0].host}:{nodes[0].ports[port]}" for kind, port in (("a Redis", "resp"), ("an HTTP", "http"))}
+    stray = nodes.add(wait=False, seed=list(seeds.values()))
+    for kind, address in seeds.items():
+        expected = f"cannot connect to a peer at {address}: the address appears to be {kind} port; --seed must be"
+        until(lambda text=expected: text in stray.log(), f"the log names {kind} port", 20)
+    assert len(lines(stray, "appears to be")) == 2
+    assert not lines(stray, "unsupportedFrameVersion")
