@@ -56,7 +56,10 @@ package struct Backup: Sendable {
     /// Makes a backup, and afterwards removes older ones of this cluster as `Rotation` says.
     package func run(keep: Int?, wantsUsers: Bool) async throws -> BackupReceipt {
         if let (outer, name) = self.directory.enclosing {
-            throw GyreError(.badRequest, "\(name) is the folder of one backup", try: "gyre backup \(outer.path)")
+            throw GyreError(
+                .badRequest,
+                "\(name) is the subdirectory of an existing backup, so a new backup cannot be written there",
+                try: "gyre backup \(outer.path)")
         }
         let lock = try self.directory.lock()
         defer { withExtendedLifetime(lock) {} }
@@ -98,7 +101,7 @@ package struct Backup: Sendable {
             path: self.directory.absolutePath, keys: receipt.keys, bytes: receipt.bytes,
             milliseconds: receipt.endedMilliseconds - min(receipt.endedMilliseconds, receipt.beganMilliseconds))
         do throws(GyreError) { _ = try await self.client.answers(to: ended, timeout: .seconds(2)) } catch {
-            self.meter.warn("the backup is complete, but no node has noted that for 'gyre jobs': \(error.message)")
+            self.meter.warn("the backup is complete, but could not be recorded for 'gyre jobs': \(error.message)")
         }
     }
 
@@ -108,8 +111,8 @@ package struct Backup: Sendable {
             rotation = try Rotation(self.directory, after: receipt, keep: keep)
         } catch {
             let text =
-                "backup \(receipt.backup) is complete, but nothing was removed: \(error). "
-                + "Make that readable, or move its folder out of \(self.directory.path)"
+                "backup \(receipt.backup) is complete, but no old backups or files were removed: \(error). Make "
+                + "that path readable, or move the affected backup out of \(self.directory.path)."
             // Who has not asked for a removal has all that was asked for.
             guard keep == nil else { throw BackupError(text) }
             return self.meter.warn(text)
@@ -119,7 +122,7 @@ package struct Backup: Sendable {
             try rotation.carryOut()
         } catch {
             throw BackupError(
-                "backup \(receipt.backup) is complete, but older ones were removed in part only: \(error)")
+                "backup \(receipt.backup) is complete, but removing old backups failed partway: \(error)")
         }
     }
 
@@ -131,7 +134,7 @@ package struct Backup: Sendable {
             if !(try BackupDirectory.names(in: self.directory.path)).contains(name) { return status }
             try await Task.sleep(for: .milliseconds(250))
         }
-        throw BackupError("there is a backup of this second already; check the clocks")
+        throw BackupError("a backup with the current timestamp already exists; check the clocks of the nodes")
     }
 
     /// The cluster at a moment when its ring does not change and no node that is up waits for writes that it missed.
@@ -145,12 +148,19 @@ package struct Backup: Sendable {
             let hints = status.reports.flatMap(\.hints).filter { $0.count > 0 && up.contains($0.target) }
             let reason: String
             if status.isRingChanging {
-                guard waited < Self.calmMax else { throw BackupError("the ring is still changing; try again later") }
-                reason = "waits for the change of the ring to end"
+                guard waited < Self.calmMax else {
+                    throw BackupError("timed out waiting for a ring change to finish; try again later")
+                }
+                reason = "waiting for the ring change to finish"
             } else if !hints.isEmpty, waited < Self.hintsMax {
-                reason = "waits for nodes to get the writes that they missed"
+                reason = "waiting for hinted handoff to deliver missed writes"
             } else {
-                if !hints.isEmpty { self.meter.warn("goes on, although nodes still wait for writes that they missed") }
+                if !hints.isEmpty {
+                    self.meter.warn(
+                        "continuing although hinted handoff has not finished; the backup may miss "
+                            + "writes that only fallback nodes have"
+                    )
+                }
                 return status
             }
             if reason != last { self.meter.say(reason) }
@@ -178,9 +188,9 @@ package struct Backup: Sendable {
                 receipt.keysChanged = later.map { UInt64($0.union(changed).count) }
                 return finished
             }
-            self.meter.say("the ring has changed; looks at what moved")
+            self.meter.say("the ring changed during the backup; checking the partitions that moved")
         }
-        throw BackupError("the ring changes all the time; try again later")
+        throw BackupError("the ring kept changing during the backup; try again later")
     }
 
     /// Brings every partition up to date.
@@ -189,7 +199,7 @@ package struct Backup: Sendable {
     {
         let view = ClusterView()
         view.learn(report)
-        guard let ring = view.ring else { throw BackupError("the cluster has no ring yet") }
+        guard let ring = view.ring else { throw BackupError("the cluster has not formed yet; check 'gyre status'") }
         let newest = try self.directory.newestIndexes()
         var progress = BackupProgress(planned: shape.partitionCount)
         var finished: [FinishedPartition] = []
@@ -263,7 +273,8 @@ package struct Backup: Sendable {
         -> Bool
     {
         func warn(_ fault: BackupError) {
-            self.meter.warn("\(fault); its keys are copied again. Older backups that need it cannot be restored")
+            self.meter.warn(
+                "\(fault). Its keys are being copied again. Older backups that need this file cannot be restored.")
         }
         do throws(BackupError) {
             let index = try self.directory.index(earlier)

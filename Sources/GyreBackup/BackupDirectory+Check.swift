@@ -9,7 +9,7 @@ extension BackupDirectory {
         let reader = try self.soundFile(name)
         let bytes = try reader.read(at: 0, length: Int(reader.bytes))
         guard let index = try? PartitionIndex(decoding: bytes, withObjects: withObjects) else {
-            throw BackupError("\(self.file(name)) is of a newer version of gyre, or no index")
+            throw BackupError("\(self.file(name)) is not a backup index, or was written by a newer version of Gyre")
         }
         return index
     }

@@ -53,7 +53,7 @@ package struct BackupDirectory: Sendable {
             if mkdir(path, 0o700) == 0 {
                 try Self.sync(path + "/..")
             } else if errno != EEXIST {
-                throw BackupError("mkdir", path)
+                throw BackupError("create the directory", path)
             }
         }
         return try Lock(self.path + "/lock")
@@ -127,10 +127,10 @@ package struct BackupDirectory: Sendable {
         let path = "\(self.path)/\(backup)/\(Self.receiptName)"
         let reader = try FileReader(path)
         guard let receipt = BackupReceipt(try reader.read(at: 0, length: Int(reader.bytes))) else {
-            throw BackupError("\(path) is no receipt of a backup")
+            throw BackupError("\(path) is not a valid backup receipt")
         }
         guard receipt.format <= BackupReceipt.formatVersion else {
-            throw BackupError("\(path) is of a newer version of gyre")
+            throw BackupError("\(path) was written by a newer version of Gyre")
         }
         guard receipt.format > 0, receipt.backup == BackupNames.backup(at: receipt.beganMilliseconds) else {
             throw BackupError("\(path) is damaged")
@@ -142,11 +142,12 @@ package struct BackupDirectory: Sendable {
     package func chosen(_ name: String?) throws(BackupError) -> String {
         let all = try self.backups()
         guard let newest = all.last(where: { BackupNames.isBackup($0) }) ?? all.last else {
-            throw BackupError("\(self.path) has no finished backup")
+            throw BackupError("\(self.path) contains no completed backup")
         }
         guard let name else { return newest }
         guard all.contains(name) else {
-            throw BackupError("\(self.path) has no backup \(name); it has \(all.joined(separator: ", "))")
+            throw BackupError(
+                "\(self.path) contains no backup named \(name); available backups: \(all.joined(separator: ", "))")
         }
         return name
     }
@@ -164,7 +165,7 @@ package struct BackupDirectory: Sendable {
     {
         for name in files where access(self.file(name), R_OK) != 0 { throw BackupError("open", self.file(name)) }
         let path = "\(self.path)/\(receipt.backup)"
-        guard mkdir(path, 0o700) == 0 else { throw BackupError("mkdir", path) }
+        guard mkdir(path, 0o700) == 0 else { throw BackupError("create the directory", path) }
         func hash(writing bytes: ByteBuffer, as name: String) throws(BackupError) -> String {
             try Self.write(Array(bytes.readableBytesView), to: "\(path)/\(name)")
             let hash = FileHash()

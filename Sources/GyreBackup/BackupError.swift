@@ -11,6 +11,8 @@ package struct BackupError: Error, CustomStringConvertible {
     /// Wraps the failure of a file operation.
     init(_ error: FileError) { self.init(error.description) }
 
-    /// A system call on `path` that failed just now.
-    init(_ call: String, _ path: String) { self.init("\(call) \(path): \(String(cString: strerror(errno)))") }
+    /// A system call on `path` that failed just now. `action` is a verb.
+    init(_ action: String, _ path: String) {
+        self.init("cannot \(action) \(path): \(String(cString: strerror(errno)))")
+    }
 }

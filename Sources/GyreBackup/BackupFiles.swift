@@ -80,7 +80,7 @@ final class FileReader: Sendable {
     /// That many bytes; fails when there are fewer.
     func read(at offset: UInt64, length: Int) throws(BackupError) -> ByteBuffer {
         guard offset <= self.bytes, UInt64(length) <= self.bytes - offset else {
-            throw BackupError("\(self.path) is too short")
+            throw BackupError("\(self.path) is truncated")
         }
         return try readBytes(self.descriptor, self.path, at: offset, length: length)
     }
@@ -108,7 +108,7 @@ private func readBytes(
         let count = buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: wanted) { bytes in
             max(0, pread(descriptor, bytes.baseAddress, wanted, place))
         }
-        guard count > 0 else { throw BackupError("\(path) cannot be read to its end") }
+        guard count > 0 else { throw BackupError("cannot read \(path) completely") }
     }
     return buffer
 }

@@ -23,6 +23,7 @@ extension ClusterStatus {
     /// Refuses a cluster with nodes that do not know what backups ask; they would only close the connection.
     func requireBackups() throws(BackupError) {
         guard let old = self.members.first(where: { $0.state != .removed && $0.format == .unversioned }) else { return }
-        throw BackupError("\(old.name) runs an older version of gyre, which knows no backups; upgrade it first")
+        throw BackupError(
+            "node \(old.name) runs an older version of Gyre that does not support backups; upgrade it first")
     }
 }

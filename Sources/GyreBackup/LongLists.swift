@@ -52,12 +52,15 @@ extension Backup {
             }) {
                 if try await take(id.name) { continue }
                 guard gone.count - lost.count < 100 else {
-                    throw BackupError("a long list is worked off faster than it is copied; try again later")
+                    throw BackupError("a long list is being consumed faster than it can be copied; try again later")
                 }
                 if gone.insert(id).inserted { _ = try await take(name) } else { lost.insert(id) }
             }
             if !lost.isEmpty {
-                self.meter.warn("the cluster lacks \(lost.count) segments of \(name.asList), and so does this backup")
+                self.meter.warn(
+                    "the cluster is missing \(numberOf(lost.count, "segment")) of \(name.asList), so the "
+                        + "list is incomplete in this backup"
+                )
             }
         }
     }

@@ -24,8 +24,10 @@ struct NotePages: Sendable {
                 guard let page = try? RestoreNote.list(decoding: version.value) else {
                     let key = String(buffer: name.key)
                     throw BackupError(
-                        "key \(key) of bucket gyre is of a newer version of gyre, or no note of a restore. "
-                            + "'gyre delete --bucket gyre \(key)' lets the restore go on")
+                        "the key \(key) in bucket gyre is not a valid restore progress record, or was "
+                            + "written by a newer version of Gyre. Delete it with 'gyre delete --bucket gyre "
+                            + "\(key)', then run the restore again."
+                    )
                 }
                 self.notes.formUnion(page)
             }
@@ -42,7 +44,8 @@ struct NotePages: Sendable {
         do { try await self.write(changed, of: pages) } catch let error as GyreError where !error.isTemporary {
             var explained = error
             explained.commandHint =
-                "a restore records its progress in the bucket gyre; with --bucket and --key, --prefix or --into it does not"
+                "allow reads and writes on the bucket gyre, where a restore records its progress, or restore "
+                + "selected keys with --bucket and one of --key, --prefix and --into"
             throw explained
         }
     }

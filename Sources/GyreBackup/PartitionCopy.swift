@@ -415,5 +415,5 @@ extension [Int] {
 }
 
 extension BackupError {
-    static let unexpectedResponse = BackupError("a node sent an unexpected answer")
+    static let unexpectedResponse = BackupError("a node sent an unexpected response")
 }

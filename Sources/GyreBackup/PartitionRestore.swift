@@ -112,7 +112,9 @@ struct PartitionRestore: Sendable {
         if RestoreRule.isSame(found.versions, as: wanted) {
             return compared(lostSegments == 0 ? .same : .incompleteList(name, lacking: lostSegments))
         }
-        if lostSegments > 0 { self.job.meter.warn("the backup lacks \(lostSegments) segments of \(name.asList)") }
+        if lostSegments > 0 {
+            self.job.meter.warn("the backup is missing \(numberOf(lostSegments, "segment")) of \(name.asList)")
+        }
         if self.job.rule.isNewer(found, thanSeen: kept.context, wanted, notes: pass.notes[name] ?? []) {
             guard self.options.replacesNewer else {
                 return compared(.newer(NewerKey(name, kept: wanted, found: found.versions, at: now)))
@@ -169,6 +171,7 @@ struct PartitionRestore: Sendable {
 
 extension RestoreReport.Outcome {
     fileprivate static func incompleteList(_ name: ObjectName, lacking count: Int) -> Self {
-        .failed(name, GyreError(.corrupt, "the list is incomplete, because the backup lacks \(count) of its segments"))
+        .failed(
+            name, GyreError(.corrupt, "the list is incomplete, because the backup is missing \(count) of its segments"))
     }
 }

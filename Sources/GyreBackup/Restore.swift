@@ -33,10 +33,15 @@ package struct Restore: Sendable {
         try status.requireBackups()
         guard backup.receipt.format < 3 || status.allRead(.streams) else {
             throw BackupError(
-                "the backup is of 0.8.0 or later, whose streams older nodes misread; upgrade all nodes first")
+                "the backup is from Gyre 0.8.0 or later and may contain streams, which older nodes cannot read "
+                    + "correctly; upgrade all nodes first"
+            )
         }
         guard backup.receipt.format < 4 || status.allRead(.segments) else {
-            throw BackupError("the backup has long lists, which nodes before 0.9.0 misread; upgrade all nodes first")
+            throw BackupError(
+                "the backup contains long lists, which nodes older than 0.9.0 cannot read "
+                    + "correctly; upgrade all nodes first"
+            )
         }
         if self.options.backup == nil { try self.requireMeant(backup, for: status) }
         var job = try self.job(backup, status)
@@ -50,7 +55,7 @@ package struct Restore: Sendable {
         if let kept {
             try await users.add(kept, self.meter)
         } else if self.options.isWhole || backup.receipt.mode ?? .off != .off {
-            try await users.skip(self.options.wantsUsers ? "the backup was made without them" : "--no-users")
+            try await users.skip(self.options.wantsUsers ? "the backup does not include users" : "--no-users was given")
         }
         if !self.options.picksKeys { try await BucketRestore(job: job).run(&report) }
         if !status.allRead(.inquiries) { job.expiringBuckets = try await self.expiringBuckets(job) }
@@ -72,7 +77,7 @@ package struct Restore: Sendable {
 
     /// Checks what is going to be read, and gives the users if they are wanted.
     private func checked(_ name: String) throws -> (StoredBackup, users: [UserRecord]?) {
-        self.meter.say("checks the files of \(name)")
+        self.meter.say("verifying the files of backup \(name)")
         do {
             let backup = try StoredBackup(self.directory, name)
             if self.options.backup == nil, let doubt = backup.doubt { self.meter.warn(doubt) }
@@ -86,15 +91,16 @@ package struct Restore: Sendable {
             return (backup, self.options.wantsUsers ? try backup.users() : nil)
         } catch let error as BackupError {
             throw BackupError(
-                "\(error); nothing was restored. 'gyre backup --list \(self.directory.path)' shows the other backups, "
-                    + "and --backup NAME takes one")
+                "\(error); nothing was restored. List the other backups with 'gyre backup --list "
+                    + "\(self.directory.path)', and choose one with --backup NAME."
+            )
         }
     }
 
     private func job(_ backup: StoredBackup, _ status: ClusterStatus) throws(BackupError) -> RestoreJob {
         let nodes = Set(backup.receipt.nodes.compactMap { NodeID(hexadecimal: $0) })
         guard let source = nodes.min() else {
-            throw BackupError("the receipt of \(backup.name) is damaged: it names no node")
+            throw BackupError("the receipt of backup \(backup.name) is damaged: it lists no nodes")
         }
         let isOwn = backup.receipt.isOf(cluster: status.reports[0].cluster, nodes: status.nodeNames)
         let rule = RestoreRule(
@@ -113,8 +119,10 @@ package struct Restore: Sendable {
         let removed = try await Restore(self.client, self.directory, options, self.meter).run().removed
         guard removed > 0 else { return }
         throw BackupError(
-            "the newest backup would remove \(removed) keys that an earlier restore has brought back; nothing was restored. "
-                + "Name the backup: --backup \(fuller.backup) has more keys, --backup \(newest.name) removes them")
+            "nothing was restored, because the newest backup would delete \(numberOf(removed, "key")) that an "
+                + "earlier restore brought back. Use --backup \(fuller.backup) to restore an older backup with more "
+                + "keys, or --backup \(newest.name) to confirm the deletion."
+        )
     }
 
     /// Refuses to guess between the newest backup, which is of another cluster, and those that this cluster has in the same directory.
@@ -126,8 +134,10 @@ package struct Restore: Sendable {
         }
         guard let own else { return }
         throw BackupError(
-            "the newest backup is of another cluster; nothing was restored. '--backup \(own)' takes the newest of this "
-                + "cluster, '--backup \(newest.name)' the other")
+            "the newest backup is from a different cluster, so nothing was restored. Use "
+                + "'--backup \(own)' for the newest backup of this cluster, or '--backup "
+                + "\(newest.name)' for the backup of the other cluster."
+        )
     }
 
     private func expiringBuckets(_ job: RestoreJob) async throws -> Set<ByteBuffer> {
@@ -138,7 +148,8 @@ package struct Restore: Sendable {
         }.map(\.name.bytes)
         if !buckets.isEmpty {
             self.meter.warn(
-                "nodes before 0.7.0 cannot keep a key without a TTL in a bucket that has one: such keys get 100 years in "
+                "some nodes are older than 0.7.0 and cannot store a key without a TTL in a bucket with a "
+                    + "default TTL, so such keys get a TTL of 100 years in these buckets: "
                     + someOf(buckets.map { String(buffer: $0) }))
         }
         return Set(buckets)

@@ -81,7 +81,7 @@ package struct NewerKey: Sendable {
             return ("\(members.kind == .sorted ? "sorted set" : "\(members.kind)") of \(count)\(end)", Double(count))
         }
         if let number = Counter.number(version.value) { return ("\(number)\(end)", Double(number)) }
-        return ("\(version.value.readableBytes) bytes\(end)", Double(version.value.readableBytes))
+        return ("\(numberOf(version.value.readableBytes, "byte"))\(end)", Double(version.value.readableBytes))
     }
 }
 

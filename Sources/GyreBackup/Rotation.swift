@@ -23,7 +23,9 @@ struct Rotation {
                 guard try directory.has(BackupDirectory.checksumsName, in: name) else { continue }
                 needed.formUnion(try directory.listedFiles(of: name))
                 self.remarks.append(
-                    "\(directory.path)/\(name) has no receipt; it stays with its files until you delete it")
+                    "\(directory.path)/\(name) has no receipt.json, so it is not a complete backup; its files "
+                        + "are kept until you delete the directory"
+                )
                 continue
             }
             let receipt = try directory.receipt(of: name)
@@ -31,7 +33,8 @@ struct Rotation {
             if !receipt.isOf(cluster: made.cluster, nodes: made.nodes) {
                 foreign += 1
             } else if receipt.backup > made.backup {
-                self.remarks.append("backup \(name) is dated after this one, and stays; check the clocks")
+                self.remarks.append(
+                    "keeping backup \(name), whose timestamp is later than the new backup's; check the clocks")
             } else if name == receipt.backup, name != made.backup, Self.isKind(S_IFDIR, "\(directory.path)/\(name)") {
                 // One that was renamed or linked was put aside by somebody.
                 older.append(receipt)
@@ -41,10 +44,16 @@ struct Rotation {
             let spared: [BackupReceipt]
             (self.backups, spared) = Self.outdated(of: older + [made], keep: max(1, count))
             self.remarks += spared.map { receipt in
-                "most keys are gone: backup \(receipt.backup) has \(receipt.keys) keys, the new backup \(made.keys). "
-                    + "--keep leaves the older backup in place. To get its keys back: gyre restore \(directory.path)/\(receipt.backup)"
+                "most keys have disappeared: backup \(receipt.backup) has \(numberOf(receipt.keys, "key")), but "
+                    + "the new backup has \(made.keys). The older backup is kept despite --keep. To restore its keys, "
+                    + "run: gyre restore \(directory.path)/\(receipt.backup)"
             }
-            if foreign > 0 { self.remarks.append("--keep leaves the backups of other clusters alone: \(foreign) stay") }
+            if foreign > 0 {
+                self.remarks.append(
+                    "keeping \(numberOf(foreign, "backup")) of other clusters; --keep applies "
+                        + "only to this cluster's backups"
+                )
+            }
         }
         let outdated = Set(self.backups)
         let staying = finished.filter { !outdated.contains($0) }
@@ -105,7 +114,7 @@ struct Rotation {
             }
             try BackupDirectory.sync(path)
             // What somebody else has put there stays, and the directory with it.
-            guard rmdir(path) == 0 || errno == ENOTEMPTY else { throw BackupError("rmdir", path) }
+            guard rmdir(path) == 0 || errno == ENOTEMPTY else { throw BackupError("remove the directory", path) }
         }
         for name in self.files { try Self.remove(self.directory.file(name)) }
     }

@@ -46,7 +46,8 @@ package struct StoredBackup: Sendable {
     /// The warning for whoever gets this backup only because it is the newest.
     package var doubt: String? {
         self.fuller.map {
-            "the newest backup has \(self.receipt.keys) keys, an earlier backup \($0.keys). To use the earlier backup, add --backup \($0.backup)"
+            "the newest backup has only \(numberOf(self.receipt.keys, "key")), but an earlier backup has "
+                + "\($0.keys). To use the earlier backup, add --backup \($0.backup)"
         }
     }
 
@@ -69,7 +70,8 @@ package struct StoredBackup: Sendable {
         let keys = self.indexes.reduce(0) { $0 + sound[$1, default: 0] }
         guard keys == self.receipt.keys else {
             throw BackupError(
-                "\(self.directory.path)/\(self.name) is damaged: it has \(keys) keys, its receipt says \(self.receipt.keys)"
+                "\(self.directory.path)/\(self.name) is damaged: it contains \(numberOf(keys, "key")), but its "
+                    + "receipt lists \(self.receipt.keys)"
             )
         }
     }
@@ -115,7 +117,9 @@ package struct StoredBackup: Sendable {
         }
         guard buckets.count <= 1 else {
             let names = someOf(buckets.map { String(buffer: $0) })
-            throw GyreError(.badRequest, "the keys are in several buckets: \(names)", try: "--bucket NAME")
+            throw GyreError(
+                .badRequest, "the backup has matching keys in several buckets: \(names)",
+                try: "choose one with --bucket NAME")
         }
         guard keys.isEmpty, prefixes.isEmpty, found != nil || mayBeEmpty else {
             var missing = selection
@@ -134,11 +138,13 @@ package struct StoredBackup: Sendable {
             }
         }
         func quoted(_ bytes: ByteBuffer) -> String { "'\(String(buffer: bytes))'" }
-        let wanted = selection.keys.map(quoted) + selection.prefixes.map { "that begins with \(quoted($0))" }
+        let wanted = selection.keys.map(quoted) + selection.prefixes.map { "that starts with \(quoted($0))" }
         var text = "backup \(self.name) has no " + (wanted.isEmpty ? "keys" : "key \(someOf(wanted))")
         if let bucket = selection.bucket {
             text += " in bucket \(quoted(bucket))"
-            if !buckets.isEmpty, !buckets.contains(bucket) { text += "; it has \(someOf(buckets.map(quoted)))" }
+            if !buckets.isEmpty, !buckets.contains(bucket) {
+                text += "; its buckets are \(someOf(buckets.map(quoted)))"
+            }
         }
         return NotInBackup(description: text)
     }
@@ -178,7 +184,7 @@ struct SelectedRecords: Sendable {
         let record = try self.directory.record(
             of: entry.name, digest: entry.digest, at: entry.place, in: reader, named: file)
         guard let siblings = try? Siblings(encoded: record) else {
-            throw BackupError("\(self.directory.file(file)) is of a newer version of gyre")
+            throw BackupError("\(self.directory.file(file)) was written by a newer version of Gyre")
         }
         return siblings
     }

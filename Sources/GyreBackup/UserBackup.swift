@@ -38,9 +38,10 @@ struct UserBackup {
     /// Asks every node, so that a revocation is in it that some have not heard of yet. Warns where the users are left out.
     init(of client: GyreClient, _ meter: any BackupMeter) async throws {
         func leaveOut(_ reason: String) {
-            meter.warn("the backup has no users: \(reason). --no-users does not ask for them")
+            meter.warn("the backup does not include users: \(reason). Use --no-users to suppress this warning.")
         }
-        let needsAdministrator = "they are given only to a user with admin on * who has logged in, or over admin.sock"
+        let needsAdministrator =
+            "backing up users requires an authenticated user with admin:*, or a connection over admin.sock"
         let report = try await client.accessUnlessDenied(.users)
         self.mode = report?.mode ?? .on
         guard let report else {

@@ -32,7 +32,7 @@ struct UserRestore {
     /// The mode of the backup's cluster; off where the backup does not say.
     private let wanted: AccessMode
     /// Why the mode is not raised to that.
-    private var hindrance = "this restore has changed neither users nor auth"
+    private var hindrance = "this restore did not change users or the authentication mode"
     private var setsMode = false
     private(set) var outcome = UserOutcome(mode: .on)
 
@@ -51,9 +51,9 @@ struct UserRestore {
 
     /// Adds what is missing of `users`. It comes before the keys, so that no key is put where it cannot be protected.
     mutating func add(_ users: [UserRecord], _ meter: any BackupMeter) async throws {
-        guard !users.isEmpty else { return try await self.skip("the backup's cluster had none") }
+        guard !users.isEmpty else { return try await self.skip("the original cluster had no users") }
         guard let report = try await self.ask(.users) else {
-            self.outcome.skipped = "only a user with admin on * restores them"
+            self.outcome.skipped = "restoring users requires the permission admin:*"
             return
         }
         self.outcome.mode = report.mode
@@ -84,13 +84,16 @@ struct UserRestore {
         }
         guard report.mode < self.wanted else { return }
         if known.contains(where: \.hasMode) {
-            self.hindrance = "somebody has set it so"
+            self.hindrance = "the mode was set explicitly in this cluster"
         } else if !present.isSubset(of: users.map(\.name)) {
-            self.hindrance = "this cluster has users of its own"
+            self.hindrance = "this cluster has users that are not in the backup"
         } else {
             self.setsMode = true
             if !self.isDry {
-                meter.warn("this cluster serves everybody until the restore ends and sets auth \(self.wanted.text)")
+                meter.warn(
+                    "this cluster accepts unauthenticated clients until the restore finishes and "
+                        + "sets auth to \(self.wanted.text)"
+                )
             }
         }
     }
@@ -106,13 +109,14 @@ struct UserRestore {
                 }
                 (self.outcome.mode, self.outcome.isModeSet) = (self.wanted, true)
             } catch let error as GyreError {
-                (self.outcome.failure, self.hindrance) = (error.message, "setting it failed")
+                (self.outcome.failure, self.hindrance) = (error.message, "setting the mode failed")
             }
         }
         guard self.outcome.mode < self.wanted else { return }
         meter.warn(
-            "this cluster serves everybody, although the backup's had auth \(self.wanted.text): \(self.hindrance). "
-                + "'gyre auth \(self.wanted.text)' changes that")
+            "this cluster accepts unauthenticated clients, although the original cluster had auth set to "
+                + "\(self.wanted.text): \(self.hindrance). To change the mode, run 'gyre auth \(self.wanted.text)'."
+        )
     }
 
     private func ask(_ request: AccessRequest) async throws -> AccessReport? {
@@ -141,8 +145,8 @@ struct UserRestore {
 
     private static func refusal(_ what: String, _ error: GyreError) -> GyreError {
         GyreError(
-            error.code, "the backup's \(what) cannot be restored, so no key was: \(error.message)",
-            try: "--no-users restores the keys alone")
+            error.code, "cannot restore the backup's \(what), so no keys were restored: \(error.message)",
+            try: "use --no-users to restore only the keys")
     }
 }
 

@@ -85,7 +85,7 @@ extension SimWorld {
     func converge() throws(Violation) {
         try self.heal()
         try self.run(until: self.queue.now.advanced(by: .seconds(8)))
-        try self.awaitAgreement("after all faults")
+        try self.awaitAgreement("after the faults ended")
         try self.awaitClusterID()
         if self.plan.setsBuckets { try self.convergeBuckets() }
         if self.plan.managesUsers { try self.convergeAccess() }
@@ -100,7 +100,7 @@ extension SimWorld {
         for name in self.workload.names {
             try self.checkOwners(of: name)
             let owners = self.owners(of: name)
-            guard let first = owners.first else { throw Violation("INV 8", "nobody owns \(name)") }
+            guard let first = owners.first else { throw Violation("INV 8", "\(name) has no owner") }
             let siblings = self.nodes[first].disk.siblings(name)
             try self.oracle.checkFinal(siblings, of: name)
             if let bytes = self.nodes[first].disk.held(name) { self.hash.record(bytes) }
@@ -123,7 +123,8 @@ extension SimWorld {
                         + " members \($0.node.membership.members.map { "\($0.name) \($0.state) \($0.liveness)" })"
                 } ?? "down")
         }
-        throw Violation("INV 8", "no agreement \(when): \(rings), wishes \(self.wishes)")
+        throw Violation(
+            "INV 8", "the nodes do not agree on the ring \(when): \(rings), requested changes \(self.wishes)")
     }
 
     /// INV 33: a cluster whose nodes all read IDs has exactly one, within bounded time. After an upgrade that takes a ring change.
@@ -136,7 +137,7 @@ extension SimWorld {
         try self.run(until: self.queue.now.advanced(by: Simulation.agreementMost), isDone: hasOneID)
         guard hasOneID() else {
             let ids = self.members.map { "\($0.index): \($0.clusterID?.description ?? "none")" }
-            throw Violation("INV 33", "the nodes do not have one cluster ID after all faults: \(ids)")
+            throw Violation("INV 33", "the nodes do not agree on a cluster ID after the faults ended: \(ids)")
         }
         if self.plan.format < .clusterIdentity { self.mark(.gainedClusterID) }
         try self.awaitAgreement("after the cluster got its ID")
@@ -149,7 +150,7 @@ extension SimWorld {
         try self.run(until: limit, isDone: isDone)
         guard !isDone() else { return }
         let left = self.nodes.map { "\($0.index): \($0.disk.engine.hintBacklogs.map(\.count))" }
-        throw Violation("INV 10", "hints are left 30 s after all faults: \(left)")
+        throw Violation("INV 10", "hints remain 30 s after the faults ended: \(left)")
     }
 
     /// INV 7: without a single read, hints and exchanges make all owners equal within bounded time.
@@ -224,7 +225,8 @@ extension SimWorld {
             let owners = self.owners(of: name)
             guard let first = owners.first else { continue }
             for machine in self.members where !owners.contains(machine.index) && machine.disk.held(name) != nil {
-                return Violation("INV 9", "node \(machine.index) holds \(String(buffer: name.key)) and does not own it")
+                return Violation(
+                    "INV 9", "node \(machine.index) stores \(String(buffer: name.key)) but does not own it")
             }
             let expected = self.nodes[first].disk.held(name)
             for owner in owners.dropFirst() where self.nodes[owner].disk.held(name) != expected {
@@ -232,9 +234,11 @@ extension SimWorld {
                 let b = self.nodes[owner].disk.siblings(name)
                 return Violation(
                     "INV 7",
-                    "\(String(buffer: name.key)) differs after healing (\(self.finalReads.refused) reads "
-                        + "refused): node \(first) holds \(a.versions.map(\.dot)) under \(a.context.entries), node "
-                        + "\(owner) \(b.versions.map(\.dot)) under \(b.context.entries)")
+                    "the replicas of \(String(buffer: name.key)) still differ after the faults ended "
+                        + "(rejected reads: \(self.finalReads.refused)): node \(first) stores "
+                        + "\(a.versions.map(\.dot)) with context \(a.context.entries), and node \(owner) stores "
+                        + "\(b.versions.map(\.dot)) with context \(b.context.entries)"
+                )
             }
         }
         return nil
@@ -243,10 +247,10 @@ extension SimWorld {
     private func checkOwners(of name: ObjectName) throws(Violation) {
         let owners = self.owners(of: name)
         guard Set(owners).count == min(self.replicas, self.members.count) else {
-            throw Violation("INV 8", "the owners of \(String(buffer: name.key)) are \(owners)")
+            throw Violation("INV 8", "\(String(buffer: name.key)) has the wrong number of owners: \(owners)")
         }
         for machine in self.members where !owners.contains(machine.index) && machine.disk.held(name) != nil {
-            throw Violation("INV 9", "node \(machine.index) holds \(String(buffer: name.key)) and does not own it")
+            throw Violation("INV 9", "node \(machine.index) stores \(String(buffer: name.key)) but does not own it")
         }
     }
 }

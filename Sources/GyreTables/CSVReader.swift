@@ -33,23 +33,27 @@ struct CSVReader {
                 self.columns = style.keyColumn == nil ? names.map { $0.replacing(" ", with: "_") } : cells
                 self.isPadded = false
                 self.isPadded = (try? self.cells(line) { _ in nil }.cells) != cells
-                if self.isPadded { self.notes.append("spaces around cells are left out, since the header has some") }
+                if self.isPadded {
+                    self.notes.append("the header has spaces around its cells, so such spaces are trimmed in all rows")
+                }
                 if lines.number > 1 {
-                    self.notes.append("the header is in line \(lines.number); what is above it is not imported")
+                    self.notes.append("the header is on line \(lines.number); everything above it is skipped")
                 }
                 try self.checkColumns()
                 return
             }
         }
-        let hint = style.keyColumn == nil ? "; --key-column NAME imports other tables" : " and another"
-        throw TableError("no header follows with the columns \(wanted.joined(separator: " and "))\(hint)", line: 1)
+        let hint =
+            style.keyColumn == nil
+            ? "; to import a file with other columns, use --key-column NAME" : " and at least one other"
+        throw TableError("found no header with the columns \(wanted.joined(separator: " and "))\(hint)", line: 1)
     }
 
     private func checkColumns() throws {
         var seen = Set<String>()
         for name in self.columns where !name.isEmpty {
             let column = "the column \(TableError.quote(name))"
-            guard seen.insert(name).inserted else { throw TableError("\(column) is there twice") }
+            guard seen.insert(name).inserted else { throw TableError("\(column) appears twice") }
             guard self.style.keyColumn != nil || name == "base64" || TableRow.names.contains(name) else {
                 throw TableError("\(column) is unknown; remove it, or import rows as hashes with --key-column")
             }
@@ -64,29 +68,33 @@ struct CSVReader {
         else { return nil }
         guard cells.count >= (self.columns.lastIndex { !$0.isEmpty } ?? 0) + 1 else {
             throw TableError(
-                "the row has \(cells.count) of \(self.columns.count) cells\(isEnded ? "" : "; the file may be cut off")"
+                "the row has only \(cells.count) of \(self.columns.count) "
+                    + "cells\(isEnded ? "" : "; the file may be truncated")"
             )
         }
         guard !cells.elementsEqual(self.columns, by: { $0.lowercased() == $1.lowercased() }) else {
-            throw TableError("the header is there again; remove this line")
+            throw TableError("the header is repeated; remove this line")
         }
         guard isEnded || !self.isExport || self.columns.last != "siblings" || cells.last != "" else {
-            throw TableError("siblings is empty and no line break follows; the file may be cut off")
+            throw TableError("the last row has an empty siblings cell and no line break; the file may be truncated")
         }
-        if !isEnded { self.notes.append("the last line has no line break; see that the file is not cut off") }
+        if !isEnded { self.notes.append("the last line has no line break; check that the file is not truncated") }
         var fields: [(String, String)] = []
         for (place, cell) in cells.enumerated() {
             if place < self.columns.count, !self.columns[place].isEmpty {
                 fields.append((self.columns[place], self.unguarded(cell, in: lines.number)))
             } else if !cell.isEmpty {
                 throw TableError(
-                    "cell \(place + 1) has no column; put quotation marks around text that has the delimiter")
+                    "cell \(place + 1) has no column in the header; put quotation marks around "
+                        + "text that contains the delimiter"
+                )
             }
         }
         guard self.style.keyColumn == nil else { return .object(fields.map { ($0, .text($1)) }) }
         let coded = fields.first { $0.0 == "base64" }?.1.split(separator: " ", maxSplits: 4).map(String.init) ?? []
         if let other = coded.first(where: { !TableRow.names.prefix(4).contains($0) }) {
-            throw TableError("base64: \(TableError.quote(other)) is no column such as key or value")
+            throw TableError(
+                "base64: \(TableError.quote(other)) is not one of the columns key, value, content_type and metadata")
         }
         fields.removeAll { $0 == "base64" || $1.isEmpty && $0 != "value" }
         return .object(fields.map { (coded.contains($0) ? $0 + Spelling.suffix : $0, .text($1)) })
@@ -96,7 +104,9 @@ struct CSVReader {
         guard !self.style.isPlain, let text = SpreadsheetText.unguarded(cell) else { return cell }
         if !self.hasUnguarded, !self.isExport {
             self.notes.append(
-                "line \(line): the apostrophe of \(TableError.quote(cell)) and the like is removed; --plain keeps it")
+                "line \(line): the leading apostrophe is removed from \(TableError.quote(cell)) and "
+                    + "similar cells; use --plain to keep it"
+            )
         }
         self.hasUnguarded = true
         return text
@@ -116,14 +126,16 @@ struct CSVReader {
                     cell += self.isExport ? [10] : line.end
                     bytes += line.bytes.count + line.end.count
                     guard let next = try more(bytes) else {
-                        throw TableError("a quotation mark is not closed; the file may be cut off")
+                        throw TableError("a quotation mark is not closed; the file may be truncated")
                     }
                     (line, rest) = (next, next.bytes[...])
                 }
                 rest = rest.drop { $0 == Self.space }
                 guard rest.first ?? self.delimiter == self.delimiter else {
                     throw TableError(
-                        "text follows the quotation marks of cell \(cells.count + 1); write one inside a cell twice")
+                        "unexpected text after the closing quotation mark of cell \(cells.count + 1); a "
+                            + "quotation mark inside a cell must be doubled"
+                    )
                 }
             } else {
                 cell += rest.prefix { $0 != self.delimiter }
@@ -134,7 +146,7 @@ struct CSVReader {
                 throw LineReader.notText
             }
             guard cells.count < Self.columnsMax else {
-                throw TableError("too large: a row has at most \(Self.columnsMax) cells")
+                throw TableError("too large: a row can have at most \(Self.columnsMax) cells")
             }
             cells.append(text)
         } while rest.popFirst() != nil

@@ -32,18 +32,19 @@ package struct ExportName {
         guard let last = self.extensions.first else { return nil }
         if let compressor = Self.compressors[last] { return self.objectionToCompression(by: compressor, style) }
         if Self.foreign.contains(last) {
-            return "cannot write \(self.path): an export cannot be a .\(last) file; name it *.rdb, *.jsonl or *.csv"
+            return
+                "cannot write \(self.path): the .\(last) format is not supported; name the file *.rdb, *.jsonl or *.csv"
         }
         if last == Self.rdb || TableFormat(fileExtension: last) != nil {
             if TableFormat(fileExtension: last) != style?.format, isFormatGiven {
-                return "the name \(self.path) contradicts --format; change one of them"
+                return "the extension of \(self.path) does not match --format; change one of them"
             }
             if last == "tsv", let delimiter = style?.delimiter, delimiter != UInt8(ascii: "\t") {
-                return "the name \(self.path) contradicts --delimiter; name the file *.csv"
+                return "the extension of \(self.path) does not match --delimiter; name the file *.csv"
             }
         }
         guard style == nil, let format = self.innerFormat else { return nil }
-        return "\(self.path) would be an RDB file; add --format \(format.rawValue), or name it *.rdb"
+        return "\(self.path) would be written in RDB format; add --format \(format.rawValue), or name the file *.rdb"
     }
 
     /// The format that the last known extension says, as in `keys.csv.tmp`; nil for RDB and for none.
@@ -52,10 +53,10 @@ package struct ExportName {
     }
 
     private func objectionToCompression(by compressor: String?, _ style: TableStyle?) -> String {
-        let refusal = "cannot write \(self.path): an export is not compressed; "
-        guard let compressor else { return refusal + "export to a *.rdb, *.jsonl or *.csv file, and pack that" }
+        let refusal = "cannot write \(self.path): export does not compress files; "
+        guard let compressor else { return refusal + "export to a *.rdb, *.jsonl or *.csv file, then compress it" }
         guard let format = style?.format ?? self.innerFormat else {
-            return refusal + "export to a *.rdb file, and run \(compressor) on it"
+            return refusal + "export to a *.rdb file, then run \(compressor) on it"
         }
         return refusal + "use a pipe: gyre export - --format \(format.rawValue) | \(compressor) >\(self.path)"
     }

@@ -18,7 +18,7 @@ enum Spelling {
             guard self != .base64 else { return GyreReports.base64(bytes) }
             guard !bytes.contains(where: { $0 < 32 && $0 != 9 && $0 != 10 && ($0 != 13 || self == .cell) }),
                 let text = String(validating: bytes, as: UTF8.self)
-            else { throw TableError("it is no text") }
+            else { throw TableError("the data is not text") }
             return text
         }
     }
@@ -29,7 +29,7 @@ enum Spelling {
         let text = try json.string()
         guard self == .base64 else { return ByteBuffer(string: text) }
         guard let bytes = Data(base64Encoded: text), bytes.base64EncodedString() == text else {
-            throw TableError("\(TableError.quote(text)) is not Base64")
+            throw TableError("\(TableError.quote(text)) is not valid Base64")
         }
         return ByteBuffer(bytes: bytes)
     }
@@ -46,7 +46,7 @@ struct Fields {
                 throw TableError("the field \(TableError.quote(name)) is unknown\(hint)")
             }
             guard !self.all[..<place].contains(where: { $0.0 == name }) else {
-                throw TableError("\(name) is there twice")
+                throw TableError("the field \(name) appears twice")
             }
         }
     }
@@ -66,7 +66,7 @@ struct Fields {
     func spelled<Value>(_ name: String, _ read: (JSONText, Spelling) throws -> Value) throws -> Value? {
         let plain = try self.optional(name) { try read($0, .text) }
         guard let coded = try self.optional(name + Spelling.suffix, { try read($0, .base64) }) else { return plain }
-        guard plain == nil else { throw TableError("it has both \(name) and \(name + Spelling.suffix)") }
+        guard plain == nil else { throw TableError("only one of \(name) and \(name + Spelling.suffix) can be given") }
         return coded
     }
 
@@ -84,11 +84,11 @@ extension JSONText {
     init(document bytes: [UInt8], isStrict: Bool = false) throws {
         var reader = JSONReader(bytes, keepsDigits: true, isStrict: isStrict, valuesMax: Self.valuesMax)
         guard let value = reader.document() else {
-            if reader.valuesLeft < 0 { throw TableError("too large: it has more than \(Self.valuesMax) values") }
+            if reader.valuesLeft < 0 { throw TableError("too large: the JSON has more than \(Self.valuesMax) values") }
             throw TableError(
                 reader.offset == bytes.count
-                    ? "the JSON is cut off, or goes on in another line"
-                    : "the JSON is damaged near byte \(reader.offset + 1)")
+                    ? "the JSON is truncated or continues on the next line"
+                    : "invalid JSON near byte \(reader.offset + 1)")
         }
         self = value
     }
@@ -102,8 +102,8 @@ extension JSONText {
         switch self {
         case .text(let text): text
         case .bool(let value): "\(value)"
-        case .null: throw TableError("text is expected, not null")
-        default: throw TableError("text is expected, not a list or an object")
+        case .null: throw TableError("expected a string, not null")
+        default: throw TableError("expected a string, not an array or an object")
         }
     }
 
@@ -112,18 +112,18 @@ extension JSONText {
         // Programs write `60.0` in a column that has empty cells.
         guard let number = UInt64(text.dropLast(text.hasSuffix(".0") ? 2 : 0)), range.contains(number) else {
             throw TableError(
-                "\(TableError.quote(text)) is no whole number from \(range.lowerBound) to \(range.upperBound)")
+                "\(TableError.quote(text)) is not an integer between \(range.lowerBound) and \(range.upperBound)")
         }
         return number
     }
 
     func items() throws -> [JSONText] {
-        guard case .list(let items) = self else { throw TableError("a list […] is expected") }
+        guard case .list(let items) = self else { throw TableError("expected a JSON array") }
         return items
     }
 
     func pairs() throws -> [(String, JSONText)] {
-        guard case .object(let pairs) = self else { throw TableError("an object {…} is expected") }
+        guard case .object(let pairs) = self else { throw TableError("expected a JSON object") }
         return pairs
     }
 }

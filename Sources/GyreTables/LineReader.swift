@@ -13,7 +13,8 @@ struct LineReader {
     /// The largest collection fits, with every character escaped.
     static let bytesMax = 5 * Siblings.restoredBytesMax
     static let mark: [UInt8] = [0xEF, 0xBB, 0xBF]
-    static let notText = TableError("the text is not UTF-8; save it as UTF-8, and write other bytes in Base64")
+    static let notText = TableError(
+        "the text is not valid UTF-8; save the file as UTF-8, and encode binary data in Base64")
 
     /// Of the line that was read last, from 1.
     private(set) var number = 0
@@ -38,7 +39,7 @@ struct LineReader {
                 return count
             }
             guard earlier + line.bytes.count + count <= Self.bytesMax else {
-                throw TableError("too large: a row has at most \(Self.bytesMax >> 20) MiB")
+                throw TableError("too large: a row can be at most \(Self.bytesMax >> 20) MiB")
             }
             line.bytes += self.text.prefix(count)
             self.text = self.text.dropFirst(count)
@@ -73,7 +74,7 @@ struct LineReader {
                 self.raw.moveReaderIndex(to: self.raw.readerIndex - 2)
             }
             guard let text = String(validating: units, as: UTF16.self), !units.isEmpty else {
-                throw TableError("the UTF-16 is damaged or cut off, here or further on")
+                throw TableError("invalid or truncated UTF-16 text on this line or a later one")
             }
             self.text = ArraySlice(text.utf8)
         }
@@ -83,8 +84,12 @@ struct LineReader {
     private mutating func begin() throws {
         self.hasBegun = true
         let start = Array(self.raw.readableBytesView.prefix(4))
-        if start.starts(with: [0x1F, 0x8B]) { throw TableError("the file is compressed with gzip; unpack it first") }
-        if start == [0x50, 0x4B, 3, 4] { throw TableError("this is a workbook or a ZIP archive; save it as CSV") }
+        if start.starts(with: [0x1F, 0x8B]) {
+            throw TableError("the file is compressed with gzip; decompress it first")
+        }
+        if start == [0x50, 0x4B, 3, 4] {
+            throw TableError("the file is a spreadsheet workbook or a ZIP archive; save it as CSV")
+        }
         self.order = start.starts(with: [0xFF, 0xFE]) ? .little : start.starts(with: [0xFE, 0xFF]) ? .big : nil
         if self.order == nil, start.contains(0) { throw Self.notText }
     }

@@ -16,7 +16,8 @@ enum MomentText {
         if let number = Int64(text), number >= Self.year1973 { return UInt64(number) }
         guard let moment = RFC3339.parse(text) else {
             throw TableError(
-                "\(TableError.quote(text)) is neither a time with a zone, such as 2030-01-31T12:00:00Z, nor milliseconds since 1970"
+                "\(TableError.quote(text)) is not a valid timestamp; use a date and time with a time zone, such "
+                    + "as 2030-01-31T12:00:00Z, or milliseconds since 1970"
             )
         }
         return moment.milliseconds

@@ -42,9 +42,10 @@ extension StreamValue {
         self.entries = try stream.objects("entries", among: ["id", "fields"]) { entry in
             let id = try entry.required("id", Self.id)
             let fields = try entry.required("fields") { try $0.items().map(spelling.bytes) }
-            guard id > last else { throw TableError("the ID \(id.text) is not above \(last.text)") }
+            guard id > last else { throw TableError("the ID \(id.text) must be greater than \(last.text)") }
             guard !fields.isEmpty, fields.count.isMultiple(of: 2) else {
-                throw TableError("the fields of \(id.text) are not names and values in turn")
+                throw TableError(
+                    "the fields of entry \(id.text) must be a nonempty array of alternating names and values")
             }
             last = id
             return Entry(id: id, fields: fields)
@@ -78,7 +79,7 @@ extension StreamValue {
     }
 
     private static func requireDistinct(_ names: [ByteBuffer], _ what: String) throws {
-        guard Set(names).count == names.count else { throw TableError("\(what) is there twice") }
+        guard Set(names).count == names.count else { throw TableError("\(what) appears twice") }
     }
 
     private static func count(_ json: JSONText) throws -> UInt64 { try json.number(in: 0...UInt64(Int64.max)) }
@@ -86,7 +87,7 @@ extension StreamValue {
     private static func id(_ json: JSONText) throws -> EntryID {
         let parts = try json.string().split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2, let milliseconds = UInt64(parts[0]), let sequence = UInt64(parts[1]) else {
-            throw TableError("\(TableError.quote(try json.string())) is no ID such as 1700000000000-0")
+            throw TableError("\(TableError.quote(try json.string())) is not a stream ID such as 1700000000000-0")
         }
         return EntryID(milliseconds: milliseconds, sequence: sequence)
     }

@@ -63,7 +63,7 @@ package struct TableReader {
             let digest =
                 UInt128(StableHash.xxh3(first.key, seed: 0)) << 64 | UInt128(UInt(bitPattern: first.key.hashValue))
             if let earlier = self.seen.updateValue(self.line, forKey: digest) {
-                throw TableError("\(name) is in line \(earlier) too")
+                throw TableError("\(name) already appears on line \(earlier)")
             }
             var rows = [first]
             var bytes = first.storedBytes
@@ -75,7 +75,7 @@ package struct TableReader {
                 bytes += row.storedBytes
                 guard bytes <= Siblings.restoredBytesMax else {
                     throw TableError(
-                        "too large: the siblings of a key have at most \(Siblings.restoredBytesMax >> 20) MiB")
+                        "too large: the siblings of a key can total at most \(Siblings.restoredBytesMax >> 20) MiB")
                 }
             }
             return rows
@@ -95,7 +95,7 @@ package struct TableReader {
             }
             guard let text = String(validating: line.bytes, as: UTF8.self) else { throw LineReader.notText }
             guard line.bytes.first(where: { $0 > 32 }) == UInt8(ascii: "{") else {
-                throw TableError("each line has to be one JSON object; jq -c '.[]' makes that of a list")
+                throw TableError("each line must be one JSON object; to convert a JSON array, use jq -c '.[]'")
             }
             // With a key column the line itself is stored as `application/json`, so every other reader must accept it too.
             let object = try JSONText(document: line.bytes, isStrict: self.style.keyColumn != nil)

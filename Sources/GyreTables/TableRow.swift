@@ -107,23 +107,26 @@ extension TableRow {
 
     /// Reads what `fields` has written, or a person.
     init(_ object: JSONText) throws {
-        let fields = try Fields(object, among: Self.allNames, hint: "; --key-column NAME imports other tables")
+        let fields = try Fields(
+            object, among: Self.allNames, hint: "; to import a file with other fields, use --key-column NAME")
         let type = try fields.optional("type") { try $0.string().lowercased() } ?? "string"
         guard let key = try fields.spelled("key", { try $1.bytes($0) }) else { throw TableError("key is missing") }
         guard let value = try fields.spelled("value", { try RedisValue($0, type: type, $1) }) else {
             throw TableError("value is missing")
         }
         guard (1...ObjectName.keyBytesMax).contains(key.readableBytes) else {
-            throw TableError("\(Unsupported.key), this one \(key.readableBytes)")
+            throw TableError("\(Unsupported.key), but this one has \(key.readableBytes)")
         }
         self.init(key: key, value: value, metadata: try Self.metadata(fields))
         guard self.metadata.isEmpty || type == "string" else {
-            throw TableError("only a string has content_type and metadata")
+            throw TableError("content_type and metadata are allowed only for the type string")
         }
         self.expiry = try fields.optional("expires_at") { try MomentText.read($0.string()) }
         self.ttl =
             try fields.optional("ttl") { try $0.string() == "-1" ? nil : $0.number(in: 1...1 << 40) * 1_000 } ?? nil
-        guard self.expiry == nil || self.ttl == nil else { throw TableError("it has both ttl and expires_at") }
+        guard self.expiry == nil || self.ttl == nil else {
+            throw TableError("only one of ttl and expires_at can be given")
+        }
         self.siblings = Int(
             try fields.optional("siblings") { try $0.number(in: 1...UInt64(Siblings.siblingsDecodedMax)) } ?? 1)
     }
@@ -139,7 +142,8 @@ extension TableRow {
         guard let metadata = try? VersionMetadata(contentType: type, fields: own ?? []), !metadata.hasTooManyFields
         else {
             throw TableError(
-                "content_type has at most \(VersionMetadata.contentTypeBytesMax) bytes, metadata \(VersionMetadata.fieldsMax) fields of \(VersionMetadata.fieldBytesMax) bytes"
+                "content_type is limited to \(VersionMetadata.contentTypeBytesMax) bytes, and metadata to "
+                    + "\(VersionMetadata.fieldsMax) fields of \(VersionMetadata.fieldBytesMax) bytes"
             )
         }
         guard !Collection.Kind.allCases.contains(where: { $0.metadata.contentType == type }),

@@ -44,14 +44,14 @@ extension RedisValue {
     init(_ json: JSONText, type: String, _ spelling: Spelling) throws {
         if type == "string" {
             guard (try? json.string()) != nil else {
-                throw TableError("a list or an object needs a type, such as list or hash")
+                throw TableError("an array or an object requires a type field, such as list or hash")
             }
             self = .string(try spelling.bytes(json))
             guard self.bytes <= KeyState.valueBytesMax else { throw Unsupported.tooLarge }
             return
         }
         guard let kind = Collection.Kind.allCases.first(where: { StoredCollection.Kind($0).rawValue == type }) else {
-            throw TableError("the type \(TableError.quote(type)) is none of string, list, set, hash, zset and stream")
+            throw TableError("unknown type \(TableError.quote(type)); expected string, list, set, hash, zset or stream")
         }
         var all = Collection(kind)
         let json = try json.unwrapped()
@@ -70,15 +70,15 @@ extension RedisValue {
                 do {
                     let (value, end) = try Self.member(json, of: kind, spelling)
                     guard all.put(try spelling.bytes(.text(name)), value, until: end) else {
-                        throw TableError("it is there twice")
+                        throw TableError("the member appears twice")
                     }
                 } catch { throw TableError("\(TableError.quote(name)): \(error)") }
             }
         }
         guard all.bytes <= Siblings.restoredBytesMax else {
-            throw TableError("too large: an imported collection has at most \(Siblings.restoredBytesMax >> 20) MiB")
+            throw TableError("too large: an imported collection can be at most \(Siblings.restoredBytesMax >> 20) MiB")
         }
-        guard !all.isEmpty else { throw TableError("a \(type) has at least one member") }
+        guard !all.isEmpty else { throw TableError("a \(type) must have at least one member") }
         all.settle()
         self = .collection(all)
     }
@@ -88,7 +88,7 @@ extension RedisValue {
     ) {
         guard kind == .hash else {
             guard let score = Double(text: try Spelling.text.bytes(json)) else {
-                throw TableError("its score is no number")
+                throw TableError("the score is not a number")
             }
             return (ByteBuffer(string: score.text), nil)
         }

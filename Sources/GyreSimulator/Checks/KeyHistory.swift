@@ -145,8 +145,10 @@ struct KeyHistory: Sendable {
                 guard (a.time, a.dot) > (b.time, b.dot), !isAlone || b.siblings.contains(old) else { continue }
                 throw Violation(
                     "INV 15",
-                    "write \(write) of \(self.text) is dated \(b.time.wall.milliseconds) ms by \(b.dot), and is hidden by \(a.dot) of "
-                        + "\(a.time.wall.milliseconds) ms, which was acknowledged before it began")
+                    "write \(write) of \(self.text) has the timestamp \(b.time.wall.milliseconds) ms (dot "
+                        + "\(b.dot)) and is hidden by \(a.dot) with the timestamp \(a.time.wall.milliseconds) ms, "
+                        + "which was acknowledged before the write began"
+                )
             }
         }
     }
@@ -208,19 +210,22 @@ struct KeyHistory: Sendable {
         var record = NaiveRecord()
         for version in siblings.versions {
             guard let index = self.indices[version.dot] else {
-                throw Violation("INV 1b", "\(place()): \(self.text) shows dot \(version.dot), which no put was given")
+                throw Violation(
+                    "INV 1b", "\(place()): \(self.text) contains dot \(version.dot), which was not issued to any put")
             }
             guard self.entries[index].valueHash == StableHash.xxh3(version.value) else {
-                throw Violation("INV 3", "\(place()): \(self.text) shows another value under dot \(version.dot)")
+                throw Violation("INV 3", "\(place()): \(self.text) has the wrong value for dot \(version.dot)")
             }
             guard !self.entries[index].isBuried else {
                 throw Violation(
-                    "INV 2", "\(place()): \(self.text) shows \(version.dot), whose tombstone was collected")
+                    "INV 2",
+                    "\(place()): \(self.text) contains \(version.dot), although its tombstone was garbage-collected")
             }
             record.live.insert(index)
         }
         for entry in siblings.context.entries where !self.isKnown(entry) {
-            throw Violation("INV 4", "\(place()): context of \(self.text) names \(entry), which is no write of the key")
+            throw Violation(
+                "INV 4", "\(place()): the context of \(self.text) contains \(entry), which is not a write to this key")
         }
         record.seen = self.covered(by: siblings.context)
         self.noteReturn(in: record.seen)
@@ -262,18 +267,20 @@ struct KeyHistory: Sendable {
             if let missing = past.subtracting(record.seen).subtracting(vanished).first {
                 throw Violation(
                     "INV 4",
-                    "\(place()): context of \(self.text) covers \(entry.dot) without "
-                        + "\(self.entries[missing].dot), which came before it")
+                    "\(place()): the context of \(self.text) covers \(entry.dot) but not its "
+                        + "predecessor \(self.entries[missing].dot)"
+                )
             }
             let isSuperseded = !entry.removers.subtracting(vanished).isDisjoint(with: record.seen)
             if record.live.contains(index) {
                 guard isSuperseded else { continue }
-                throw Violation("INV 4", "\(place()): \(self.text) shows \(entry.dot), which was superseded")
+                throw Violation("INV 4", "\(place()): \(self.text) still contains \(entry.dot), which was superseded")
             } else if !isSuperseded, !entry.deleted {
                 throw Violation(
                     "INV 4",
-                    "\(place()): context of \(self.text) covers \(entry.dot), which nobody superseded "
-                        + "and which is not shown")
+                    "\(place()): the context of \(self.text) covers \(entry.dot), but that value is "
+                        + "missing and was never superseded"
+                )
             }
         }
     }

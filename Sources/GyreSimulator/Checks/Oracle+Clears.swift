@@ -16,7 +16,8 @@ extension Oracle {
             }
             throw Violation(
                 "INV 17",
-                "node \(node) clears write \(entry.write) of \(self.keys[key].text), which began when the clear had begun"
+                "node \(node) cleared write \(entry.write) of \(self.keys[key].text), although the "
+                    + "write began after the clear did"
             )
         }
     }
@@ -38,7 +39,7 @@ extension Oracle {
                 self.keys[key].deletedForGood.insert(index)
             } else if self.judgesClears, !hasLostDisk {
                 throw Violation(
-                    "INV 17", "the bucket was cleared, and \(dot) of \(self.keys[key].text) is there as before")
+                    "INV 17", "\(dot) of \(self.keys[key].text) still exists after the bucket was cleared")
             }
         }
     }

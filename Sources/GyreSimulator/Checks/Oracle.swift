@@ -54,7 +54,7 @@ struct Oracle: Sendable {
     /// The decoded record, which must be canonical.
     static func decoded(_ bytes: ByteBuffer, where place: @autoclosure () -> String) throws(Violation) -> Siblings {
         guard let siblings = try? Siblings(encoded: bytes) else {
-            throw Violation("INV 1b", "\(place()): a record that cannot be decoded")
+            throw Violation("INV 1b", "\(place()): cannot decode the record")
         }
         return siblings
     }
@@ -146,7 +146,7 @@ struct Oracle: Sendable {
         switch update {
         case .put(let version, let seen, _, _, _, _, _, _):
             guard self.issued.insert(version.dot).inserted else {
-                throw Violation("INV 3", "dot \(version.dot) was issued twice, now for \(self.keys[key].text)")
+                throw Violation("INV 3", "dot \(version.dot) was issued a second time, for \(self.keys[key].text)")
             }
             let write = Self.write(of: version.value)
             guard self.applied.insert(Application(write: write, node: node, life: life)).inserted else {
@@ -180,7 +180,8 @@ struct Oracle: Sendable {
         guard effects.count > sent else { return }
         throw Violation(
             "INV 11",
-            "write \(write) of \(history.text) took effect as \(effects.map(\.dot)), and its client sent it \(sent) times"
+            "write \(write) of \(history.text) took effect more often than the client sent it: dots "
+                + "\(effects.map(\.dot)), attempts \(sent)"
         )
     }
 
@@ -196,8 +197,9 @@ struct Oracle: Sendable {
             guard hint.seen.subtracting(vanished).subtracting(held.seen).isEmpty else {
                 throw Violation(
                     "INV 10",
-                    "node \(node) drops a hint about \(self.keys[place.key].text) that node \(receiver.node) "
-                        + "does not have on its disk")
+                    "node \(node) dropped a hint for \(self.keys[place.key].text) before node "
+                        + "\(receiver.node) had the write on disk"
+                )
             }
         }
     }
@@ -216,7 +218,9 @@ struct Oracle: Sendable {
         guard !hint.seen.subtracting(self.keys[place.key].forgotten).subtracting(own.seen).isEmpty else { return }
         throw Violation(
             "INV 10",
-            "node \(node) drops a hint about \(self.keys[place.key].text) that no disk has all of among its objects")
+            "node \(node) dropped a hint for \(self.keys[place.key].text), although no node has all of "
+                + "its writes in a stored replica"
+        )
     }
 
     /// INV 9: what is removed at `node` is on the disk of each of the `receivers`.
@@ -230,8 +234,9 @@ struct Oracle: Sendable {
             guard removed.seen.subtracting(self.keys[key].forgotten).subtracting(held.seen).isEmpty else {
                 throw Violation(
                     "INV 9",
-                    "node \(node) removes what it has of \(self.keys[key].text), and node \(receiver.node), an owner, "
-                        + "does not have all of it on its disk")
+                    "node \(node) removed its copy of \(self.keys[key].text) before node \(receiver.node), "
+                        + "an owner, had all of it on disk"
+                )
             }
         }
     }
@@ -249,8 +254,9 @@ struct Oracle: Sendable {
                     guard let index = self.keys[key].index(of: version.dot), buried.contains(index) else { continue }
                     throw Violation(
                         "INV 2",
-                        "node \(node) removes the tombstone of \(self.keys[key].text), and node \(other.node) still has "
-                            + "\(version.dot)")
+                        "node \(node) removed the tombstone of \(self.keys[key].text) while node "
+                            + "\(other.node) still had \(version.dot)"
+                    )
                 }
             }
         }
@@ -307,8 +313,9 @@ struct Oracle: Sendable {
         for index in self.twin(node, place).live { expected.append(self.keys[key].entries[index].dot) }
         let role = place.target.map { " as a hint for \($0)" } ?? ""
         return
-            "after \(cause), node \(node) holds\(role) \(siblings.versions.map(\.dot)) under \(siblings.context.entries) "
-            + "of \(self.keys[key].text); the concurrent writes it has seen are \(expected.sorted())"
+            "after \(cause), node \(node) stores \(siblings.versions.map(\.dot)) with context "
+            + "\(siblings.context.entries) for \(self.keys[key].text)\(role), but the concurrent writes it "
+            + "has seen are \(expected.sorted())"
     }
 
     // MARK: - Replies
@@ -336,8 +343,9 @@ struct Oracle: Sendable {
         guard copies >= acks else {
             throw Violation(
                 "INV 1",
-                "write \(write) of \(self.keys[key].text) \(dots) is acknowledged for \(acks) nodes and safe "
-                    + "on \(copies)")
+                "write \(write) of \(self.keys[key].text) \(dots) was acknowledged with W=\(acks), but is "
+                    + "durable on only \(copies) of the nodes"
+            )
         }
         return copies
     }
@@ -369,8 +377,9 @@ struct Oracle: Sendable {
         guard copies >= acks else {
             throw Violation(
                 "INV 2",
-                "a delete of \(dots) in \(self.keys[key].text) is acknowledged for \(acks) nodes and safe on "
-                    + "\(copies)")
+                "a delete of \(dots) in \(self.keys[key].text) was acknowledged with W=\(acks), but is durable "
+                    + "on only \(copies) of the nodes"
+            )
         }
     }
 
@@ -394,7 +403,7 @@ struct Oracle: Sendable {
         guard let key = self.keyIndices[name] else { return }
         if let entry = self.keys[key].entries.first(where: { $0.write == write && !$0.lost }) {
             throw Violation(
-                "INV 1b", "write \(write) of \(self.keys[key].text) was refused and yet took effect as \(entry.dot)")
+                "INV 1b", "write \(write) of \(self.keys[key].text) was rejected but took effect as \(entry.dot)")
         }
     }
 
@@ -446,17 +455,19 @@ struct Oracle: Sendable {
     /// What all owners hold in the end must cover every acknowledged write and show nothing that was deleted.
     mutating func checkFinal(_ siblings: Siblings, of name: ObjectName) throws(Violation) {
         guard let key = self.keyIndices[name] else { return }
-        let record = try self.keys[key].verify(siblings, where: "the end")
+        let record = try self.keys[key].verify(siblings, where: "final state")
         if let lost = self.missing(from: record, of: name, acknowledged: self.keys[key].acknowledged.sorted()) {
             let dots = self.keys[key].entries.filter { $0.write == lost }.map(\.dot)
             throw Violation(
                 "INV 1",
-                "acknowledged write \(lost) of \(self.keys[key].text) \(dots) is lost; held are "
-                    + "\(siblings.versions.map(\.dot)) under \(siblings.context.entries)")
+                "acknowledged write \(lost) of \(self.keys[key].text) \(dots) is lost; the owners store "
+                    + "\(siblings.versions.map(\.dot)) with context \(siblings.context.entries)"
+            )
         }
         if let back = record.live.intersection(self.keys[key].deletedForGood).first {
             throw Violation(
-                "INV 2", "\(self.keys[key].entries[back].dot) of \(self.keys[key].text) came back after its delete")
+                "INV 2", "\(self.keys[key].entries[back].dot) of \(self.keys[key].text) reappeared after it was deleted"
+            )
         }
     }
 }

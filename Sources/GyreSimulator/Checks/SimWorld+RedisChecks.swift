@@ -27,7 +27,8 @@ extension SimWorld {
                     member.isGone && shown.contains(number)
                         || isLost && (!key.hasPrefix("q") || lostElements > self.redis.blindPops)
                 else { continue }
-                throw Violation("INV 20", "member \(number) of \(key) is \(isLost ? "lost" : "back")")
+                throw Violation(
+                    "INV 20", "member \(number) of \(key) \(isLost ? "is lost" : "reappeared after it was removed")")
             }
             if !shown.isEmpty, self.redis.members[key]?.contains(where: \.isGone) ?? false { self.mark(.gathered) }
             if version?.journal != nil { self.mark(.appended) }
@@ -52,7 +53,9 @@ extension SimWorld {
         guard sum >= count.acknowledged, sum <= count.possible else {
             throw Violation(
                 promise,
-                "\(key) has the sum \(sum) after \(count.acknowledged) acknowledged increments of \(count.possible)")
+                "\(key) has the value \(sum), but \(count.acknowledged) increments were acknowledged and at "
+                    + "most \(count.possible) can have been applied"
+            )
         }
         if count.acknowledged > 0 { self.mark(.counted) }
     }
@@ -85,7 +88,7 @@ extension SimWorld {
             }
         }
         if let id = waiting.keys.min() {
-            throw Violation("INV 21", "the transactions from \(id) on have no serial order")
+            throw Violation("INV 21", "the transactions starting at \(id) are not serializable")
         }
         if all.count > 1 { self.mark(.serialized) }
     }

@@ -75,7 +75,7 @@ package struct CrashSweep: Sendable {
         try world.run(until: world.queue.now.advanced(by: Self.patience))
         let left = world.nodes.filter { !$0.disk.engine.hintBacklogs.isEmpty }.map(\.index)
         guard left.isEmpty else {
-            throw Violation("INV 10", "nodes \(left) still keep hints 15 s after the node came back")
+            throw Violation("INV 10", "nodes \(left) still have hints 15 s after the crashed node restarted")
         }
         try world.converge()
     }

@@ -70,7 +70,9 @@ extension SimWorld {
     func keepFormat(_ format: FormatVersion, at index: Int) throws(Violation) {
         let machine = self.nodes[index]
         guard format <= machine.format else {
-            throw Violation("INV 31", "node \(index) reads format \(machine.format) and raises its disk to \(format)")
+            throw Violation(
+                "INV 31",
+                "node \(index) supports only format \(machine.format), but upgraded its disk to format \(format)")
         }
         machine.diskFormat = format
     }

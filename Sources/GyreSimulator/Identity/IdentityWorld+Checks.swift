@@ -17,14 +17,15 @@ extension IdentityWorld {
     func checkSeparation(of machine: IdentityMachine) throws(Violation) {
         guard self.clusters(knownTo: machine).count > 1 else { return }
         throw Violation(
-            "INV 32", "node \(machine.index) has members, a ring or data of both clusters: \(self.stateOfMachines)")
+            "INV 32", "node \(machine.index) mixes the members, ring or data of two clusters: \(self.stateOfMachines)")
     }
 
     /// INV 32: no message passes between nodes with different IDs.
     func checkMessage(from sender: Int, of id: ClusterID?, to machine: IdentityMachine) throws(Violation) {
         guard let id, let own = machine.clusterID, id != own else { return }
         throw Violation(
-            "INV 32", "node \(machine.index) with ID \(own) reads a message of node \(sender) with ID \(id)")
+            "INV 32",
+            "node \(machine.index) with cluster ID \(own) accepted a message from node \(sender) with cluster ID \(id)")
     }
 
     /// INV 32 and 33: a node stores only writes of its own cluster, and has an ID by then unless the cluster is older than IDs.
@@ -37,7 +38,7 @@ extension IdentityWorld {
         }
         guard let index = self.writeIndices[name] else { return }
         if machine.clusterID == nil, self.plan.machines.allSatisfy({ $0.format >= .clusterIdentity }) {
-            throw Violation("INV 33", "node \(machine.index) stores k\(index) before it has a cluster ID")
+            throw Violation("INV 33", "node \(machine.index) stored k\(index) before it had a cluster ID")
         }
         let known = self.clusters(knownTo: machine)
         guard let origin = self.writes[index].origin ?? IntendedCluster.allCases.first(where: known.contains) else {
@@ -52,16 +53,19 @@ extension IdentityWorld {
     func checkChangeOfID(to id: ClusterID?, at machine: IdentityMachine) throws(Violation) {
         if let old = machine.clusterID, old != id {
             guard !machine.holdsData else {
-                throw Violation("INV 32", "node \(machine.index) holds data of cluster ID \(old) and gives up that ID")
+                throw Violation(
+                    "INV 32",
+                    "node \(machine.index) gave up cluster ID \(old) while it still had data from that cluster")
             }
             self.mark(.unusedClusterGivenUp)
         }
         guard let id, let cluster = machine.setup.cluster else { return }
         if let other = IntendedCluster.allCases.first(where: { $0 != cluster && self.clusterIDs[$0] == id }) {
-            throw Violation("INV 32", "node \(machine.index) of \(cluster) is captured by \(other)")
+            throw Violation("INV 32", "node \(machine.index) belongs to cluster \(cluster) but joined cluster \(other)")
         }
         if let first = self.clusterIDs[cluster], first != id {
-            throw Violation("INV 33", "\(cluster) has the ID \(first), and node \(machine.index) takes the ID \(id)")
+            throw Violation(
+                "INV 33", "cluster \(cluster) has the ID \(first), but its node \(machine.index) adopted the ID \(id)")
         }
         self.clusterIDs[cluster] = id
     }
@@ -78,7 +82,7 @@ extension IdentityWorld {
     func checkWaitsForSeeds(_ machine: IdentityMachine) throws(Violation) {
         guard let process = machine.process else { return }
         guard !process.node.isFormed, process.node.awaitedSeeds == machine.setup.seeds else {
-            throw Violation("INV 33", "node \(machine.index) does not wait for its seed: \(self.stateOfMachines)")
+            throw Violation("INV 33", "node \(machine.index) did not wait for its seed: \(self.stateOfMachines)")
         }
         self.mark(.seedAwaited)
     }
@@ -86,7 +90,7 @@ extension IdentityWorld {
     /// Checks what must hold once the faults have ended.
     func checkOutcome() throws(Violation) {
         if self.plan.mustSettle {
-            try self.awaitSettled(self.machines, "after all faults")
+            try self.awaitSettled(self.machines, "after the faults ended")
         } else {
             try self.run(for: .seconds(10))
         }

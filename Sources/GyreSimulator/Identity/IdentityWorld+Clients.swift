@@ -71,7 +71,8 @@ extension IdentityWorld {
         }
         guard let first = unread.first else { return }
         throw Violation(
-            "INV 1", "\(unread.count) acknowledged writes, such as k\(first), cannot be read: \(self.stateOfMachines)")
+            "INV 1",
+            "acknowledged writes cannot be read (\(unread.count) in total, such as k\(first)): \(self.stateOfMachines)")
     }
 
     private func ask(_ machine: IdentityMachine, _ request: ClientRequest, about index: Int) throws(Violation) {

@@ -131,7 +131,7 @@ extension IdentityWorld {
         else { return }
         var bytes = ByteBuffer()
         do { try FrameEncoder.encode(message, into: &bytes) } catch {
-            throw Violation("wire", "node \(link.dialler) made a message that cannot be encoded: \(error)")
+            throw Violation("wire", "node \(link.dialler) created a message that cannot be encoded: \(error)")
         }
         self.hash.record(bytes)
         link.lastArrival = max(link.lastArrival, self.queue.now.advanced(by: self.links.drawLatency()))
@@ -145,7 +145,7 @@ extension IdentityWorld {
         var decoder = FrameDecoder(handshakeDone: true)
         decoder.append(bytes)
         guard case .peer(let message) = try? decoder.next() else {
-            throw Violation("wire", "node \(index) cannot decode a message of node \(link.dialler)")
+            throw Violation("wire", "node \(index) cannot decode a message from node \(link.dialler)")
         }
         try self.checkMessage(from: link.dialler, of: id, to: self.machines[index])
         try self.feed(self.machines[index], .peer(link.origin.node, message))

@@ -241,7 +241,9 @@ final class IdentityWorld {
         guard let process = machine.process else { return }
         var effects: [NodeEffect] = []
         process.node.step(input, at: process.clocks(at: self.queue.now), random: &process.random, into: &effects)
-        if let wrong = process.node.checkInvariants() { throw Violation("INV 16", "on node \(machine.index) \(wrong)") }
+        if let wrong = process.node.checkInvariants() {
+            throw Violation("INV 16", "on node \(machine.index): \(wrong)")
+        }
         // A tick that changes members or the ring also has effects.
         if case .tick = input, effects.isEmpty { return }
         try self.checkSeparation(of: machine)
@@ -265,7 +267,9 @@ final class IdentityWorld {
             case .notePlace(let old): machine.replaces = old
             case .keepFormat(let format):
                 guard format <= machine.setup.format else {
-                    throw Violation("INV 31", "node \(machine.index) raises its disk to format \(format)")
+                    throw Violation(
+                        "INV 31",
+                        "node \(machine.index) upgraded its disk to format \(format), which it does not support")
                 }
                 machine.diskFormat = format
             case .keepClusterID(let id, let peers):

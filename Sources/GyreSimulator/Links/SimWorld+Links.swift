@@ -23,7 +23,7 @@ extension SimWorld {
         else { return }
         var bytes = ByteBuffer()
         do { try FrameEncoder.encode(self.misquoted(message), into: &bytes) } catch {
-            throw Violation("wire", "node \(index) made a message that cannot be encoded: \(error)")
+            throw Violation("wire", "node \(index) created a message that cannot be encoded: \(error)")
         }
         self.hash.record(UInt64(index) << 32 | UInt64(target))
         self.hash.record(bytes)
@@ -65,10 +65,10 @@ extension SimWorld {
         decoder.append(bytes)
         let frame: Frame?
         do { frame = try decoder.next() } catch {
-            throw Violation("wire", "node \(to) cannot decode what node \(from) sent: \(error)")
+            throw Violation("wire", "node \(to) cannot decode a message from node \(from): \(error)")
         }
         guard case .peer(let message) = frame else {
-            throw Violation("wire", "node \(from) sent something else than a peer's message")
+            throw Violation("wire", "node \(from) sent a frame that is not a peer message")
         }
         self.hash.record(UInt64(to))
         if case .published(let channel, let text) = message {

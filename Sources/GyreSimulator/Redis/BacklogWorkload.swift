@@ -43,7 +43,7 @@ extension SimWorld {
         host.connect().send([way < 17 ? "RPOP moved 3" : "LPOP backlog 3"]) { replies throws(Violation) in
             if replies[0].code == nil || replies[0].isRefusal { self.redis.backlog.blind -= 3 }
             if replies[0].code == "ERR", self.isDecidedOnce(since: 0) {
-                throw Violation("INV 27", "a pop got \(replies[0])")
+                throw Violation("INV 27", "a pop returned \(replies[0])")
             }
             for number in (replies[0].items ?? []).map(\.number)
             where !self.redis.backlog.popped.insert(number).inserted && self.isDecidedOnce(since: 0) {
@@ -60,10 +60,12 @@ extension SimWorld {
             for segment in head.segments {
                 values[segment.id] = self.latest(segment.id.name).flatMap { Collection($0) }?.segmentBytes
             }
-            guard let list = head.expanded(from: values) else { throw Violation("INV 27", "a list lacks a segment") }
+            guard let list = head.expanded(from: values) else {
+                throw Violation("INV 27", "a list is missing a segment")
+            }
             for number in (0..<list.length).map({ Reply.bulk(list[$0].value).number })
             where !seen.insert(number).inserted && self.isDecidedOnce(since: 0) {
-                throw Violation("INV 27", "element \(number) is back")
+                throw Violation("INV 27", "element \(number) is duplicated or reappeared after it was popped")
             }
             if head.isLong { self.mark(.sealed) }
         }

@@ -99,7 +99,10 @@ extension SimWorld {
                         return
                     }
                     throw Violation(
-                        "INV 23", "\(twins[0]) was \(first[0].number), and then \(twins[1]) \(second[0].number)")
+                        "INV 23",
+                        "a client read \(first[0].number) from \(twins[0]) and then \(second[0].number) from "
+                            + "\(twins[1]), so it saw a partial transaction"
+                    )
                 }
             }
         }
@@ -111,7 +114,8 @@ extension SimWorld {
             guard let found = replies.last?.items?.map(\.number), way == 0 || self.readsMeetHolders else { return }
             guard found[0] == found[1], found[0] >= least, found.dropFirst(2).reduce(0, +) == 0 else {
                 throw Violation(
-                    "INV 23", "\(ways[way][0].prefix(7)) has read \(found) from the bank after \(least) transfers")
+                    "INV 23",
+                    "\(ways[way][0].prefix(7)) read the inconsistent balances \(found) after \(least) transfers")
             }
             if least > 0 { self.mark(.audited) }
         }
@@ -124,11 +128,13 @@ extension SimWorld {
             $0.flatMap(Counter.number) ?? 0
         }
         guard found[0] == found[1], found.dropFirst(2).reduce(0, +) == 0 else {
-            throw Violation("INV 23", "the bank has \(found) in the end")
+            throw Violation("INV 23", "the final balances \(found) are inconsistent")
         }
         for key in Bank.twins { try self.checkCount(of: key, self.latest(key)?.value, "INV 23") }
         let isClean = { self.members.allSatisfy { $0.disk.recovered.transactions.isEmpty } }
         try self.run(until: self.queue.now.advanced(by: .seconds(10)), isDone: isClean)
-        guard isClean() else { throw Violation("INV 24", "a transaction is still on a disk long after all faults") }
+        guard isClean() else {
+            throw Violation("INV 24", "a transaction is still unresolved on disk long after the faults ended")
+        }
     }
 }

@@ -203,7 +203,7 @@ extension SimWorld {
             guard let found = replies.last?.items?.first?.items else { return }
             if replies.count > 1, let shown = replies[1].items, shown != found {
                 throw Violation(
-                    "INV 21", "transaction \(id) ran although \(keys) are not what its client had read after WATCH")
+                    "INV 21", "transaction \(id) ran although \(keys) had changed since WATCH")
             }
             guard self.isDecidedOnce(since: 0) else { return }
             self.redis.committed.append(

@@ -55,7 +55,7 @@ extension SimWorld {
         for id in self.redis.stream.added {
             guard stored.remove(id) != nil else { throw Violation("INV 26", "entry \(id) is lost") }
             guard covered.contains(id) || stream.groups.isEmpty else {
-                throw Violation("INV 26", "the group has skipped entry \(id)")
+                throw Violation("INV 26", "the consumer group skipped entry \(id)")
             }
         }
     }

@@ -45,7 +45,7 @@ struct CopyTrial {
     private func write(_ commands: [String]) throws(Violation) {
         let replies = try self.regions.ask(commands, in: self.victim)
         guard !replies.contains("-"), case .inquired = try self.regions.ask(.regionBarrier, in: self.victim) else {
-            throw Violation("copies", "writes do not reach all regions: \(replies)")
+            throw Violation("copies", "writes did not reach all regions: \(replies)")
         }
     }
 
@@ -61,7 +61,7 @@ struct CopyTrial {
             try world.start(machine.index)
         }
         let isUnlinked = { [regions] in regions.removals(in: cluster).allSatisfy { $0 == cause } }
-        try self.expect("a region has not unlinked itself as '\(cause.word)'", isUnlinked)
+        try self.expect("a region did not unlink itself with the reason '\(cause.word)'", isUnlinked)
         try self.regions.ask(commands + ["SET stray v"], in: cluster)
         guard try self.regions.join(cluster) else { return }
         try self.expect("a new node has not learned that its region is unlinked", isUnlinked)
@@ -84,7 +84,7 @@ struct CopyTrial {
             let replies = try self.regions.ask(Self.keys.map { "EXISTS \($0)" } + ["EXISTS stray"], in: region)
             let expected = Self.keys.map { _ in keysExist ? ":1" : ":0" } + [":0"]
             guard replies == expected.joined(separator: " ") else {
-                throw Violation("copies", "a copy has changed keys in region \(name): \(replies)")
+                throw Violation("copies", "a copy of a region changed keys in region \(name): \(replies)")
             }
         }
     }

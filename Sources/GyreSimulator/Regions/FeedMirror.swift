@@ -65,7 +65,8 @@ final class FeedMirror {
             return versions.isEmpty
                 ? self.living.contains(name) : !versions.allSatisfy { self.seen[name]?.covers($0.dot) ?? false }
         }.map {
-            "the feed of \(self.world.plan.regions.name) has shown \(self.seen[$0]?.entries ?? []) of \($0), not \(self.world.joined($0).context.entries)"
+            "the change feed of \(self.world.plan.regions.name) delivered \(self.seen[$0]?.entries ?? []) for "
+                + "\($0) instead of \(self.world.joined($0).context.entries)"
         }
     }
 }

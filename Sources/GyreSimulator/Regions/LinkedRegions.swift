@@ -181,7 +181,7 @@ package final class LinkedRegions {
             try? FrameEncoder.encode(message, into: &bytes)
             decoder.append(bytes)
             guard (try? decoder.next()) == .peer(message) else {
-                throw Violation("wire", "\(message) does not survive the wire")
+                throw Violation("wire", "\(message) differs after encoding and decoding")
             }
             world.hash.record(bytes)
             if case .region(.records) = message { self.recordBytes += bytes.readableBytes }

@@ -109,7 +109,9 @@ final class RegionRun {
         }
         try regions.wait(.seconds(1))
         for region in self.worlds.indices.dropFirst() {
-            if case .failed(let failure) = try regions.add(region) { throw Violation("INV 28", "no link: \(failure)") }
+            if case .failed(let failure) = try regions.add(region) {
+                throw Violation("INV 28", "cannot link the regions: \(failure)")
+            }
         }
         try regions.wait(.seconds(self.options.plantedBug == nil ? 1 : 5))
         for world in self.worlds {
@@ -153,7 +155,9 @@ final class RegionRun {
                 let old = siblings.versions.first(where: { !$0.isEnded && self.dropped[name]?.covers($0.dot) ?? false })
             else { return }
             self.violation =
-                self.violation ?? Violation("INV 29", "\(place) has \(old.dot) of \(name), whose tombstone was dropped")
+                self.violation
+                ?? Violation(
+                    "INV 29", "\(place) has \(old.dot) of \(name), although its tombstone was garbage-collected")
         }
         switch (request, outcome) {
         case (.remove(_, let objects), .removed(let gone)):
@@ -174,17 +178,20 @@ final class RegionRun {
         for world in self.worlds { try world.heal() }
         try regions.wait(.seconds(8))
         try self.expect("INV 8", regions) {
-            self.worlds.first { !$0.isAgreed }.map { "no agreement in \($0.plan.regions.name)" }
+            self.worlds.first { !$0.isAgreed }.map { "the nodes of \($0.plan.regions.name) do not agree on the ring" }
         }
         for region in self.worlds.indices where regions.removals(in: region).contains(where: { $0 != nil }) {
-            throw Violation("copies", "region \(LinkedRegions.names[region]) has unlinked itself without a cause")
+            throw Violation("copies", "region \(LinkedRegions.names[region]) unlinked itself for no reason")
         }
         // Forced leaves can leave fewer nodes than W. Such a region takes no write, from clients or from others.
         guard self.worlds.allSatisfy({ $0.members.count >= $0.plan.writes(at: $0.replicas) }) else { return }
         // No comparison has run but those that the nodes found due.
         guard case .inquired = try regions.ask(.regionBarrier, in: 0) else {
             throw Violation(
-                "INV 28", "no barrier is passed after all faults: \(self.worlds.indices.map(regions.links))")
+                "INV 28",
+                "the barrier across regions did not complete after the faults ended: "
+                    + "\(self.worlds.indices.map(regions.links))"
+            )
         }
         for world in self.worlds { try self.workload.check(world) }
         let tuning = Tuning(slowThreshold: nil, pace: 100, antiEntropyInterval: .seconds(3), scrubPeriod: .seconds(60))
@@ -201,7 +208,7 @@ final class RegionRun {
         guard !self.worlds.contains(where: { $0.plan.faults.contains(.clock) }) else { return }
         try self.expect("INV 29", regions) {
             self.worlds.lazy.compactMap { world in world.storedNames.first { world.joined($0).isDroppable } }.first.map
-            { "the tombstone of \($0) stays" }
+            { "the tombstone of \($0) was never garbage-collected" }
         }
     }
 
@@ -230,6 +237,6 @@ final class RegionRun {
         Set(self.worlds.flatMap(\.storedNames)).sorted().first { name in
             Set(self.worlds.flatMap { world in world.owners(of: name).map { world.nodes[$0].disk.held(name) } }).count
                 > 1
-        }.map { "the owners of \($0) differ after healing" }
+        }.map { "the replicas of \($0) still differ after the faults ended" }
     }
 }

@@ -111,13 +111,17 @@ final class RegionWorkload {
             }
             throw Violation(
                 "INV 28",
-                "\(world.plan.regions.name) \(isThere(wrong) ? "shows deleted" : "lacks acknowledged") \(letter)\(wrong)"
+                "\(world.plan.regions.name) "
+                    + "\(isThere(wrong) ? "still has the deleted" : "is missing the acknowledged") "
+                    + "item \(letter)\(wrong)"
             )
         }
         for (index, range) in self.counters.enumerated() {
             let sum = Int(shown("c\(index)").flatMap { Counter.number($0.value) } ?? 0)
             guard (range.least...range.most).contains(sum) else {
-                throw Violation("INV 28", "c\(index) is \(sum) in \(world.plan.regions.name): \(range)")
+                throw Violation(
+                    "INV 28",
+                    "counter c\(index) is \(sum) in \(world.plan.regions.name), outside the expected range \(range)")
             }
         }
         let sets = ["s0", "s1"].map { shown($0).flatMap { Collection($0) } }
@@ -130,7 +134,7 @@ final class RegionWorkload {
     func check(queue reply: String) throws(Violation) {
         let lost = self.jobs.subtracting(self.popped).subtracting(reply.split(separator: " ").map(String.init))
         guard reply.hasPrefix("*"), lost.count <= self.unansweredPops else {
-            throw Violation("INV 28", "the queue lacks \(lost.sorted()): \(reply.prefix(200))")
+            throw Violation("INV 28", "the queue is missing \(lost.sorted()): \(reply.prefix(200))")
         }
     }
 }

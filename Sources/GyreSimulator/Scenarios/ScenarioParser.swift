@@ -6,12 +6,12 @@ extension Scenario {
     /// - Throws: `ScenarioError` with the first line that makes no sense or passes a limit.
     package init(parsing text: String) throws(ScenarioError) {
         guard text.utf8.count <= Self.bytesMax else {
-            throw ScenarioError(1, "the text is longer than \(Self.bytesMax) bytes")
+            throw ScenarioError(1, "the scenario is longer than \(Self.bytesMax) bytes")
         }
         var rows = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
         if rows.last == "" { rows.removeLast() }
         guard rows.count <= Self.linesMax else {
-            throw ScenarioError(Self.linesMax + 1, "a scenario has \(Self.linesMax) lines at most")
+            throw ScenarioError(Self.linesMax + 1, "a scenario can have at most \(Self.linesMax) lines")
         }
         var head: ScenarioHead?
         var lines: [Line] = []
@@ -32,11 +32,13 @@ extension Scenario {
             let step = try reader.step()
             keys.formUnion(step.keys)
             guard keys.count <= Self.keysMax else {
-                throw ScenarioError(index + 1, "a scenario has \(Self.keysMax) keys at most")
+                throw ScenarioError(index + 1, "a scenario can use at most \(Self.keysMax) keys")
             }
             lines.append(Line(text: before, expected: expected, step: step))
         }
-        guard let head else { throw ScenarioError(1, "a scenario begins with 'nodes a b c n=3 r=2 w=2 seed=7'") }
+        guard let head else {
+            throw ScenarioError(1, "a scenario must start with a line such as 'nodes a b c n=3 r=2 w=2 seed=7'")
+        }
         self.seed = head.seed
         self.nodes = head.nodes
         self.plan = head.plan
@@ -61,7 +63,11 @@ private struct ScenarioHead {
 
     init(_ words: [String], line: Int) throws(ScenarioError) {
         guard words.first == "nodes" else {
-            throw ScenarioError(line, "'\(words.first ?? "")' comes before 'nodes a b c n=3 r=2 w=2 seed=7'")
+            throw ScenarioError(
+                line,
+                "a scenario must start with a line such as 'nodes a b c n=3 r=2 w=2 seed=7', "
+                    + "not with '\(words.first ?? "")'"
+            )
         }
         for word in words.dropFirst() {
             let parts = word.split(separator: "=", maxSplits: 1).map(String.init)
@@ -69,9 +75,10 @@ private struct ScenarioHead {
                 // A plus sign says that the machine is not started yet; such ones come last.
                 let isSpare = word.hasPrefix("+")
                 let name = isSpare ? String(word.dropFirst()) : word
-                guard !self.nodes.contains(name) else { throw ScenarioError(line, "two nodes are called \(name)") }
+                guard !self.nodes.contains(name) else { throw ScenarioError(line, "two nodes are named \(name)") }
                 guard isSpare || self.plan.spareCount == 0 else {
-                    throw ScenarioError(line, "\(name) comes behind machines with a plus sign")
+                    throw ScenarioError(
+                        line, "node \(name) must be listed before the nodes that start later (marked with +)")
                 }
                 self.nodes.append(name)
                 if isSpare { self.plan.spareCount += 1 }
@@ -81,13 +88,16 @@ private struct ScenarioHead {
         }
         let range = SimulationOptions.nodesRange
         guard range.contains(self.nodes.count) else {
-            throw ScenarioError(line, "\(range.lowerBound) to \(range.upperBound) nodes, not \(self.nodes.count)")
+            throw ScenarioError(
+                line, "a scenario must have \(range.lowerBound) to \(range.upperBound) nodes, not \(self.nodes.count)")
         }
         self.plan.nodeCount = self.nodes.count - self.plan.spareCount
-        guard self.plan.nodeCount > 0 else { throw ScenarioError(line, "one node at least has no plus sign") }
+        guard self.plan.nodeCount > 0 else {
+            throw ScenarioError(line, "at least one node must run from the start (without +)")
+        }
         guard (1...7).contains(self.plan.replicas), (1...self.plan.replicas).contains(self.plan.reads),
             (1...self.plan.replicas).contains(self.plan.writes)
-        else { throw ScenarioError(line, "n must be 1 to 7, r and w 1 to n") }
+        else { throw ScenarioError(line, "n must be between 1 and 7, and r and w between 1 and n") }
     }
 
     private mutating func set(_ name: String, _ text: String, _ line: Int) throws(ScenarioError) {
@@ -106,7 +116,8 @@ private struct ScenarioHead {
         default:
             throw ScenarioError(
                 line,
-                "'\(name)=\(text)' is none of n=, r=, w= (1 to 7), seed=, bucket=redis, hint-bytes=, exchange=10s, collect=1s, sloppy=off, catch-up=off"
+                "invalid setting '\(name)=\(text)'; expected n=, r= or w= (1 to 7), seed=, bucket=redis, "
+                    + "hint-bytes=, exchange=10s, collect=1s, sloppy=off or catch-up=off"
             )
         }
     }
@@ -131,10 +142,10 @@ private struct ScenarioWords {
 
     /// The step; nothing may be left over.
     mutating func step() throws(ScenarioError) -> ScenarioStep {
-        let verb = try self.word("a verb")
+        let verb = try self.word("a command")
         let step = try self.step(verb)
-        if let rest = self.words.first { throw self.wrong("'\(rest)' is not understood after '\(verb)'") }
-        if let rest = self.settings.first { throw self.wrong("'\(verb)' knows no \(rest.name)=") }
+        if let rest = self.words.first { throw self.wrong("unexpected '\(rest)' after '\(verb)'") }
+        if let rest = self.settings.first { throw self.wrong("'\(verb)' has no option \(rest.name)=") }
         return step
     }
 
@@ -156,9 +167,9 @@ private struct ScenarioWords {
             let node = try self.node()
             let isAhead = self.takes("ahead")
             guard isAhead || self.takes("behind") else {
-                throw self.wrong("'ahead 30s' or 'behind 30s' is expected here")
+                throw self.wrong("expected 'ahead' or 'behind', as in 'ahead 30s'")
             }
-            let span = try Self.span(try self.word("a time such as 30s"), self.line)
+            let span = try Self.span(try self.word("a duration such as 30s"), self.line)
             return .clock(node, by: isAhead ? span : -span)
         case "wipe": return .wipe(try self.node())
         case "blank": return .blank(try self.node())
@@ -166,16 +177,16 @@ private struct ScenarioWords {
         case "put-back": return .putBack(try self.node())
         case "rot": return .rot(key: try self.word("a key"), node: try self.node(after: "at"))
         case "lose": return .lose(key: try self.word("a key"), node: try self.node(after: "at"))
-        case "run": return .run(try Self.span(try self.word("a time such as 30s"), self.line))
+        case "run": return .run(try Self.span(try self.word("a duration such as 30s"), self.line))
         case "hints": return .hints
         case "held": return .held(key: try self.word("a key"))
         case "equal":
-            let key = try self.word("a key, or all")
+            let key = try self.word("a key or 'all'")
             return .equal(key: key == "all" ? nil : key)
         case "repair": return .repair(node: try self.node(after: "via"))
         case "progress": return .progress(node: try self.node(after: "via"))
         case "trees": return .trees(node: try self.node(after: "at"))
-        case "counter": return .counter(name: try self.word("a counter"), node: try self.node(after: "at"))
+        case "counter": return .counter(name: try self.word("a counter name"), node: try self.node(after: "at"))
         case "events": return .events
         case "converge": return .converge
         case "join": return .join(try self.node(), isHeld: self.takes("held"))
@@ -185,7 +196,7 @@ private struct ScenarioWords {
         case "moment": return .moment(via: try self.node(after: "via"))
         case "clear": return .clear(via: try self.node(after: "via"))
         case "ring": return .ring(at: try self.node(after: "at"))
-        default: throw self.wrong("'\(verb)' is no verb; docs/internals/simulator.md lists them")
+        default: throw self.wrong("unknown command '\(verb)'; see docs/internals/simulator.md for the list")
         }
     }
 
@@ -201,12 +212,12 @@ private struct ScenarioWords {
         if let names = self.setting("by") { write.writers = names.split(separator: ",").map(String.init) }
         if let text = self.setting("times") {
             guard hasValue, let times = Int(text), (1...Scenario.timesMax).contains(times) else {
-                throw self.wrong("times= of a put must be 1 to \(Scenario.timesMax)")
+                throw self.wrong("times= applies only to put, and must be between 1 and \(Scenario.timesMax)")
             }
             write.times = times
         }
-        guard !write.writers.isEmpty else { throw self.wrong("by= names at least one writer") }
-        guard key.utf8.count <= 255 else { throw self.wrong("a key of a scenario has 255 bytes at most") }
+        guard !write.writers.isEmpty else { throw self.wrong("by= must name at least one writer") }
+        guard key.utf8.count <= 255 else { throw self.wrong("a key in a scenario can be at most 255 bytes") }
         return write
     }
 
@@ -215,7 +226,7 @@ private struct ScenarioWords {
     private func wrong(_ reason: String) -> ScenarioError { ScenarioError(self.line, reason) }
 
     private mutating func word(_ what: String) throws(ScenarioError) -> String {
-        guard !self.words.isEmpty else { throw self.wrong("\(what) is missing") }
+        guard !self.words.isEmpty else { throw self.wrong("expected \(what)") }
         return self.words.removeFirst()
     }
 
@@ -232,21 +243,23 @@ private struct ScenarioWords {
 
     private mutating func size(_ name: String) throws(ScenarioError) -> UInt8? {
         guard let text = self.setting(name) else { return nil }
-        guard let size = UInt8(text), (1...7).contains(size) else { throw self.wrong("\(name)= must be 1 to 7") }
+        guard let size = UInt8(text), (1...7).contains(size) else {
+            throw self.wrong("\(name)= must be between 1 and 7")
+        }
         return size
     }
 
     private mutating func node() throws(ScenarioError) -> Int {
-        let name = try self.word("a node")
+        let name = try self.word("a node name")
         guard let index = self.nodes.firstIndex(of: name) else {
-            throw self.wrong("'\(name)' is none of the nodes \(self.nodes.joined(separator: " "))")
+            throw self.wrong("unknown node '\(name)'; the nodes are \(self.nodes.joined(separator: " "))")
         }
         return index
     }
 
     private mutating func node(after preposition: String) throws(ScenarioError) -> Int {
         guard try self.word("'\(preposition) NODE'") == preposition else {
-            throw self.wrong("'\(preposition) NODE' is expected here")
+            throw self.wrong("expected '\(preposition) NODE'")
         }
         return try self.node()
     }
@@ -266,6 +279,7 @@ private struct ScenarioWords {
             else { continue }
             return .milliseconds(count * unit.milliseconds)
         }
-        throw ScenarioError(line, "'\(text)' must be a time such as 500ms, 30s or 10m, \(Scenario.secondsMax)s at most")
+        throw ScenarioError(
+            line, "invalid duration '\(text)'; use a value such as 500ms, 30s or 10m, up to \(Scenario.secondsMax)s")
     }
 }

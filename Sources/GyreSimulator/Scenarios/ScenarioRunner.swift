@@ -18,7 +18,7 @@ package struct ScenarioOutcome: Hashable, Sendable {
 
         /// Three lines for people.
         package var description: String {
-            "line \(self.line)\n  expected: \(self.expected)\n  came out: \(self.actual)"
+            "line \(self.line)\n  expected: \(self.expected)\n  actual:   \(self.actual)"
         }
     }
 
@@ -75,7 +75,7 @@ package enum ScenarioRunner {
             if violation == nil {
                 do throws(Violation) { shown = try stage.play(step) } catch {
                     violation = error
-                    shown = "BROKEN PROMISE \(error)"
+                    shown = "INVARIANT VIOLATED \(error)"
                 }
             } else {
                 shown = "not reached"

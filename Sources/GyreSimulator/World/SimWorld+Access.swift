@@ -168,7 +168,7 @@ extension SimWorld {
         for record in own {
             guard durable.covers(record) else {
                 throw Violation(
-                    "INV 18", "node \(index) acknowledges a change of \(record.name) that its disk does not have")
+                    "INV 18", "node \(index) acknowledged a change to \(record.name) that is not on its disk")
             }
             let known = self.users.acknowledged[record.name] ?? record
             self.users.acknowledged[record.name] = known.merged(with: record)
@@ -193,20 +193,20 @@ extension SimWorld {
         try self.run(until: self.queue.now.advanced(by: Self.bucketAgreementMost), isDone: { self.accessIsEqual })
         try self.run(until: self.queue.now.advanced(by: .seconds(1)))
         guard self.accessIsEqual, let table = self.witness?.life?.node.accessTable else {
-            throw Violation("INV 18", "the nodes know different users")
+            throw Violation("INV 18", "the nodes do not agree on the users")
         }
         for index in self.members.map(\.index) where try self.durableAccess(index).hash != table.hash {
-            throw Violation("INV 18", "node \(index) does not keep the users that it knows")
+            throw Violation("INV 18", "the users on the disk of node \(index) differ from those in its memory")
         }
         for (name, record) in self.users.acknowledged.sorted(by: { $0.key < $1.key }) where !table.covers(record) {
-            throw Violation("INV 18", "an acknowledged change of \(name) is lost")
+            throw Violation("INV 18", "an acknowledged change to \(name) is lost")
         }
         for right in self.users.taken {
             let rights = table.rights(of: right.user)
             switch right.kind {
             case .secret(let secret):
                 guard !(rights?.secrets.contains(secret) ?? false) else {
-                    throw Violation("INV 18", "a secret of \(right.user) that was taken away is taken again")
+                    throw Violation("INV 18", "a revoked secret of \(right.user) is accepted again")
                 }
             case .reading(let bucket):
                 let isDenied = self.members.allSatisfy { machine in
@@ -214,7 +214,9 @@ extension SimWorld {
                         || self.denial(of: .bucket(.read, bucket.bytes), to: right.user, at: machine.index) != nil
                 }
                 guard isDenied, !(rights?.allows(.read, on: bucket.bytes) ?? false) else {
-                    throw Violation("INV 18", "\(right.user) reads \(String(buffer: bucket.bytes)), which was revoked")
+                    throw Violation(
+                        "INV 18",
+                        "\(right.user) can read \(String(buffer: bucket.bytes)), although that permission was revoked")
                 }
             }
         }
@@ -228,7 +230,9 @@ extension SimWorld {
         var others: [AccessTable] = []
         for other in self.members where other.index != index { others.append(try self.durableAccess(other.index)) }
         for record in try self.durableAccess(index).records where !others.contains(where: { $0.covers(record) }) {
-            if hasLeft { throw Violation("INV 18", "node \(index) left and took a change of \(record.name) along") }
+            if hasLeft {
+                throw Violation("INV 18", "node \(index) left with the only copy of a change to \(record.name)")
+            }
             self.users.acknowledged[record.name] = nil
             if case .user(let user) = record { self.users.taken.removeAll { $0.user == user.name } }
         }

@@ -53,7 +53,8 @@ extension SimWorld {
         for write in try self.oracle.onRecordLost(key: key, at: index, lost: lost, others: others) {
             if let copies = self.acknowledgedCopies[write], copies > 1 {
                 throw Violation(
-                    "INV 1", "write \(write) was acknowledged for \(copies) disks, and one disk took it along")
+                    "INV 1",
+                    "write \(write) was acknowledged as stored on \(copies) disks, but was lost with a single disk")
             }
             self.acknowledged[key].removeAll { $0.write == write }
         }

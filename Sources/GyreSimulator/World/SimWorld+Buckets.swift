@@ -32,7 +32,7 @@ extension SimWorld {
         let durable = try self.durableBuckets(index)
         for record in report.buckets where record.version.counter > 0 {
             guard let kept = durable[record.name], kept.version >= record.version else {
-                throw Violation("INV 12", "node \(index) acknowledges a change of a bucket that its disk does not have")
+                throw Violation("INV 12", "node \(index) acknowledged a bucket change that is not on its disk")
             }
             let known = self.acknowledgedBuckets[record.name] ?? record.version
             self.acknowledgedBuckets[record.name] = max(known, record.version)
@@ -50,14 +50,15 @@ extension SimWorld {
         try self.run(until: self.queue.now.advanced(by: Self.bucketAgreementMost), isDone: { self.bucketsAreEqual })
         try self.run(until: self.queue.now.advanced(by: .seconds(1)))
         guard self.bucketsAreEqual, let table = self.witness?.life?.node.bucketTable else {
-            throw Violation("INV 12", "the nodes know different properties of buckets")
+            throw Violation("INV 12", "the nodes do not agree on the bucket properties")
         }
         for index in self.members.map(\.index) where try self.durableBuckets(index).hash != table.hash {
-            throw Violation("INV 12", "node \(index) does not keep the properties of buckets that it knows")
+            throw Violation(
+                "INV 12", "the bucket properties on the disk of node \(index) differ from those in its memory")
         }
         for (name, version) in self.acknowledgedBuckets.sorted(by: { $0.key < $1.key }) {
             guard let record = table[name], record.version >= version else {
-                throw Violation("INV 12", "an acknowledged change of bucket \(String(buffer: name.bytes)) is lost")
+                throw Violation("INV 12", "an acknowledged change to bucket \(String(buffer: name.bytes)) is lost")
             }
         }
         self.hash.record(table.hash)
@@ -75,7 +76,8 @@ extension SimWorld {
             if isKnown { continue }
             if hasLeft {
                 throw Violation(
-                    "INV 12", "node \(index) left and took a change of bucket \(String(buffer: name.bytes)) along")
+                    "INV 12",
+                    "node \(index) left with the only copy of a change to bucket \(String(buffer: name.bytes))")
             }
             self.acknowledgedBuckets[name] = nil
         }

@@ -93,7 +93,9 @@ extension SimWorld {
         let operation = self.operations[number]
         let name = self.workload.names[operation.key]
         if case .stored(_, let acks, let needed) = response {
-            guard acks >= needed else { throw Violation("INV 1", "stored on \(acks) nodes, fewer than \(needed)") }
+            guard acks >= needed else {
+                throw Violation("INV 1", "a write succeeded with \(acks) of \(needed) required acknowledgments")
+            }
             let durable = self.nodes.map { $0.disk.knowledge(name) }
             let owed = self.copiesOwed(of: Int(acks), for: operation)
             switch operation.kind {
@@ -116,7 +118,7 @@ extension SimWorld {
                     removed: operation.declared, name: name, acks: owed,
                     durable: durable)
             case .get, .bucketSet, .list, .clear, .access:
-                throw Violation("INV 1b", "something else was answered as a write")
+                throw Violation("INV 1b", "a request that is not a write received a write acknowledgment")
             }
         }
         if case .buckets(let report) = response { try self.acknowledge(report, from: index) }
@@ -142,12 +144,16 @@ extension SimWorld {
             if case .write(.put(let put)) = operation.request, case .given(let given) = put.seen,
                 !context.descends(from: given)
             {
-                throw Violation("INV 6", "\(context.entries) answers a put that had seen \(given.entries)")
+                throw Violation(
+                    "INV 6",
+                    "a put returned the context \(context.entries), which does not cover the "
+                        + "supplied context \(given.entries)"
+                )
             }
         case .found(let record):
-            let siblings = try Oracle.decoded(record, where: "the answer to a get")
+            let siblings = try Oracle.decoded(record, where: "the response to a get")
             if siblings.versions.count > 1 { self.mark(.siblingsRead) }
-            if siblings.versions.isEmpty { throw Violation("INV 4", "an empty sibling was shown of \(name)") }
+            if siblings.versions.isEmpty { throw Violation("INV 4", "a get found \(name) but returned no values") }
             try self.check(siblings, operation)
         case .notFound(let context):
             if !context.isEmpty { self.mark(.tombstoneRead) }
@@ -174,7 +180,7 @@ extension SimWorld {
     /// Checks what a get showed; INV 5 where reads and writes overlap.
     private func check(_ siblings: Siblings, _ operation: ClientOperation) throws(Violation) {
         let name = self.workload.names[operation.key]
-        let record = try self.oracle.verify(siblings, of: name, where: "the answer of node \(operation.node)")
+        let record = try self.oracle.verify(siblings, of: name, where: "the response from node \(operation.node)")
         if let client = operation.client { self.workload.clients[client].learn(siblings.context, key: operation.key) }
         guard case .get(let get) = operation.request else { return }
         // The reads at the end ask every owner, when no hint is left.
@@ -184,8 +190,9 @@ extension SimWorld {
         if let missed = self.oracle.missing(from: record, of: name, acknowledged: due) {
             throw Violation(
                 "INV 5",
-                "a get of \(String(buffer: name.key)) with r=\(get.reads) misses write \(missed), acknowledged "
-                    + "before it began")
+                "a get of \(String(buffer: name.key)) with r=\(get.reads) missed write \(missed), which was "
+                    + "acknowledged before the get began"
+            )
         }
     }
 
@@ -202,7 +209,7 @@ extension SimWorld {
         let operation = self.operations[index]
         switch failure {
         case .unknown, .timeout:
-            try self.demandAnswer(operation, "was told \(failure)")
+            try self.demandAnswer(operation, "failed with \(failure)")
             self.operations[index].isUncertain = true
             self.mark(.writeUnknown)
         case .unavailable, .overloaded, .tooLarge, .badRequest, .notMember, .corrupt, .exists, .denied, .diskFull,
@@ -212,7 +219,7 @@ extension SimWorld {
             if self.plan.faults == [.replicas], self.plan.nodeCount > 1, operation.request.name != nil,
                 !failure.isOfRequest
             {
-                try self.demandAnswer(operation, "was told \(failure)")
+                try self.demandAnswer(operation, "failed with \(failure)")
             }
         }
         if operation.client == nil { self.finalReads.refused += 1 }
@@ -232,7 +239,7 @@ extension SimWorld {
     /// A client has waited long enough.
     func onClientTimeout(_ index: Int, attempt: Int) throws(Violation) {
         guard !self.operations[index].isOver, self.operations[index].attempt == attempt else { return }
-        try self.demandAnswer(self.operations[index], "got no answer")
+        try self.demandAnswer(self.operations[index], "received no response")
         self.operations[index].isUncertain = true
         if self.operations[index].client == nil { self.finalReads.refused += 1 }
         if !self.clearElsewhere(index), !self.retry(index) { self.finish(index) }

@@ -40,7 +40,7 @@ extension SimWorld {
         for name in names.names {
             guard let key = self.workload.names.firstIndex(where: { $0.key == name }),
                 !self.oracle.keys[key].entries.isEmpty
-            else { throw Violation("INV 1b", "a listing shows \(String(buffer: name)), which nobody has put") }
+            else { throw Violation("INV 1b", "a listing contains \(String(buffer: name)), which was never written") }
             listing.shown.insert(name)
         }
         if let next = names.next {
@@ -52,7 +52,9 @@ extension SimWorld {
         for key in listing.due where self.isDue(key) && !self.keysDeleted.contains(key) {
             guard listing.shown.contains(self.workload.names[key].key) else {
                 throw Violation(
-                    "INV 5", "a listing misses \(String(buffer: self.workload.names[key].key)), written before it began"
+                    "INV 5",
+                    "a listing missed \(String(buffer: self.workload.names[key].key)), which was "
+                        + "written before the listing began"
                 )
             }
         }

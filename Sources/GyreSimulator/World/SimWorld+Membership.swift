@@ -190,7 +190,7 @@ extension SimWorld {
             let others = self.nodes.filter { $0.index != index }.flatMap { $0.disk.knowledge(name) }
             let lost = try self.oracle.onRecordLost(key: key, at: index, lost: known, others: others)
             if let write = lost.first {
-                throw Violation("INV 1", "node \(index) left and took acknowledged write \(write) along")
+                throw Violation("INV 1", "node \(index) left with the only copy of acknowledged write \(write)")
             }
         }
         self.oracle.onDiskLost(node: index)
@@ -234,7 +234,7 @@ extension SimWorld {
             guard object.digest != nil else { continue }
             let receivers = owners.filter { $0 != index }
             guard !receivers.isEmpty else {
-                throw Violation("INV 9", "node \(index) removes what nobody else owns")
+                throw Violation("INV 9", "node \(index) removed data that has no other owner")
             }
             try self.oracle.checkRemoval(
                 at: index, name: object.name,

@@ -157,8 +157,9 @@ extension SimWorld {
         if let winner = race.winner, self.isDecidedOnce(since: race.lockedByFew) {
             throw Violation(
                 "one winner",
-                "runner \(runner) at node \(race.runners[runner].node) got \(race.name.key) (\(race.prize)), and so had"
-                    + " runner \(winner) at node \(race.runners[winner].node)")
+                "two clients won the race for \(race.name.key) (\(race.prize)): client \(runner) at node "
+                    + "\(race.runners[runner].node) and client \(winner) at node \(race.runners[winner].node)"
+            )
         }
         self.races[number].winner = runner
     }
@@ -170,7 +171,7 @@ extension SimWorld {
         for machine in self.nodes { merged.merge(machine.disk.siblings(race.name)) }
         guard merged.versions.isEmpty else {
             throw Violation(
-                "one winner", "\(race.name.key) was removed, and lives again by a longer life given beside that")
+                "one winner", "\(race.name.key) was deleted, but a concurrent TTL extension brought it back")
         }
     }
 

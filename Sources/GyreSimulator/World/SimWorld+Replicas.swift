@@ -67,8 +67,9 @@ extension SimWorld {
             guard lacking >= self.plan.reads(at: replicas) else { continue }
             throw Violation(
                 "INV 5",
-                "node \(index) reads \(String(buffer: name.key)) from \(replicas) owners now, and \(lacking) of them lack "
-                    + "acknowledged write \(one.write)")
+                "node \(index) now reads \(String(buffer: name.key)) from \(replicas) owners, but acknowledged "
+                    + "write \(one.write) is missing on \(lacking) of them"
+            )
         }
     }
 

@@ -270,7 +270,7 @@ final class SimWorld {
         if case .tick = input {} else { machine.steps += 1 }
         self.effects.removeAll(keepingCapacity: true)
         life.node.step(input, at: machine.clocks(at: self.queue.now), random: &life.random, into: &self.effects)
-        if let wrong = life.node.checkInvariants() { throw Violation("INV 16", "on node \(index) \(wrong)") }
+        if let wrong = life.node.checkInvariants() { throw Violation("INV 16", "on node \(index): \(wrong)") }
         try self.carryOut(self.effects, of: index)
         if case .peerUp(let node, _) = input { machine.life?.redis?.service.onPeerUp(node) }
         if case .peerDown(let node) = input { machine.life?.redis?.service.onPeerDown(node) }
@@ -334,7 +334,7 @@ final class SimWorld {
                 node: node, random: machine.randomRoot.split("life", index: machine.lives))
             if self.plan.speaksRedis { machine.life?.redis = SimRedisHost(self, machine) }
         } catch {
-            throw Violation("start", "node \(index) refuses its own settings: \(error)")
+            throw Violation("start", "node \(index) rejected its own settings: \(error)")
         }
         self.effects.removeAll(keepingCapacity: true)
         machine.life?.node.start(at: machine.clocks(at: self.queue.now), into: &self.effects)
@@ -458,11 +458,12 @@ final class SimWorld {
             self.hash.record(hash)
             try self.noteReplicas(at: index)
         case .member(_, .dead): self.marks[.declaredDead, default: 0] += 1
-        case .dotClash(let token): throw Violation("INV 3", "node \(index) met one dot with two values under \(token)")
+        case .dotClash(let token):
+            throw Violation("INV 3", "node \(index) found two different values with the same dot at token \(token)")
         case .duplicateIdentity(let address):
-            throw Violation("membership", "node \(index) believes that \(address) uses its identity")
+            throw Violation("membership", "node \(index) wrongly believes that \(address) uses its identity")
         case .diskIsBehind:
-            throw Violation("membership", "node \(index) believes that its disk was put back from a copy")
+            throw Violation("membership", "node \(index) wrongly believes that its disk was restored from a copy")
         case .corruptRecord: self.mark(.corruptFound)
         case .healed: self.mark(.corruptHealed)
         case .refilled: self.mark(.diskRefilled)

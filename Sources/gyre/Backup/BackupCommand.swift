@@ -7,50 +7,69 @@ import GyreReports
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Copy all keys of the running cluster into a directory, or look into such a copy.",
+        abstract: "Back up a running cluster to a directory, or inspect existing backups.",
         discussion: """
-            The first backup in a directory copies everything, later ones what has changed. One that was interrupted goes on \
-            where it was. What was acknowledged before it began is in it; each key is right, but the keys are of no single \
-            moment. A backup by a user with admin on * has the users too. 'gyre restore DIR' puts it back, into any cluster.
+            The first backup in a directory copies all keys. Later backups copy only the keys that have changed. If a \
+            backup is interrupted, run the command again to resume it. Use 'gyre restore DIR' to restore a backup \
+            into any cluster.
 
-            --list, --verify, --keys and --get make no backup and need no cluster.
+            A backup contains every write that was acknowledged before the backup started. Each key is copied whole, \
+            but different keys are copied at different times, so a backup is not a point-in-time snapshot. User \
+            accounts are included if you have the admin permission on all buckets (admin:*).
+
+            The options --list, --verify, --keys and --get inspect existing backups. They do not create a backup or \
+            connect to a cluster.
             """
     )
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "Where the backups are kept, or the folder of one to look into.", completion: .directory)
+    @Argument(
+        help: "Directory that holds the backups. To inspect one backup, you can also give its subdirectory.",
+        completion: .directory)
     var directory: String
     @Option(
-        help: "Keep only that many backups of this cluster, the newest, and the last one before most keys were gone.")
+        help: """
+            Keep only this many of the cluster's newest backups, and delete older ones. If the cluster has lost more \
+            than half of its keys, the last backup from before the loss is also kept. Default: keep all.
+            """
+    )
     var keep: Int?
-    @Flag(help: "Leave the users out.") var noUsers = false
+    @Flag(help: "Do not back up user accounts.") var noUsers = false
     @Flag(help: "List the backups in the directory.") var list = false
-    @Flag(help: "Check that they can be restored.") var verify = false
-    @Flag(help: "List the keys of a backup.") var keys = false
-    @Option(parsing: .unconditional, help: ArgumentHelp("Print a value of a backup.", valueName: "key")) var get:
-        KeyText?
-    @Option(help: "The backup to look into. Default: all for --list and --verify, else the newest.") var backup: String?
-    @Option(help: "With --keys and --get: only this bucket.") var bucket: String?
-    @Option(help: "With --keys: only keys that begin with this.") var prefix: String?
-    @Flag(help: "With --get: print the bytes of the value and nothing else.") var raw = false
+    @Flag(help: "Check that the backups are intact and can be restored.") var verify = false
+    @Flag(help: "List the keys in a backup.") var keys = false
+    @Option(
+        parsing: .unconditional, help: ArgumentHelp("Print the value that this key has in a backup.", valueName: "key"))
+    var get: KeyText?
+    @Option(
+        help: """
+            Name of the backup to inspect. Default: all backups for --list and --verify, the newest for --keys and \
+            --get.
+            """
+    )
+    var backup: String?
+    @Option(help: "With --keys or --get: look only in this bucket.") var bucket: String?
+    @Option(help: "With --keys: list only the keys that start with this prefix.") var prefix: String?
+    @Flag(help: "With --get: print only the raw bytes of the value.") var raw = false
 
     private var viewCount: Int { [self.list, self.verify, self.keys, self.get != nil].count { $0 } }
 
     func validate() throws {
-        if let keep = self.keep, keep < 1 { throw ValidationError("--keep is at least 1") }
+        if let keep = self.keep, keep < 1 { throw ValidationError("--keep must be at least 1") }
         let faults = [
-            (self.viewCount > 1, "--list, --verify, --keys and --get exclude each other"),
+            (self.viewCount > 1, "use only one of --list, --verify, --keys and --get"),
             (
                 (self.keep != nil || self.noUsers) && self.viewCount > 0 && !self.list,
-                "--verify, --keys and --get make no backup, so they exclude --keep and --no-users"
+                "--keep and --no-users apply when creating a backup, so they cannot be used "
+                    + "with --verify, --keys or --get"
             ),
-            (self.backup != nil && self.viewCount == 0, "--backup goes with --list, --verify, --keys or --get"),
+            (self.backup != nil && self.viewCount == 0, "--backup requires --list, --verify, --keys or --get"),
             (
                 self.bucket != nil && !self.keys && self.get == nil,
-                "a backup has all buckets; --bucket goes with --keys or --get"
+                "--bucket requires --keys or --get; a backup always contains all buckets"
             ),
-            (self.prefix != nil && !self.keys, "a backup has all keys; --prefix goes with --keys"),
-            (self.raw && (self.get == nil || self.cluster.json), "--raw goes with --get, and not with --json"),
+            (self.prefix != nil && !self.keys, "--prefix requires --keys; a backup always contains all keys"),
+            (self.raw && (self.get == nil || self.cluster.json), "--raw requires --get and cannot be used with --json"),
         ]
         if let fault = faults.first(where: \.0) { throw ValidationError(fault.1) }
     }
@@ -87,15 +106,15 @@ extension BackupReceipt {
             "backup   \(self.backup)",
             "cluster  \(self.cluster)",
             "keys     \(self.keys), \(byteText(self.bytes))",
-            "users    \(self.users.map { "\($0)" } ?? "left out")",
-            "copied   \(self.keysFetched) keys, \(byteText(self.bytesWritten)) written in \(seconds) s",
+            "users    \(self.users.map { "\($0)" } ?? "not included")",
+            "copied   \(numberOf(self.keysFetched, "key")), \(byteText(self.bytesWritten)) written in \(seconds) s",
         ]
-        let caveat = self.keysChanged == 0 ? "" : ": each key is right, but they are of no single moment"
-        lines.append(
-            "changed  \(self.keysChanged.map { "\($0)" } ?? "an unknown number of") keys while it ran\(caveat)")
+        let changed = self.keysChanged.map { numberOf($0, "key") } ?? "an unknown number of keys"
+        let caveat = self.keysChanged == 0 ? "" : "; the backup is not a point-in-time snapshot"
+        lines.append("changed  \(changed) while the backup ran\(caveat)")
         if !self.silent.isEmpty {
             let names = self.silent.joined(separator: ", ")
-            lines.append("silent   \(names); more than half of the owners of each key answered")
+            lines.append("silent   \(names) did not respond, but a majority of the replicas of every key did")
         }
         return lines + ["done"]
     }

@@ -15,7 +15,9 @@ struct BackupPlace {
             return
         }
         guard named ?? folder == folder else {
-            throw CommandFailure(.usage, "\(path) is the folder of backup \(folder), and --backup names another")
+            throw CommandFailure(
+                .usage,
+                "\(path) is the directory of backup \(folder), but --backup names a different backup; omit --backup")
         }
         (self.directory, self.backup) = (directory, folder)
     }

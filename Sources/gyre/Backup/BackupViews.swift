@@ -51,7 +51,7 @@ struct BackupViews {
                     ("backup", .text(name)), ("sound", .bool(fault == nil)),
                     ("fault", fault.map(JSONText.text) ?? .null),
                 ]))
-            if !self.json { StandardStreams.writeLine("\(name)  \(fault ?? "sound")") }
+            if !self.json { StandardStreams.writeLine("\(name)  \(fault ?? "intact")") }
         }
         if self.json { StandardStreams.writeLine(JSONText.list(documents).line) }
         guard !damaged.isEmpty else { return }
@@ -94,7 +94,8 @@ struct BackupViews {
         let began = backup.receipt.beganMilliseconds
         try backup.forEach(selection) { name, shown in
             guard shown.versions.segments.isEmpty else {
-                throw CommandFailure(.usage, "the list is too long to be shown; 'gyre restore --key' brings it back")
+                throw CommandFailure(
+                    .usage, "the list is too large to print; use 'gyre restore --key' to restore it to a cluster")
             }
             try ValuePrinter(bucket: String(buffer: name.bucket), key: key, now: began, json: self.json, raw: raw)
                 .print(GetResult(shown: shown, of: name), StoredCollection(shown: shown, at: began))

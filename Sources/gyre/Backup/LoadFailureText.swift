@@ -12,7 +12,7 @@ extension LoadFailures {
 
     var lines: [String] {
         var lines = self.buckets.map { bucket in
-            let what = bucket.keyCount > 0 ? "\(bucket.keyCount) keys" : "the properties"
+            let what = bucket.keyCount > 0 ? numberOf(bucket.keyCount, "key") : "the properties"
             return "\(what) of bucket \(KeyText(bucket.name).word): \(bucket.error.reason)"
         }
         let keys = self.keys.sorted { $0.name < $1.name }
@@ -21,7 +21,10 @@ extension LoadFailures {
             "key \(KeyText(key.name.key).word) of bucket \(KeyText(key.name.bucket).word): \(key.error.reason)"
         }
         let more = UInt64(keys.count - shown.count) + self.unlistedCount
-        if more > 0 { lines.append("\(more) more keys; a pipe or --json gets up to \(Self.keysMax) of them") }
+        if more > 0 {
+            lines.append(
+                "\(numberOf(more, "more key")); pipe the output or use --json to list up to \(Self.keysMax) keys")
+        }
         return lines.map { "failed   " + $0 }
     }
 
@@ -38,7 +41,7 @@ extension LoadFailures {
     func exitIfAny(of command: String) throws(ExitCode) {
         guard !self.isEmpty else { return }
         StandardStreams.writeError(
-            "gyre: the \(command) is incomplete; fix the causes that are listed as failed, then run it again")
+            "gyre: the \(command) is incomplete; fix the failures listed above, then run it again")
         if self.hasTemporary { throw ExitCode.quorumMissed }
         let isDenied = self.keys.contains(where: \.error.isDenied) || self.buckets.contains(where: \.error.isDenied)
         throw isDenied ? ExitCode.usage : ExitCode.different

@@ -9,43 +9,59 @@ import NIOCore
 struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Put a backup, or some of its keys, into this cluster.",
+        abstract: "Restore a backup, or selected keys from it, into a cluster.",
         discussion: """
-            The cluster may have any size and other names than the one that the backup is of. Keys and properties of buckets \
-            that were written since the backup stay and are listed, unless --overwrite is given. Keys that an earlier restore \
-            has written, that nobody has changed since and that this backup no longer has are removed; other keys stay. A \
-            restore that was interrupted is started again. Keys and buckets that the cluster refuses are listed, the rest is \
-            restored, and the exit code is not 0.
+            The target cluster can differ from the original in size, name and node names. If a restore is \
+            interrupted, run the command again to resume it.
 
-            A restore of everything adds the users that the cluster has never had, and turns auth on in a new cluster if the \
-            backup's had it on. With --key, --prefix or --into nothing but those keys is touched.
+            Keys and bucket properties that were written after the backup started are listed and left unchanged, \
+            unless you use --overwrite. Keys that are not in the backup are also left unchanged, with one exception: \
+            a key is deleted if it was restored from an earlier backup of the same cluster and has not been modified \
+            since.
+
+            If the cluster rejects a key or a bucket, the restore lists it, continues with the rest, and exits with a \
+            nonzero code.
+
+            A full restore also adds the backup's users, except those that exist or were removed in the target \
+            cluster. If the original cluster required authentication and the target cluster is new, the restore turns \
+            authentication on. With --key, --prefix or --into, only the selected keys are changed.
             """
     )
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "Where the backups are kept, or the folder of one.", completion: .directory) var directory: String
-    @Option(help: "The name of the backup. Default: the newest; 'gyre backup --list DIR' shows all.") var backup:
-        String?
-    @Option(help: "Only keys of this bucket.") var bucket: String?
-    @Option(name: .customLong("key"), parsing: .unconditionalSingleValue, help: "Only this key; repeatable.")
+    @Argument(help: "Directory that holds the backups, or the subdirectory of one backup.", completion: .directory)
+    var directory: String
+    @Option(help: "Name of the backup to restore, as shown by 'gyre backup --list DIR'. Default: the newest.")
+    var backup: String?
+    @Option(help: "Restore only the keys of this bucket.") var bucket: String?
+    @Option(
+        name: .customLong("key"), parsing: .unconditionalSingleValue, help: "Restore only this key. Can be repeated.")
     var keys: [KeyText] = []
-    @Option(name: .customLong("prefix"), help: "Only keys that begin with this; repeatable.") var prefixes: [String] =
-        []
-    @Option(help: ArgumentHelp("Put the keys into this bucket instead of their own.", valueName: "bucket"))
+    @Option(name: .customLong("prefix"), help: "Restore only the keys that start with this prefix. Can be repeated.")
+    var prefixes: [String] = []
+    @Option(
+        help: ArgumentHelp("Restore the keys into this bucket instead of their original bucket.", valueName: "bucket"))
     var into: String?
-    @Flag(help: "Also replace keys and properties that were written since the backup; never users.") var overwrite =
-        false
-    @Flag(help: "Leave users and auth as they are.") var noUsers = false
-    @Flag(help: "Compare and count, but change nothing.") var dryRun = false
+    @Flag(
+        help: """
+            Also replace keys and bucket properties that were written after the backup started. Users are never \
+            replaced.
+            """
+    )
+    var overwrite = false
+    @Flag(help: "Do not restore users or the authentication mode.") var noUsers = false
+    @Flag(help: "Report what would be restored, without changing anything.") var dryRun = false
 
     func validate() throws {
         // As a rule it is a variable of a script that was not set.
-        guard !self.prefixes.contains("") else { throw ValidationError("--prefix is empty; leave it out for all keys") }
+        guard !self.prefixes.contains("") else {
+            throw ValidationError("--prefix must not be empty; omit it to restore all keys")
+        }
         guard self.into != "gyre" else {
-            throw ValidationError("the bucket 'gyre' has the notes of restores; take another")
+            throw ValidationError("the bucket 'gyre' is reserved for internal data; choose another bucket for --into")
         }
         if let into = self.into, !(1...ObjectName.bucketBytesMax).contains(into.utf8.count) {
-            throw ValidationError("--into takes a bucket, which has 1 to \(ObjectName.bucketBytesMax) bytes")
+            throw ValidationError("--into must be a bucket name of 1 to \(ObjectName.bucketBytesMax) bytes")
         }
     }
 
@@ -69,8 +85,8 @@ struct RestoreCommand: AsyncParsableCommand {
         for line in self.cluster.json ? [text.json.line] : text.lines { StandardStreams.writeLine(line) }
         let failures = report.failures
         if let failure = report.users?.failure {
-            let keys = failures.isEmpty ? "the keys are" : "not all keys are"
-            StandardStreams.writeError("gyre: \(keys) restored, and auth could not be set: \(failure)")
+            let keys = failures.isEmpty ? "the keys were" : "only some keys were"
+            StandardStreams.writeError("gyre: \(keys) restored, and setting the authentication mode failed: \(failure)")
             throw ExitCode.quorumMissed
         }
         try failures.exitIfAny(of: "restore")

@@ -36,19 +36,24 @@ struct RestoreText {
         func names(_ buckets: [ByteBuffer]) -> String { someOf(buckets.map { String(buffer: $0) }) }
         var lines = [
             "backup   \(report.receipt.backup) of cluster \(report.receipt.cluster)"
-                + (self.isDry ? "; dry run: the lines below say what a restore would do" : ""),
-            "written  \(report.written) keys" + (self.into.map { " into bucket \($0)" } ?? ""),
-            "same     \(report.same) keys were as in the backup",
+                + (self.isDry ? "; dry run: the following lines show what a restore would do" : ""),
+            "written  \(numberOf(report.written, "key"))" + (self.into.map { " into bucket \($0)" } ?? ""),
+            "same     \(numberOf(report.same, "key")) already matched the backup",
         ]
         if report.newer > 0 { lines += self.newerLines }
-        if report.expired > 0 { lines.append("expired  \(report.expired) keys") }
-        if report.removed > 0 { lines.append("removed  \(report.removed) keys that the backup no longer has") }
+        if report.expired > 0 {
+            lines.append("expired  \(numberOf(report.expired, "key")) not restored because the TTL has run out")
+        }
+        if report.removed > 0 {
+            lines.append("removed  \(numberOf(report.removed, "key")) restored earlier but not in this backup")
+        }
         if !report.setBuckets.isEmpty {
-            lines.append("buckets  given the backup's properties: \(names(report.setBuckets))")
+            lines.append("buckets  properties restored: \(names(report.setBuckets))")
         }
         if !report.newerBuckets.isEmpty {
             lines.append(
-                "buckets  keep the properties that somebody has set here, unless --overwrite: \(names(report.newerBuckets))"
+                "buckets  properties set in this cluster were kept (use --overwrite to replace "
+                    + "them): \(names(report.newerBuckets))"
             )
         }
         lines += report.users?.lines ?? []
@@ -67,18 +72,21 @@ struct RestoreText {
         var rest = table.lines
         if UInt64(shown.count) < self.report.newer {
             let way =
-                shown.count < all.count ? "--dry-run into a pipe lists them" : "--dry-run with --prefix lists them"
+                shown.count < all.count
+                ? "to list them, use --dry-run and pipe the output" : "to list them, use --dry-run with --prefix"
             rest.append("and \(self.report.newer - UInt64(shown.count)) more; \(way)")
         }
         guard self.into == nil else {
             return [
-                "newer    \(self.report.newer) keys have other values in that bucket and stay; --overwrite replaces them"
+                "newer    \(numberOf(self.report.newer, "key")) kept with a different value in that "
+                    + "bucket; use --overwrite to replace"
             ]
                 + rest.map { "         " + $0 }
         }
-        rest.append("--key KEY --overwrite replaces one; --key KEY --into BUCKET puts the backup's value beside it")
+        rest.append("to replace one key, use --key KEY --overwrite; to keep both values, use --key KEY --into BUCKET")
         return [
-            "newer    \(self.report.newer) keys were written after the backup began and stay; --overwrite replaces them"
+            "newer    kept \(numberOf(self.report.newer, "key")) written after the backup "
+                + "started; use --overwrite to replace"
         ]
             + rest.map { "         " + $0 }
     }
@@ -96,15 +104,17 @@ extension UserOutcome {
 
     fileprivate var lines: [String] {
         let groups = [
-            (self.added, "added"), (self.present, "there already, with the secrets that they have here"),
-            (self.differing, "differ from the backup, and were not changed"),
-            (self.removed, "were removed in this cluster, and were not added again"),
+            (self.added, "added"), (self.present, "already present (secrets not changed)"),
+            (self.differing, "different from the backup (not changed)"),
+            (self.removed, "previously removed from this cluster (not added again)"),
         ]
         var lines = groups.filter { !$0.0.isEmpty }.map { users, text in
             "users    \(users.count) \(text): \(users.map(\.description).joined(separator: ", "))"
         }
-        if lines.isEmpty { lines = ["users    none restored: \(self.skipped ?? "the backup's were all removed")"] }
-        let meaning = self.mode == .on ? "clients have to log in" : "this cluster serves everybody"
+        if lines.isEmpty {
+            lines = ["users    none restored: \(self.skipped ?? "all users in the backup had been removed")"]
+        }
+        let meaning = self.mode == .on ? "clients must authenticate" : "the cluster accepts unauthenticated clients"
         return lines + ["auth     \(self.isModeSet ? "set to" : "is") \(self.mode.text): \(meaning)"]
     }
 }

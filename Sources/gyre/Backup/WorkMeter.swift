@@ -28,7 +28,7 @@ final class WorkMeter: BackupMeter {
 
     func show(_ progress: BackupProgress) {
         self.show { elapsed in
-            let text = "\(progress.done)/\(progress.planned) partitions, \(progress.keys) keys"
+            let text = "\(progress.done)/\(progress.planned) partitions, \(numberOf(progress.keys, "key"))"
             let left = elapsed / Double(max(1, progress.done)) * Double(progress.planned - progress.done)
             return progress.done > 0 ? text + ", \(UInt64(left.rounded(.up))) s left" : text
         }

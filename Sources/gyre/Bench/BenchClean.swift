@@ -1,4 +1,5 @@
 import ArgumentParser
+import GyreBackup
 import GyreBase
 import GyreMembership
 
@@ -22,11 +23,15 @@ extension BenchCommand {
         let code = outcome.signal.map { ExitCode.interrupted(by: $0) } ?? .quorumMissed
         guard settings.resp.isEmpty else {
             throw CommandFailure(
-                code, "\(left) keys of the bench are left on the server; they begin with \(settings.keyPrefix)")
+                code,
+                "could not delete \(numberOf(left, "benchmark key")) from the server; benchmark keys "
+                    + "start with \(settings.keyPrefix)"
+            )
         }
         throw CommandFailure(
             code,
-            "\(left) keys of the bench are left in the bucket \(settings.bucket); 'gyre delete --bucket \(settings.bucket)"
-                + " --prefix key' deletes all that begin so")
+            "could not delete \(numberOf(left, "benchmark key")) from bucket \(settings.bucket); to delete all "
+                + "keys there that start with 'key', run 'gyre delete --bucket \(settings.bucket) --prefix key'"
+        )
     }
 }

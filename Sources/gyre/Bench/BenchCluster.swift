@@ -28,7 +28,8 @@ struct BenchCluster: Sendable {
         self.versions = Set(status.members.map(\.record).filter { $0.state != .removed }.map(\.softwareVersion))
             .sorted()
         guard max(self.reads, self.writes) <= self.replicas else {
-            throw CommandFailure(.usage, "--r and --w must be 1 to N, which is \(self.replicas)")
+            throw CommandFailure(
+                .usage, "--r and --w must be between 1 and the number of replicas (N=\(self.replicas))")
         }
     }
 }

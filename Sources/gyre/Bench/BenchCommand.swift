@@ -1,4 +1,5 @@
 import ArgumentParser
+import GyreBackup
 import GyreBase
 import GyreClient
 import GyreMembership
@@ -23,56 +24,107 @@ enum BenchConnections: String, CaseIterable, ExpressibleByArgument {
 struct BenchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bench",
-        abstract: "Measure throughput and latency.",
+        abstract: "Measure the throughput and latency of a cluster.",
         discussion: """
-            Closed loop without --rate: each client waits for its answer before it asks again. With --rate, operations \
-            have an intended start and their latency counts from there, so that stalls are not hidden. Puts overwrite. \
-            With --resp, the same operations go as GET and SET to any server of the Redis protocol, with the keys \
-            BUCKET:key0, BUCKET:key1 and so on. ^C prints the figures so far and ends with 130.
+            Sends gets and puts to the cluster, then prints the operations per second and the latency percentiles. By \
+            default, 64 clients send 50% gets and 50% puts for 30 seconds. The benchmark overwrites the keys key0, \
+            key1, ... in the bucket 'bench', and leaves them there unless you use --clean. Press Ctrl-C to stop early \
+            and print the results so far (exit code 130).
 
-            Keys are loaded first so that gets find them, unless --no-load is given. The workloads get and c write only the \
-            missing keys, and a, b, d and f write all. So does mixed, unless --rate is given or that is more than 100,000 keys \
-            or 128 MiB.
+            Examples:
+              gyre bench --duration 10s --clean
+              gyre bench --workload put --w 1
+              gyre bench --workload get --rate 5000
+              gyre bench --resp 127.0.0.1:7402
+
+            Workloads (the letters are the YCSB core workloads):
+              mixed   50% gets, 50% puts
+              put     puts only
+              get     gets only
+              a       50% gets, 50% puts
+              b       95% gets, 5% puts
+              c       gets only
+              d       95% gets, 5% puts of new keys
+              f       50% gets, 50% read-modify-writes (rmw)
+
+            Each client waits for a response before it sends its next request. With --rate, requests follow a fixed \
+            schedule instead. Latency is then measured from the scheduled start, so it includes the time that a \
+            request waits during a stall.
+
+            Before measuring, the benchmark loads the keys so that gets find them. The workloads a, b, d and f write \
+            all keys, get and c write only the missing keys, and put loads none. The mixed workload writes all keys, \
+            but skips this step if you use --rate or if the data exceeds 100,000 keys or 128 MiB.
             """
     )
 
     @OptionGroup var cluster: ClusterOptions
-    @Option(help: "put, get, mixed, or a YCSB letter: a, b, c, d, f.")
+    @Option(help: "Mix of operations to run; see the list above.")
     var workload = BenchWorkload.mixed
-    @Option(help: "Clients that ask at the same time.")
+    @Option(help: ArgumentHelp("Number of concurrent clients.", valueName: "count"))
     var clients = 64
-    @Option(help: "How long to run, such as 30s.")
+    @Option(help: "How long to measure, such as 10s or 5m. Default: 30s.")
     var duration: TimeText?
-    @Option(help: "How many operations to run instead of --duration.")
+    @Option(help: ArgumentHelp("Stop after this many operations, instead of after --duration.", valueName: "count"))
     var ops: UInt64?
-    @Option(help: "How many different keys.")
+    @Option(help: ArgumentHelp("Number of distinct keys.", valueName: "count"))
     var keys: UInt64 = 100_000
-    @Option(help: "Bytes of a value.")
+    @Option(help: ArgumentHelp("Size of each value in bytes.", valueName: "bytes"))
     var valueSize = 100
-    @Option(help: "Operations per second to start, whether or not earlier ones have been answered.")
+    @Option(help: "Target rate in operations per second, for all clients together. Default: as fast as possible.")
     var rate: UInt64?
-    @Option(help: "How keys are chosen. Default: zipfian for a, b, c and f, latest for d, otherwise uniform.")
+    @Option(
+        help: """
+            How keys are chosen: uniform (all equally often), zipfian (a few hot keys) or latest (mostly the newest \
+            keys). Default: zipfian for the workloads a, b, c and f, latest for d, and uniform for the others.
+            """
+    )
     var distribution: BenchDistribution?
-    @Option(help: "R: a number, one, quorum or all. Default: the bucket's.") var r: ReplicaCountText?
-    @Option(help: "W: a number, one, quorum or all. Default: the bucket's.") var w: ReplicaCountText?
-    @Option(help: "Seed of keys and values; equal seeds, equal requests.")
+    @Option(
+        name: [.long, .customLong("reads")],
+        help: ArgumentHelp(
+            "Read quorum R: a number, one, quorum or all. Default: the bucket's setting.", valueName: "count"))
+    var r: ReplicaCountText?
+    @Option(
+        name: [.long, .customLong("writes")],
+        help: ArgumentHelp(
+            "Write quorum W: a number, one, quorum or all. Default: the bucket's setting.", valueName: "count"))
+    var w: ReplicaCountText?
+    @Option(help: "Random seed for keys and values. The same seed produces the same requests.")
     var seed: UInt64 = 42
-    @Option(help: "The bucket used; with --resp, the prefix of the keys.")
+    @Option(
+        help: "Bucket to use. With --resp, this is a key prefix instead: the keys are BUCKET:key0, BUCKET:key1, ...")
     var bucket = "bench"
     @Option(
-        help: "Whether all clients share one connection a node, as callers of GyreClient do: shared or own.")
+        help: """
+            Whether all clients share one connection to each node, as in the Swift client library, or each client \
+            opens its own.
+            """
+    )
     var connections = BenchConnections.shared
-    @Option(help: "HOST:PORT of a server of the Redis protocol to drive instead; repeatable.") var resp: [String] = []
-    @Option(help: "How long to run before measuring, such as 5s.") var warmup: TimeText?
-    @Flag(help: "Write every key once first, whatever the workload.")
+    @Option(
+        help: ArgumentHelp(
+            """
+            Benchmark the Redis-protocol server at this address (Gyre, Redis or Valkey), using GET and SET. Can be \
+            repeated.
+            """,
+            valueName: "host:port"))
+    var resp: [String] = []
+    @Option(
+        help: ArgumentHelp(
+            "How long to run before measuring starts, such as 5s. Default: no warm-up.", valueName: "duration"))
+    var warmup: TimeText?
+    @Flag(help: "Write all keys before measuring, for any workload.")
     var load = false
-    @Flag(help: "Write no keys first.")
+    @Flag(help: "Do not load any keys before measuring.")
     var noLoad = false
-    @Flag(help: "Delete every key that was written, at the end and after ^C.")
+    @Flag(help: "Delete the keys that the benchmark wrote when it ends, even after Ctrl-C.")
     var clean = false
-    @Option(help: "Also write the JSON result to this file.", completion: .file())
+    @Option(help: ArgumentHelp("Also write the results to this file as JSON.", valueName: "file"), completion: .file())
     var out: String?
-    @Option(help: "Print the ratios to the JSON result in this file.", completion: .file())
+    @Option(
+        help: ArgumentHelp(
+            "Compare the throughput with an earlier run that was saved to this file with --out.", valueName: "file"),
+        completion: .file())
     var compare: String?
 
     func run() async throws {
@@ -117,17 +169,19 @@ struct BenchCommand: AsyncParsableCommand {
         }
         if !self.cluster.json {
             StandardStreams.writeError(
-                "writing \(operation == .insert ? "what is missing of " : "")\(self.keys) keys first")
+                "loading \(numberOf(self.keys, "key")) before "
+                    + "measuring\(operation == .insert ? " (existing keys are kept)" : "")"
+            )
         }
         let outcome = try await self.execute(loading, seeds, live: false)
         if let signal = outcome.signal {
             try await self.clean(outcome.written, settings, seeds)
-            StandardStreams.writeError("gyre: interrupted before all keys were written; there are no figures yet")
+            StandardStreams.writeError("gyre: interrupted while loading keys; nothing was measured")
             throw ExitCode.interrupted(by: signal)
         }
         let stored = outcome.tallies[operation]?.count ?? 0
         if stored < self.keys {
-            StandardStreams.writeError("gyre: only \(stored) of \(self.keys) keys could be written first")
+            StandardStreams.writeError("gyre: only \(stored) of \(numberOf(self.keys, "key")) could be loaded")
         }
         return (outcome.written, stored >= self.keys)
     }
@@ -153,17 +207,20 @@ struct BenchCommand: AsyncParsableCommand {
             ("--keys", Int(clamping: self.keys), 1...1_000_000_000),
             ("--rate", Int(clamping: self.rate ?? 1), 1...10_000_000),
             ("--ops", Int(clamping: self.ops ?? 1), 1...Int.max),
-            ("--bucket", self.bucket.utf8.count, 1...ObjectName.bucketBytesMax),
+            ("the length of --bucket in bytes", self.bucket.utf8.count, 1...ObjectName.bucketBytesMax),
         ]
         for (name, value, range) in limits where !range.contains(value) {
-            throw CommandFailure(.usage, "\(name) must be \(range.lowerBound) to \(range.upperBound)")
+            throw CommandFailure(.usage, "\(name) must be between \(range.lowerBound) and \(range.upperBound)")
         }
         if self.ops != nil, self.duration != nil {
-            throw CommandFailure(.usage, "give --ops or --duration, not both")
+            throw CommandFailure(.usage, "use either --ops or --duration, not both")
         }
-        if self.load, self.noLoad { throw CommandFailure(.usage, "give --load or --no-load, not both") }
+        if self.load, self.noLoad { throw CommandFailure(.usage, "use either --load or --no-load, not both") }
         if !self.resp.isEmpty, self.r != nil || self.w != nil {
-            throw CommandFailure(.usage, "the Redis protocol has no --r and --w; set them with 'gyre bucket set redis'")
+            throw CommandFailure(
+                .usage,
+                "--r and --w cannot be used with --resp; set the quorums for Redis clients with 'gyre bucket set redis'"
+            )
         }
         var settings = BenchSettings()
         settings.reads = self.r?.count.size ?? .standard
@@ -279,7 +336,7 @@ private final class LiveLine {
     func stop() { self.task?.cancel() }
 
     private func print(_ finished: UInt64) {
-        StandardStreams.writeError("\(finished - self.last) operations/s, \(finished) in all")
+        StandardStreams.writeError("\(finished - self.last) operations/s, \(finished) so far")
         self.last = finished
     }
 }

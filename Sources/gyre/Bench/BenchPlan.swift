@@ -31,6 +31,17 @@ enum BenchWorkload: String, CaseIterable, Sendable {
     /// What is done when it is not a get.
     var other: BenchOperation { self == .f ? .readModifyWrite : .put }
 
+    /// The mix in words, for the report.
+    var summary: String {
+        let others =
+            self.other == .readModifyWrite ? "read-modify-writes (rmw)" : self.addsKeys ? "puts of new keys" : "puts"
+        switch self.readPercent {
+        case 0: return "100% \(others)"
+        case 100: return "100% gets"
+        case let percent: return "\(percent)% gets, \(100 - percent)% \(others)"
+        }
+    }
+
     /// Whether puts add new keys (YCSB D).
     var addsKeys: Bool { self == .d }
 

@@ -39,7 +39,7 @@ extension ClientTarget {
     func peerAddresses() throws -> [PeerAddress] {
         try self.nodes.map { text in
             guard let address = PeerAddress(parsing: text) else {
-                throw CommandFailure(.usage, "\(text) is not HOST:PORT")
+                throw CommandFailure(.usage, "invalid node address '\(text)': expected HOST:PORT")
             }
             return address
         }
@@ -67,6 +67,8 @@ extension StandardStreams {
             throw InputError("cannot write \(path): \(String(cString: strerror(errno)))")
         }
         let written = fputs(text, file)
-        guard fclose(file) == 0, written >= 0 else { throw InputError("cannot write all of \(path)") }
+        guard fclose(file) == 0, written >= 0 else {
+            throw InputError("cannot write \(path) completely; check the free disk space")
+        }
     }
 }

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import GyreBackup
 import GyreBase
 import GyreReports
 import GyreServer
@@ -48,12 +49,27 @@ struct BenchReport {
         return .object(self.parameters + results)
     }
 
-    private var settingsText: String {
-        let workload = "workload \(self.settings.workload.rawValue), \(self.settings.distribution.rawValue)"
-        guard let cluster = self.outcome.cluster else { return "\(workload), Redis protocol; gyre \(gyreVersion)" }
+    /// What was measured, above the table.
+    private var settingsLines: [String] {
+        let settings = self.settings
+        let target = settings.ratePerSecond.map { ", target rate \($0) operations/s" } ?? ""
+        let seconds = (self.outcome.seconds * 100).rounded() / 100
+        return [
+            "workload  \(settings.workload.rawValue): \(settings.workload.summary)",
+            "keys      \(settings.keys), \(settings.distribution.rawValue) distribution, "
+                + "\(settings.valueBytes)-byte values",
+            "clients   \(settings.clients) for \(seconds) s\(target)",
+            self.serverLine,
+        ]
+    }
+
+    private var serverLine: String {
+        guard let cluster = self.outcome.cluster else {
+            return "server    Redis protocol, measured with gyre \(gyreVersion)"
+        }
         let quorums = "N=\(cluster.replicas) R=\(cluster.reads) W=\(cluster.writes)"
-        let nodes = cluster.versions == [gyreVersion] ? "" : ", nodes \(cluster.versions.joined(separator: " and "))"
-        return "\(workload), \(quorums); gyre \(gyreVersion)\(nodes)"
+        let client = cluster.versions == [gyreVersion] ? "" : ", measured with gyre \(gyreVersion)"
+        return "cluster   \(quorums), gyre \(cluster.versions.joined(separator: " and "))\(client)"
     }
 
     func printTable() {
@@ -75,38 +91,43 @@ struct BenchReport {
             for row in rows { table.add(row) }
             lines = table.lines
         }
-        StandardStreams.writeLine(lines[0])
+        for line in self.settingsLines + ["latency   in microseconds (us)", "", lines[0]] {
+            StandardStreams.writeLine(line)
+        }
         for ((_, tally), line) in zip(all, lines.dropFirst()) {
             StandardStreams.writeLine(line)
             if tally.notFound > 0 {
-                StandardStreams.writeLine("  \(tally.notFound) gets found nothing; --load writes every key first")
+                StandardStreams.writeLine(
+                    "  \(numberOf(tally.notFound, "get")) found no value; use --load to write all keys first")
             }
             for (code, count) in tally.errors.sorted(by: { $0.key < $1.key }) where count > 0 {
-                StandardStreams.writeLine("  \(code): \(count)")
+                StandardStreams.writeLine("  \(numberOf(count, "error")): \(code)")
             }
         }
-        StandardStreams.writeLine("total: \(UInt64(self.ratePerSecond)) operations/s; \(self.settingsText)")
+        StandardStreams.writeLine("total: \(UInt64(self.ratePerSecond)) operations/s")
     }
 
     /// Prints the ratio of each operation's rate to the earlier one, and warns of parameters that differ.
     func printRatios(to earlier: EarlierBench) {
         let differences = self.parameters.compactMap { name, value -> String? in
             guard let before = earlier.fields[name], before != value.line else { return nil }
-            return "\(name) was \(before), is \(value.line)"
+            return "\(name) was \(before), now \(value.line)"
         }
         if !differences.isEmpty {
             StandardStreams.writeError(
-                "gyre: warning: the run in \(earlier.path) had other parameters: \(differences.joined(separator: "; "))"
+                "gyre: warning: the run in \(earlier.path) used different parameters: "
+                    + differences.joined(separator: "; ")
             )
         }
         for (operation, tally) in self.tallies {
             guard let before = earlier.rates[operation.rawValue], before > 0 else {
-                StandardStreams.writeError("gyre: warning: \(earlier.path) has no rate for \(operation.rawValue)")
+                StandardStreams.writeError(
+                    "gyre: warning: \(earlier.path) has no result for \(operation.rawValue) operations")
                 continue
             }
             let ratio = Double(tally.count) / self.outcome.seconds / before
             StandardStreams.writeLine(
-                "\(operation.rawValue): \((ratio * 100).rounded() / 100) x the rate in \(earlier.path)")
+                "\(operation.rawValue): \((ratio * 100).rounded() / 100) times the throughput in \(earlier.path)")
         }
     }
 
@@ -138,7 +159,9 @@ struct EarlierBench {
         var reader = JSONReader(bytes)
         guard let document = try? JSONDecoder().decode(Document.self, from: Data(bytes)),
             case .object(let fields)? = reader.document()
-        else { throw CommandFailure(.usage, "\(path) is not a result of gyre bench; --out FILE writes one") }
+        else {
+            throw CommandFailure(.usage, "\(path) is not a benchmark result; create one with 'gyre bench --out FILE'")
+        }
         self.path = path
         self.rates = document.operations.mapValues(\.perSecond)
         self.fields = Dictionary(fields.map { ($0.0, $0.1.line) }) { first, _ in first }

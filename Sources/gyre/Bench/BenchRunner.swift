@@ -131,7 +131,12 @@ final class BenchRunner {
             return self.respClients[0].ping { answer in
                 guard !self.isOver else { return }
                 if case .failed(let reason) = answer {
-                    failed(CommandFailure(.unreachable, "no answer from \(self.settings.resp[0]): \(reason)"))
+                    failed(
+                        CommandFailure(
+                            .unreachable,
+                            "the Redis-protocol server at \(self.settings.resp[0]) did not answer PING "
+                                + "(\(reason)); check the address given with --resp"
+                        ))
                 } else {
                     self.start()
                 }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import GyreBackup
 import GyreBase
 import GyreReports
 import GyreSimulator
@@ -7,73 +8,83 @@ import GyreSimulator
 struct SimulateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "simulate",
-        abstract: "Run simulated clusters under faults and check every promise.",
+        abstract: "Test Gyre's guarantees in a deterministic simulation with injected faults.",
         discussion: """
-            Each seed draws a cluster, a workload and faults, and always runs the same way. Exit code 1 means that a \
-            promise was broken; the output names the seed and how to run it again.
+            Runs whole clusters in virtual time inside this process, without using the network or real disks. A \
+            random seed determines the cluster, the workload and the faults, so the same seed always produces the \
+            same run. If a run violates an invariant, the command prints the seed and the command to replay it, and \
+            exits with code 1.
             """)
 
-    @Option(help: "The first seed.")
+    @Option(help: "Random seed of the first run.")
     var seed: UInt64 = 0
 
-    @Option(help: "How many seeds to run, one after the other from --seed.")
+    @Option(help: "Number of runs, with consecutive seeds starting at --seed.")
     var seeds: UInt64 = 1
 
-    @Option(help: "How many nodes, 1 to 7; drawn from the seed when left out.")
+    @Option(help: "Number of nodes, 1 to 7. Default: chosen at random for each run.")
     var nodes: Int?
 
-    @Option(help: "How many linked regions, 1 to 3, with 100 ms between them.")
+    @Option(help: "Number of linked regions, 1 to 3. The round-trip time between regions is 100 ms.")
     var regions = 1
 
-    @Option(help: "How much virtual time clients and faults get, such as 60s, 5m or 1h.")
+    @Option(help: "Virtual time during which clients run and faults are injected, such as 60s, 5m or 1h.")
     var time = "60s"
 
     @Option(
         help: """
-            all, none, or a list of network, crash, power, clock, disk, membership, replicas, upgrade. \
-            Or addresses alone, for two clusters that reuse each other's addresses.
+            Faults to inject: all, none, or a comma-separated list of network, crash, power, clock, disk, membership, \
+            replicas and upgrade. The value 'addresses', which must be used alone, simulates two clusters that reuse \
+            each other's addresses.
             """)
     var faults = "all"
 
     @Option(
-        help:
-            "The format at which nodes start. By default it is the newest, and a random older one in a rolling upgrade."
+        help: """
+            Format version that the nodes start with. Default: the newest, or a random older one when simulating a \
+            rolling upgrade.
+            """
     )
     var format: UInt16?
 
-    @Option(help: "Play one scenario from a text file instead of drawing runs from seeds.", completion: .file())
+    @Option(help: "Run the scenario in this text file instead of random runs.", completion: .file())
     var scenario: String?
 
-    @Flag(help: "With --scenario: write what came out into the file.")
+    @Flag(help: "With --scenario: replace the expected results in the file with the actual results.")
     var rewrite = false
 
-    @Option(help: "With --scenario: end this node at each of its steps in the last run line, one run for each.")
+    @Option(
+        help: """
+            With --scenario: repeat the scenario, crashing this node at a different step of the last 'run' line each \
+            time.
+            """
+    )
     var crash: String?
 
-    @Flag(help: "With --crash: the disk loses what was not synced.")
+    @Flag(help: "With --crash: simulate a power failure, which loses data that was not synced to disk.")
     var power = false
 
     @Option(help: .hidden)
     var plant: String?
 
-    @Flag(help: "Print one JSON document.")
+    @Flag(help: "Print the result as one JSON document.")
     var json = false
 
     func validate() throws {
-        guard self.scenario != nil || !self.rewrite else { throw ValidationError("--rewrite needs --scenario") }
-        guard self.scenario != nil || self.crash == nil else { throw ValidationError("--crash needs --scenario") }
+        guard self.scenario != nil || !self.rewrite else { throw ValidationError("--rewrite requires --scenario") }
+        guard self.scenario != nil || self.crash == nil else { throw ValidationError("--crash requires --scenario") }
         guard !self.rewrite || self.crash == nil else {
-            throw ValidationError("--crash and --rewrite exclude each other")
+            throw ValidationError("--crash cannot be used with --rewrite")
         }
-        guard self.crash != nil || !self.power else { throw ValidationError("--power needs --crash") }
+        guard self.crash != nil || !self.power else { throw ValidationError("--power requires --crash") }
         guard self.seeds > 0, self.seed <= .max - self.seeds else {
-            throw ValidationError("--seeds must be at least 1 and the last seed below 2^64")
+            throw ValidationError("--seeds must be at least 1, and --seed plus --seeds must be less than 2^64")
         }
-        guard (1...3).contains(self.regions) else { throw ValidationError("--regions must be 1 to 3") }
+        guard (1...3).contains(self.regions) else { throw ValidationError("--regions must be between 1 and 3") }
         let options = try self.options(for: self.seed)
         guard options.faults.contains(.addresses) else {
             if options.plantedBug?.isOfIdentity ?? false {
-                throw ValidationError("this --plant needs --faults addresses")
+                throw ValidationError("this --plant value requires --faults addresses")
             }
             return
         }
@@ -81,7 +92,8 @@ struct SimulateCommand: AsyncParsableCommand {
             options.plantedBug?.isOfIdentity ?? true
         else {
             throw ValidationError(
-                "--faults addresses draws its own clusters and faults; leave out other families, --nodes, --format and --regions"
+                "--faults addresses chooses its own clusters and faults, so it cannot be used with other "
+                    + "faults, --nodes, --format or --regions"
             )
         }
     }
@@ -89,7 +101,7 @@ struct SimulateCommand: AsyncParsableCommand {
     func run() async throws {
         Invariants.enable { failure in
             let run = Self.currentSeed.map { "seed \($0)" } ?? "the scenario"
-            StandardStreams.writeError("\(run) broke an invariant at \(failure)")
+            StandardStreams.writeError("\(run) violated an invariant at \(failure)")
         }
         if let path = self.scenario {
             return try await reportingFailures(json: self.json) {
@@ -164,9 +176,9 @@ struct SimulateCommand: AsyncParsableCommand {
         } catch let error as SimulationError {
             switch error {
             case .nodes(let value, let least, let most):
-                throw ValidationError("--nodes \(value) must be \(least) to \(most)")
+                throw ValidationError("--nodes must be between \(least) and \(most), not \(value)")
             case .virtualSeconds(let value, let least, let most):
-                throw ValidationError("--time \(value)s must be \(least)s to \(most)s")
+                throw ValidationError("--time must be between \(least)s and \(most)s, not \(value)s")
             }
         }
     }
@@ -175,10 +187,10 @@ struct SimulateCommand: AsyncParsableCommand {
         guard let format = self.format.map(FormatVersion.init(rawValue:)) else { return nil }
         let oldest: FormatVersion = regions > 1 ? .regions : .unversioned
         guard (oldest...FormatVersion.newest).contains(format) else {
-            throw ValidationError("--format \(format) must be \(oldest) to \(FormatVersion.newest)")
+            throw ValidationError("--format must be between \(oldest) and \(FormatVersion.newest), not \(format)")
         }
         if format == .newest, self.faults.split(separator: ",").contains("upgrade") {
-            throw ValidationError("--faults upgrade needs a --format older than \(FormatVersion.newest)")
+            throw ValidationError("--faults upgrade requires a --format older than \(FormatVersion.newest)")
         }
         return format
     }
@@ -187,7 +199,7 @@ struct SimulateCommand: AsyncParsableCommand {
         let units: [Character: Int] = ["s": 1, "m": 60, "h": 3_600]
         guard let last = self.time.last, let unit = units[last], let count = Int(self.time.dropLast()), count > 0,
             count <= SimulationOptions.virtualSecondsRange.upperBound
-        else { throw ValidationError("--time \(self.time) must be a number with s, m or h, such as 60s") }
+        else { throw ValidationError("--time must be a number followed by s, m or h, such as 60s, not '\(self.time)'") }
         return count * unit
     }
 
@@ -200,7 +212,8 @@ struct SimulateCommand: AsyncParsableCommand {
                 try self.faults.split(separator: ",").map { name in
                     guard let family = FaultClass(rawValue: String(name)) else {
                         let known = FaultClass.allCases.map(\.rawValue).joined(separator: ", ")
-                        throw ValidationError("--faults \(name) must be all, none or some of \(known)")
+                        throw ValidationError(
+                            "unknown fault '\(name)'; --faults must be all, none, or a list of: \(known)")
                     }
                     return family
                 })
@@ -221,7 +234,8 @@ struct SimulateCommand: AsyncParsableCommand {
     private func report(_ outcome: Outcome, faults: Set<FaultClass>, seconds: Double) {
         let batch = outcome.total
         for result in batch.failed {
-            StandardStreams.writeLine("seed \(result.seed) broke a promise: \(result.violation?.description ?? "")")
+            StandardStreams.writeLine(
+                "seed \(result.seed) violated an invariant: \(result.violation?.description ?? "")")
             StandardStreams.writeLine("  \(result.plan), trace hash \(result.traceHash)")
             StandardStreams.writeLine("  replay: \(self.replay(result))")
         }
@@ -231,18 +245,19 @@ struct SimulateCommand: AsyncParsableCommand {
         }
         let tenths = Int(seconds * 10)
         StandardStreams.writeLine(
-            "\(self.seeds) seeds: \(batch.passed) passed, \(batch.failed.count) failed; \(batch.virtualSeconds) virtual "
-                + "seconds, \(batch.events) events in \(tenths / 10).\(tenths % 10) s")
+            "\(numberOf(self.seeds, "seed")): \(batch.passed) passed, \(batch.failed.count) failed; "
+                + "\(batch.virtualSeconds) virtual seconds, \(batch.events) events in \(tenths / 10).\(tenths % 10) s"
+        )
         let unmetMarks = batch.unmetMarks(of: faults)
         if self.seeds >= 100, self.regions == 1, !unmetMarks.isEmpty {
-            StandardStreams.writeLine("never met: \(unmetMarks.map(\.rawValue).joined(separator: ", "))")
+            StandardStreams.writeLine("cases not covered: \(unmetMarks.map(\.rawValue).joined(separator: ", "))")
         }
         if self.seeds >= 100, self.regions == 1, self.faults == "all" || self.faults.contains("membership") {
             let (unmet, uncrashed) = (batch.unmetSteps, batch.uncrashedSteps)
             StandardStreams.writeLine(
-                "steps of a change not passed: \(unmet.isEmpty ? "none" : unmet.joined(separator: ", "))")
+                "ring change steps not covered: \(unmet.isEmpty ? "none" : unmet.joined(separator: ", "))")
             StandardStreams.writeLine(
-                "steps at which no node ended: \(uncrashed.isEmpty ? "none" : uncrashed.joined(separator: ", "))")
+                "ring change steps without a crash: \(uncrashed.isEmpty ? "none" : uncrashed.joined(separator: ", "))")
         }
     }
 
@@ -260,7 +275,7 @@ struct SimulateCommand: AsyncParsableCommand {
         var fields: [(String, JSONText)] = [
             ("seeds", .unsigned(self.seeds)), ("passed", .unsigned(UInt64(batch.passed))), ("failed", .list(failed)),
             ("virtual_seconds", .unsigned(UInt64(batch.virtualSeconds))), ("events", .unsigned(UInt64(batch.events))),
-            ("seconds", .number(seconds)), ("marks", .object(marks)),
+            ("seconds", .number((seconds * 1_000).rounded() / 1_000)), ("marks", .object(marks)),
         ]
         if self.seeds == 1, let result = outcome.last { fields.append(("trace_hash", .text("\(result.traceHash)"))) }
         return .object(fields)

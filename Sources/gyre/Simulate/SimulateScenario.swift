@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import GyreBackup
 import GyreReports
 import GyreSimulator
 import GyreSystem
@@ -15,15 +16,18 @@ extension SimulateCommand {
         if self.json {
             StandardStreams.writeLine(Self.document(path, outcome, isRewritten: self.rewrite).line)
         } else {
-            if let violation = outcome.violation { StandardStreams.writeLine("\(path): broke a promise: \(violation)") }
+            if let violation = outcome.violation {
+                StandardStreams.writeLine("\(path): violated an invariant: \(violation)")
+            }
             if self.rewrite {
                 StandardStreams.writeLine(
-                    outcome.difference == nil ? "\(path): as it was" : "\(path): rewritten; review the difference")
+                    outcome.difference == nil ? "\(path): unchanged" : "\(path): rewritten; review the changes")
             } else if let difference = outcome.difference {
                 StandardStreams.write(lines: "\(path), \(difference)")
-                StandardStreams.writeLine("  gyre simulate --scenario \(path) --rewrite takes it over")
+                StandardStreams.writeLine(
+                    "  to accept the new results, run: gyre simulate --scenario \(path) --rewrite")
             } else {
-                StandardStreams.writeLine("\(path): came out as written")
+                StandardStreams.writeLine("\(path): all results are as expected")
             }
         }
         if outcome.violation != nil || (outcome.difference != nil && !self.rewrite) { throw ExitCode(1) }
@@ -40,24 +44,27 @@ extension SimulateCommand {
             if self.json {
                 StandardStreams.writeLine(self.document(path, name, nil, brokenBefore: error).line)
             } else {
-                StandardStreams.writeLine("\(path): broke a promise before any crash: \(error)")
+                StandardStreams.writeLine("\(path): violated an invariant before any crash: \(error)")
             }
             throw ExitCode(1)
         }
         guard let sweep = found else {
-            throw CommandFailure(.usage, "\(path) has no node \(name), or nothing happens to it in its last run")
+            throw CommandFailure(
+                .usage, "\(path) has no node named \(name), or that node does nothing during the last 'run' line")
         }
         if self.json {
             StandardStreams.writeLine(self.document(path, name, sweep).line)
         } else {
             for failure in sweep.failures {
                 StandardStreams.writeLine(
-                    "\(path): \(name) was ended at step \(failure.step), and a promise was broken: \(failure.violation)"
+                    "\(path): crashing \(name) at step \(failure.step) violated an invariant: \(failure.violation)"
                 )
             }
-            let how = self.power ? "without power" : "killed"
+            let how = self.power ? "lost power" : "was killed"
             StandardStreams.writeLine(
-                "\(path): \(name) \(how) at each of \(sweep.steps) steps, \(sweep.failures.count) broke a promise")
+                "\(path): \(name) \(how) at each of \(numberOf(sweep.steps, "step")); "
+                    + "\(numberOf(sweep.failures.count, "run")) violated an invariant"
+            )
         }
         if !sweep.failures.isEmpty { throw ExitCode(1) }
     }

@@ -1,3 +1,4 @@
+import GyreBackup
 import GyreBase
 import GyreCausality
 import GyreClient
@@ -32,7 +33,7 @@ enum TableExport {
                     try write(writer.bytes)
                     writer.bytes.clear()
                 }
-                meter.show { _ in "exporting: \(count) keys" }
+                meter.show { _ in "exporting: \(numberOf(count, "key"))" }
                 return true
             }
             try write(writer.bytes)
@@ -46,22 +47,24 @@ enum TableExport {
         meter.end()
         if writer.longCells > 0 {
             meter.warn(
-                "\(writer.longCells) cells have more than \(TableWriter.cellLengthMax) characters, which Excel cuts off"
+                "Excel will truncate \(numberOf(writer.longCells, "cell")) with more than "
+                    + "\(TableWriter.cellLengthMax) characters"
             )
         }
         let summary =
             command.cluster.json
             ? JSONText.object([("bucket", .text(bucket)), ("keys", .integer(Int64(count)))]).line
-            : "\(command.dryRun ? "dry run" : "exported"): \(count) keys of the bucket \(bucket)"
+            : "\(command.dryRun ? "dry run" : "exported"): \(numberOf(count, "key")) from bucket \(bucket)"
         if isPiped { StandardStreams.writeError(summary) } else { StandardStreams.writeLine(summary) }
     }
 
     private static func rows(in response: ClientResponse, key: ByteBuffer, at now: UInt64) throws -> [TableRow] {
         guard response != .failed(.longList) else {
-            throw InputError("the list '\(KeyText(key).word)' is too long for a row; an RDB file holds it")
+            throw InputError(
+                "the list '\(KeyText(key).word)' is too large for JSON Lines or CSV; export to an RDB file instead")
         }
         guard let held = HeldRows(response, key: key, at: now) else {
-            throw InputError("the record of '\(KeyText(key).word)' is damaged")
+            throw InputError("the stored value of '\(KeyText(key).word)' is corrupt")
         }
         return held.rows
     }

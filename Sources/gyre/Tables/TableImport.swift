@@ -41,14 +41,15 @@ struct TableImport {
             planned += keys.count
             for row in keys.joined() where row.value.bytes > Collection.bytesMax {
                 meter.warn(
-                    "\(SourceKey(0, row.key).word) has more than \(Collection.bytesMax >> 20) MiB, the limit for clients; it is imported, but may not accept more members"
+                    "\(SourceKey(0, row.key).word) exceeds the \(Collection.bytesMax >> 20) MiB limit for a "
+                        + "collection; it will be imported, but clients may not be able to add members to it"
                 )
             }
-            meter.show { _ in "checking: \(planned) keys" }
+            meter.show { _ in "checking: \(numberOf(planned, "key"))" }
         }
         for note in notes { meter.warn(note) }
         do {
-            _ = try await work.read(file, style, ifWrong: "the file has changed during the import") { keys in
+            _ = try await work.read(file, style, ifWrong: "the file changed during the import") { keys in
                 let names = try keys.map { try objectName(work.bucket.name, KeyText($0[0].key)) }
                 for (name, result) in zip(names, try await work.settle(keys, names)) {
                     switch result {
@@ -62,7 +63,10 @@ struct TableImport {
             }
         } catch {
             for line in failures.lines { meter.warn(line) }
-            meter.warn("stopped after \(tally.total) of \(planned) keys; the same command goes on with the rest")
+            meter.warn(
+                "stopped after \(tally.total) of \(numberOf(planned, "key")); run the same "
+                    + "command again to import the rest"
+            )
             throw error
         }
         meter.end()
@@ -77,11 +81,12 @@ struct TableImport {
             ]
             StandardStreams.writeLine(JSONText.object(own + failures.jsonFields).line)
         } else {
-            let title = "\(isDry ? "dry run for" : "copied to") the bucket \(self.bucket.name): \(tally.summary)"
+            let title = "\(isDry ? "dry run for" : "copied to") bucket \(self.bucket.name): \(tally.summary)"
             for line in [title] + tally.lines([.conflict]) + failures.lines { StandardStreams.writeLine(line) }
         }
         if tally[.conflict] > 0 {
-            StandardStreams.writeError("gyre: --overwrite replaces the keys that have another value in Gyre")
+            StandardStreams.writeError(
+                "gyre: some keys already exist in Gyre with a different value; use --overwrite to replace them")
         }
         try failures.exitIfAny(of: "import")
         if tally[.conflict] > 0 { throw ExitCode.different }
@@ -99,7 +104,9 @@ struct TableImport {
             while let rows = try reader.next() {
                 guard rows.count == 1 || self.bucket.conflicts == .siblings else {
                     throw TableError(
-                        "the key has siblings, which a bucket with conflicts=lww does not show", line: reader.line)
+                        "the key has siblings, but the bucket has conflicts=lww and shows only one value per "
+                            + "key; import into a bucket with conflicts=siblings",
+                        line: reader.line)
                 }
                 batch.append(rows)
                 bytes += rows.reduce(0) { $0 + $1.value.bytes }
@@ -150,10 +157,12 @@ struct TableImport {
         let wanted = rows.filter { $0.lives(at: now) }
         guard !wanted.isEmpty else { return .success(Plan(outcome: .expired)) }
         guard response != .failed(.longList) else {
-            return .failure(GyreError(.badRequest, "the cluster has a long list under this key; delete it first"))
+            return .failure(
+                GyreError(
+                    .badRequest, "this key already holds a list that is too large to compare; delete the key first"))
         }
         guard let held = HeldRows(response, key: rows[0].key, at: now) else {
-            return .failure(GyreError(.corrupt, "the cluster's record of this key is damaged; delete it first"))
+            return .failure(GyreError(.corrupt, "the stored value of this key is corrupt; delete the key first"))
         }
         var others = held.rows
         let missing = wanted.filter { row in

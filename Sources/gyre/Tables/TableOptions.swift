@@ -5,19 +5,32 @@ extension TableFormat: ExpressibleByArgument {}
 
 /// The flags of an import or export of JSON Lines and CSV.
 struct TableOptions: ParsableArguments {
-    @Option(name: .customLong("format"), help: "The format, where the name of the file does not tell it.") var named:
+    @Option(name: .customLong("format"), help: "File format. Default: determined by the file extension.") var named:
         TableFormat?
-    @Option(name: .customLong("bucket"), help: "The bucket; Redis database 0 is 'redis'. Default: default.") var chosen:
+    @Option(
+        name: .customLong("bucket"),
+        help: "Bucket to use. Redis database 0 is the bucket 'redis'. Default: the bucket 'default'.") var chosen:
         String?
-    @Option(help: "What is between the cells of CSV: , ; | or tab. Default: as in the header, or a comma.")
+    @Option(
+        help: """
+            CSV delimiter: ',', ';', '|' or 'tab'. Default: detected from the header on import; on export, a comma, \
+            or a tab for *.tsv.
+            """
+    )
     var delimiter: String?
-    @Flag(help: "CSV for programs: no apostrophe keeps text from becoming a formula or a number.") var plain = false
+    @Flag(
+        help: """
+            Do not add (on export) or remove (on import) the leading apostrophe that stops spreadsheets from treating \
+            CSV text as a formula or number.
+            """
+    )
+    var plain = false
 
     var bucket: String { self.chosen ?? "default" }
 
     func validate() throws {
         guard [nil, ",", ";", "|", "tab", "\t"].contains(self.delimiter) else {
-            throw ValidationError("--delimiter is one of , ; | tab")
+            throw ValidationError("--delimiter must be ',', ';', '|' or 'tab'")
         }
     }
 
@@ -31,11 +44,14 @@ struct TableOptions: ParsableArguments {
     func style(for path: String, keyColumn: String? = nil) throws -> TableStyle? {
         let format = self.format(for: path)
         guard format == .csv || self.delimiter == nil && !self.plain else {
-            throw ValidationError("--delimiter and --plain are for CSV; name the file *.csv, or add --format csv")
+            throw ValidationError("--delimiter and --plain apply only to CSV; name the file *.csv, or add --format csv")
         }
         guard var style = format.map(TableStyle.init) else {
             if self.chosen == nil, keyColumn == nil { return nil }
-            throw ValidationError("--bucket and --key-column are for files named *.jsonl or *.csv, or with --format")
+            throw ValidationError(
+                "--bucket and --key-column apply only to JSON Lines and CSV; name the file "
+                    + "*.jsonl or *.csv, or add --format"
+            )
         }
         style.delimiter = self.delimiter == "tab" ? 9 : self.delimiter?.utf8.first
         (style.isPlain, style.keyColumn) = (self.plain, keyColumn)

@@ -7,14 +7,16 @@ import GyreTables
 struct ExportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "export",
-        abstract: "Write keys to an RDB file for Redis, or to a JSON Lines or CSV file."
+        abstract: "Export keys to a Redis RDB file, or to a JSON Lines or CSV file."
     )
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "The file to write.", completion: .file()) var file: String
+    @Argument(
+        help: "File to write: *.rdb, *.jsonl or *.csv. Use - with --format to write to standard output.",
+        completion: .file()) var file: String
     @Flag(help: "Replace the file if it exists.") var overwrite = false
-    @Flag(help: "Read and count, but write no file.") var dryRun = false
-    @OptionGroup(title: "To Redis") var rdb: RDBExportOptions
+    @Flag(help: "Read and count the keys, without writing a file.") var dryRun = false
+    @OptionGroup(title: "RDB files") var rdb: RDBExportOptions
     @OptionGroup(title: "JSON Lines and CSV") var table: TableOptions
 
     func run() async throws {
@@ -31,7 +33,10 @@ struct ExportCommand: AsyncParsableCommand {
             return try await self.cluster.withClient { try await RDBExport(command: self, client: $0).run() }
         }
         guard self.rdb.rdbVersion == nil, self.rdb.databases.isEmpty else {
-            throw ValidationError("--rdb-version and --database are for RDB; name a database as in --bucket redis:1")
+            throw ValidationError(
+                "--rdb-version and --database apply only to RDB files; to export a Redis database as JSON Lines "
+                    + "or CSV, name its bucket, such as --bucket redis:1"
+            )
         }
         try await self.cluster.withClient { try await TableExport.run(self, style, $0) }
     }
@@ -42,9 +47,13 @@ struct ExportCommand: AsyncParsableCommand {
         let type = (try? FileManager.default.attributesOfItem(atPath: path))?[.type] as? FileAttributeType
         let exists = type != nil
         guard path != "-", !exists || type == .typeRegular else {
-            throw CommandFailure(.usage, "\(path) is no regular file; - is standard output with --format jsonl or csv")
+            throw CommandFailure(
+                .usage,
+                "\(path) is not a regular file; to write to standard output, use - with --format jsonl or --format csv")
         }
-        guard !exists || self.overwrite else { throw CommandFailure(.usage, "\(path) exists; --overwrite replaces it") }
+        guard !exists || self.overwrite else {
+            throw CommandFailure(.usage, "\(path) already exists; use --overwrite to replace it")
+        }
         guard !self.dryRun else { return try await fill(nil) }
         let file = try AtomicFile(path, mode: 0o600, temporaryName: .random)
         let result = try await fill(RDBFile(writingTo: file, name: path))

@@ -1,3 +1,4 @@
+import GyreBackup
 import Synchronization
 
 /// The status line of an import that follows a server. It withdraws "in sync" as soon as that is no longer proven. Safe from any thread.
@@ -69,7 +70,7 @@ final class FollowDisplay: Sendable {
         let isHeld = state.inSyncShownAt.map { .now - $0 < Self.holdTime } ?? false
         if state.finding == .unconfirmed, state.showsInSync, isHeld { return }
         let age = ContinuousClock.now - state.copiedUpTo
-        let copied = "\(state.copiedCount) keys copied"
+        let copied = "\(numberOf(state.copiedCount, "key")) copied"
         let text =
             switch state.finding {
             case .inSync: "in sync, \(copied)"

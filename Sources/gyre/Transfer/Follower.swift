@@ -52,10 +52,12 @@ final class Follower {
             refresher.cancel()
             self.server.onWait = onWait
         }
-        self.meter.warn("following; to switch over, stop the writers, wait for 'in sync', and press Ctrl-C")
+        self.meter.warn(
+            "following changes; to switch over, stop all writes to the source, wait for 'in sync', then press Ctrl-C")
         if self.status.isReplica {
             self.meter.warn(
-                "\(self.server.address) is a replica, so only a ping from its primary confirms the copy, by default every 10 s"
+                "\(self.server.address) is a replica, so 'in sync' can be confirmed only when its primary "
+                    + "pings it (every 10 s by default)"
             )
         }
         while !stop.isMade.load(ordering: .relaxed) {

@@ -4,24 +4,33 @@ import ArgumentParser
 struct ImportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Load keys from a Redis server, or from an RDB, JSON Lines or CSV file.",
+        abstract: "Import keys from a Redis server, or from an RDB, JSON Lines or CSV file.",
         discussion: """
-            The whole source is checked before anything is written. Keys that the cluster has with another value stay and \
-            are listed, unless --overwrite is given. An import from Redis ends with a comparison, and with exit code 1 if \
-            keys differ or have failed. One that was interrupted is started again. Files may be compressed with gzip. The server's password may be in REDISCLI_AUTH.
+            The whole source is checked before anything is written. Keys that already exist in the cluster with a \
+            different value are listed and left unchanged, unless you use --overwrite. If an import is interrupted, \
+            run the command again to resume it.
+
+            An import from a Redis server or an RDB file ends by comparing the cluster with the source. The exit code \
+            is 1 if any keys differ or could not be imported.
+
+            Files can be compressed with gzip. To keep the Redis password out of the URL, set the environment \
+            variable REDISCLI_AUTH.
             """
     )
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "A file, or redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE].", completion: .file()) var source:
-        String
-    @Flag(help: "Replace keys that the cluster has with another value.") var overwrite = false
-    @Flag(help: "Check and count, but change nothing.") var dryRun = false
-    @OptionGroup(title: "From Redis") var redis: RedisImportOptions
+    @Argument(
+        help: "File to read, or the URL of a Redis server: redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE].",
+        completion: .file()) var source: String
+    @Flag(help: "Replace keys that already exist with a different value.") var overwrite = false
+    @Flag(help: "Report what would be imported, without changing anything.") var dryRun = false
+    @OptionGroup(title: "Redis servers and RDB files") var redis: RedisImportOptions
     @OptionGroup(title: "JSON Lines and CSV") var table: TableOptions
     @Option(
-        help:
-            "Where the keys are in a file with columns of its own. A CSV row becomes a hash, a JSON line stays as it is."
+        help: """
+            Column or JSON field that holds the key, for files that do not use the layout of 'gyre export'. Each CSV \
+            row is stored as a hash, and each JSON line is stored unchanged.
+            """
     )
     var keyColumn: String?
 
@@ -33,12 +42,17 @@ struct ImportCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard self.isServer || !self.redis.needsServer else {
-            throw ValidationError("--follow, --scan and --source-… are for a server, such as redis://127.0.0.1")
+            throw ValidationError(
+                "--follow, --scan, --source-ca, --source-cert and --source-key require a server as the "
+                    + "source, such as redis://127.0.0.1"
+            )
         }
         guard !self.redis.standalone || (self.redis.prune && !self.isServer) else {
-            throw ValidationError("--standalone is for --prune with an RDB file")
+            throw ValidationError("--standalone applies only to --prune with an RDB file")
         }
-        guard !self.dryRun || !self.redis.follow else { throw ValidationError("a dry run cannot --follow") }
+        guard !self.dryRun || !self.redis.follow else {
+            throw ValidationError("--dry-run cannot be used with --follow")
+        }
     }
 
     func run() async throws {
@@ -46,7 +60,8 @@ struct ImportCommand: AsyncParsableCommand {
             return try await self.cluster.withClient { try await RedisImport(self, $0).run() }
         }
         guard !self.isServer, !self.redis.prune, !self.redis.skipUnsupported else {
-            throw ValidationError("JSON Lines and CSV come from a file, without --prune and --skip-unsupported")
+            throw ValidationError(
+                "JSON Lines and CSV can be imported only from a file, and do not support --prune or --skip-unsupported")
         }
         try await self.cluster.withClient { try await TableImport.run(self, style, $0) }
     }

@@ -12,7 +12,7 @@ struct ImportTally {
 
         var words: String {
             switch self {
-            case .conflict: "kept with another value"
+            case .conflict: "not overwritten"
             case .changedHere: "changed in Gyre"
             case .onlyHere: "only in Gyre"
             default: self.rawValue

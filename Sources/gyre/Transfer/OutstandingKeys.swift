@@ -26,8 +26,8 @@ struct OutstandingKeys {
     /// For the status line; nil if there are none.
     var summary: String? {
         guard let example = self.causes.keys.first else { return nil }
-        guard self.causes.count > 1 else { return "1 key is not copied: \(example.text)" }
-        return "\(self.causes.count) keys are not copied, such as \(example.text)"
+        guard self.causes.count > 1 else { return "1 key has not been copied: \(example.text)" }
+        return "\(self.causes.count) keys have not been copied, such as \(example.text)"
     }
 
     /// Nil for a key that is not outstanding.

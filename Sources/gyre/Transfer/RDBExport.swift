@@ -1,4 +1,5 @@
 import ArgumentParser
+import GyreBackup
 import GyreClient
 import GyreData
 import GyreRedis
@@ -8,15 +9,18 @@ import NIOCore
 /// The flags of an export to an RDB file.
 struct RDBExportOptions: ParsableArguments {
     @Option(
-        help:
-            "The newest RDB version that the server reads: 9 for Redis 6, 10 for 7.0, 12 for 7.4, 14 for 8.8, 80 for Valkey 9."
+        help: """
+            Newest RDB version that the target server can read: 9 for Redis 6, 10 for Redis 7.0, 12 for Redis 7.4, 14 \
+            for Redis 8.8, or 80 for Valkey 9.
+            """
     )
     var rdbVersion: Int?
-    @Option(name: .customLong("database"), help: "Only this Redis database; repeatable.") var databases: [Int] = []
+    @Option(name: .customLong("database"), help: "Export only the Redis database with this number. Can be repeated.")
+    var databases: [Int] = []
 
     func validate() throws {
         if let version = self.rdbVersion, version < RDBVersion.streams {
-            throw ValidationError("--rdb-version is 9 or more")
+            throw ValidationError("--rdb-version must be at least 9")
         }
         guard self.databases.allSatisfy((0..<Database.count).contains) else {
             throw ValidationError("\(Unsupported.database)")
@@ -49,15 +53,16 @@ struct RDBExport {
         StandardStreams.writeLine(
             self.command.cluster.json
                 ? json.line
-                : "\(self.command.dryRun ? "dry run" : "exported"): \(count) keys in RDB version \(encoder.version), for \(Self.readers(of: encoder.version))"
+                : "\(self.command.dryRun ? "dry run" : "exported"): \(numberOf(count, "key")) in RDB version "
+                    + "\(encoder.version), for \(Self.readers(of: encoder.version))"
         )
     }
 
     private static func readers(of version: Int) -> String {
         switch version {
         case ..<RDBVersion.streamCounters: "Redis 5 and later, and Valkey"
-        case ..<RDBVersion.fieldExpiry: "Redis 7 and later, and Valkey; --rdb-version 9 writes for Redis 6"
-        case ..<RDBVersion.valkey: "Redis 7.4 and later; --rdb-version 80 writes for Valkey 9"
+        case ..<RDBVersion.fieldExpiry: "Redis 7 and later, and Valkey; for Redis 6, use --rdb-version 9"
+        case ..<RDBVersion.valkey: "Redis 7.4 and later; for Valkey 9, use --rdb-version 80"
         default: "Valkey 9 and later"
         }
     }
@@ -72,10 +77,11 @@ struct RDBExport {
                 texts = try FunctionCatalog(&key).texts()
             }
         } catch let error as GyreError where error.name == "denied" {
-            meter.warn("function libraries, if there are any, are left out: \(error.commandText)")
+            meter.warn("function libraries, if there are any, are not exported: \(error.commandText)")
         }
         guard version < RDBVersion.streamCounters, !texts.isEmpty else { return texts }
-        meter.warn("\(texts.count) function libraries are left out: RDB version \(version) has none")
+        let libraries = texts.count == 1 ? "1 function library" : "\(texts.count) function libraries"
+        meter.warn("skipping \(libraries): RDB version \(version) does not support functions")
         return []
     }
 
@@ -101,19 +107,22 @@ struct RDBExport {
                     guard encoder.version <= newest else {
                         throw CommandFailure(
                             .usage,
-                            "fields of \(keys[place].text) have TTLs, which RDB version \(newest) cannot hold; HPERSIST removes them"
+                            "the hash \(keys[place].text) has fields with TTLs, which RDB version \(newest) "
+                                + "does not support; use a newer --rdb-version, or remove the TTLs with HPERSIST"
                         )
                     }
                     guard !encoder.isAmbiguous || options.rdbVersion != nil else {
                         throw CommandFailure(
                             .usage,
-                            "servers differ in how they store \(keys[place].text); name yours with --rdb-version")
+                            "the RDB encoding of \(keys[place].text) depends on the target server; specify the "
+                                + "server's version with --rdb-version"
+                        )
                     }
                     guard encoder.bytes.readableBytes >= 1 << 20 else { return }
                     try write(encoder.bytes)
                     encoder.bytes.clear()
                 }
-                meter.show { _ in "exporting: \(count) keys" }
+                meter.show { _ in "exporting: \(numberOf(count, "key"))" }
                 return true
             }
         }

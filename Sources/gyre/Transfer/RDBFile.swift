@@ -59,7 +59,7 @@ final class RDBFile: KeySource {
         // /tmp is often memory.
         let folder = EnvironmentNames.value(ofWhole: "TMPDIR") ?? "/var/tmp"
         let path = "\(folder)/gyre.\(UInt32.random(in: 0 ... .max)).part"
-        let name = "the copy of \(what) in \(folder) (TMPDIR)"
+        let name = "the temporary copy of \(what) in \(folder) (TMPDIR)"
         let file = try RDBFile(Glibc.open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600), name: name)
         unlink(path)
         return file
@@ -116,7 +116,10 @@ final class RDBFile: KeySource {
                     libraries.append(ByteBuffer(bytes: code.readableBytesView))
                     libraryBytes += code.readableBytes + 1_024
                     guard libraryBytes <= Self.libraryBytesMax else {
-                        throw InputError("\(self.name) has too many functions")
+                        throw InputError(
+                            "the function libraries in \(self.name) exceed the limit of "
+                                + "\(Self.libraryBytesMax >> 20) MiB"
+                        )
                     }
                 case .entry(let entry):
                     batch.append(entry)

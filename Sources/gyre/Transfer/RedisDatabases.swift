@@ -54,7 +54,8 @@ final class RedisDatabases: Sendable {
     func checkNodes(for format: FormatVersion = .streams) async throws {
         guard case .status(let status) = try await self.call([.admin(.status)])[0] else { return }
         if let late = status.members.map(\.record).first(where: { $0.state != .removed && $0.format < format }) {
-            throw CommandFailure(.usage, "\(late.name) runs an older program; upgrade all nodes before an import")
+            throw CommandFailure(
+                .usage, "node \(late.name) runs an older version of Gyre; upgrade all nodes before importing")
         }
     }
 
@@ -65,7 +66,10 @@ final class RedisDatabases: Sendable {
                 != .siblings
         else {
             throw CommandFailure(
-                .usage, "the bucket \(name) keeps siblings; first: gyre bucket set \(name) conflicts=lww")
+                .usage,
+                "bucket \(name) keeps siblings, but an import from Redis requires last write wins; run 'gyre "
+                    + "bucket set \(name) conflicts=lww' first"
+            )
         }
     }
 
@@ -94,7 +98,7 @@ final class RedisDatabases: Sendable {
         try await self.read(names: names) { place, response, now in
             guard response != .failed(.longList) else { return long.append(place) }
             guard let found = try? self.found(KeyState(response, names[place], at: now)) else {
-                throw CommandFailure(.inputOutput, "the record of \(keys[place].text) is damaged")
+                throw CommandFailure(.inputOutput, "the stored value of \(keys[place].text) is corrupt")
             }
             try body(place, found)
         }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import GyreBackup
 import GyreClient
 import GyreRedis
 import GyreReports
@@ -7,17 +8,30 @@ import Synchronization
 
 /// The flags of an import from Redis.
 struct RedisImportOptions: ParsableArguments {
-    @Flag(help: "Go on copying what changes in the server, until Ctrl-C.") var follow = false
-    @Flag(help: "Read the server with SCAN and DUMP, and do not ask for a snapshot.") var scan = false
-    @Flag(help: "Leave out keys that Gyre cannot hold, instead of writing nothing.") var skipUnsupported = false
-    @Flag(help: "Delete keys that the source lacks, in the databases in which it has any.") var prune = false
-    @Flag(help: "For --prune: confirm that the RDB file is not from a node of a Redis Cluster.") var standalone = false
-    @Option(help: "How long to wait for a server that is temporarily unavailable.")
+    @Flag(help: "After the initial copy, keep copying changes from the server until you press Ctrl-C.")
+    var follow = false
+    @Flag(help: "Read the keys with SCAN and DUMP instead of requesting a snapshot.") var scan = false
+    @Flag(help: "Skip keys that Gyre cannot store. By default, such a key stops the import before anything is written.")
+    var skipUnsupported = false
+    @Flag(
+        help: """
+            Delete keys that are in the cluster but not in the source. Databases that are empty in the source are not \
+            pruned.
+            """
+    )
+    var prune = false
+    @Flag(
+        help: "With --prune: confirm that the RDB file comes from a standalone server, not from a Redis Cluster node.")
+    var standalone = false
+    @Option(help: "How long to wait for the source server when it is temporarily unavailable.")
     var sourceTimeout = TimeText(seconds: 30)
-    @Option(help: "The authorities of a rediss:// server. Default: those of the system.", completion: .file())
+    @Option(
+        help: "File with the CA certificates used to verify a rediss:// server. Default: the system's CAs.",
+        completion: .file())
     var sourceCa: String?
-    @Option(help: "The client certificate for a rediss:// server.", completion: .file()) var sourceCert: String?
-    @Option(help: "The key of that certificate.", completion: .file()) var sourceKey: String?
+    @Option(help: "File with the client certificate to present to a rediss:// server.", completion: .file())
+    var sourceCert: String?
+    @Option(help: "File with the private key for --source-cert.", completion: .file()) var sourceKey: String?
 
     var tls: TLSOptions { TLSOptions(authorities: self.sourceCa, certificate: self.sourceCert, key: self.sourceKey) }
     var needsServer: Bool { self.follow || self.scan || self.tls != TLSOptions() }
@@ -105,12 +119,15 @@ final class RedisImport {
     private func judge(_ origin: RDBOrigin) {
         let name = self.command.source
         if origin.isShard {
-            self.meter.warn("\(name) is from one node of a Redis Cluster; import the file of each shard")
+            self.meter.warn(
+                "\(name) contains only one shard of a Redis Cluster; import the files of the other shards too")
             self.pruneObjection =
-                "\(name) has only one shard of a Redis Cluster; prune from each shard's running primary"
+                "\(name) contains only one shard of a Redis Cluster; to prune, import from "
+                + "the running primary of each shard"
         } else if !origin.hasWholeDatabases, !self.command.redis.standalone {
             self.pruneObjection =
-                "\(name) does not show whether it is from one shard of a Redis Cluster; if it is not, add --standalone"
+                "cannot tell whether \(name) is from one shard of a Redis Cluster; if it is from a "
+                + "standalone server, add --standalone"
         }
     }
 
@@ -118,16 +135,19 @@ final class RedisImport {
     private func open(_ server: SourceServer, _ status: SourceStatus) async throws -> any KeySource {
         if let shard = status.shard {
             self.meter.warn(
-                "\(server.address) has \(shard.servedCount) of the \(ClusterShard.slotCount) hash slots of a Redis Cluster; import the primary of each shard"
+                "\(server.address) serves \(shard.servedCount) of the \(ClusterShard.slotCount) hash slots of a "
+                    + "Redis Cluster; run an import from the primary of each shard"
             )
             if status.isReplica {
                 self.pruneObjection =
-                    "a replica in a Redis Cluster does not see slot migrations; import from its primary"
+                    "the source is a replica in a Redis Cluster, which does not see slot "
+                    + "migrations; import from its primary"
             }
         }
         guard !self.command.redis.scan else { return server }
         if status.isWritableReplica, self.command.redis.follow {
-            self.meter.warn("\(server.address) is a writable replica and does not stream its own writes; using SCAN")
+            self.meter.warn(
+                "\(server.address) is a writable replica, which does not replicate its own writes; using SCAN instead")
             return server
         }
         let replica = Replica(of: server.address, runID: status.runID)
@@ -135,7 +155,7 @@ final class RedisImport {
         do {
             return try await server.retrying { try await self.snapshot(from: replica) }
         } catch let refusal as Replica.Refusal {
-            self.meter.warn("\(refusal); reading it with SCAN and DUMP, which is no snapshot of one moment")
+            self.meter.warn("\(refusal); falling back to SCAN and DUMP, which does not give a point-in-time snapshot")
             return server
         }
     }
@@ -161,7 +181,9 @@ final class RedisImport {
         // The import of the snapshot is complete, whatever has become of the server since.
         guard let status = try? await server.status(), status.hasChanged(since: snapshot) == true else { return }
         self.meter.warn(
-            "\(server.address) has taken writes since the snapshot, which are not copied; to switch over, use --follow")
+            "\(server.address) has accepted writes since the snapshot, and they were not copied; use --follow "
+                + "to keep copying until you switch over"
+        )
     }
 
     /// Reads the whole source before anything is written, and returns its function libraries.
@@ -179,7 +201,7 @@ final class RedisImport {
                 case .success(let value): if value != nil { databases.insert(entry.key.database) }
                 }
             }
-            self.meter.show { _ in "checking: \(self.planned) keys" }
+            self.meter.show { _ in "checking: \(numberOf(self.planned, "key"))" }
         }
         // An export may be the only copy that is left of a cluster, and its keys cannot be changed to make them fit.
         let isExport = (source as? RDBFile)?.origin.isGyreExport == true
@@ -188,7 +210,8 @@ final class RedisImport {
             guard self.command.redis.skipUnsupported else {
                 throw CommandFailure(
                     .usage,
-                    "Gyre cannot hold \(refused.total) of \(self.planned) keys, so nothing was written; --skip-unsupported imports the others"
+                    "Gyre cannot store \(refused.total) of \(numberOf(self.planned, "key")), so nothing was "
+                        + "written; use --skip-unsupported to import the rest"
                 )
             }
         }
@@ -209,7 +232,9 @@ final class RedisImport {
         for code in libraries {
             let title = String(decoding: code.readableBytesView.prefix(200).prefix { $0 >= 32 }, as: UTF8.self)
             self.meter.warn(
-                "the function library '\(title)' is not imported; use FUNCTION LOAD, or FUNCTION DUMP and RESTORE")
+                "the function library '\(title)' is not imported; load it with FUNCTION LOAD, or copy it with "
+                    + "FUNCTION DUMP and FUNCTION RESTORE"
+            )
         }
     }
 
@@ -235,8 +260,9 @@ final class RedisImport {
     private var doubts: [String] {
         guard self.command.redis.follow, self.cluster.hasStrayWrite.load(ordering: .relaxed) else { return [] }
         return [
-            "a write got no answer, and may bring back what was deleted later; before you switch over, "
-                + "run 'gyre repair' with all nodes up, and import again with --overwrite --prune"
+            "a write to Gyre was not acknowledged and may still take effect, which could bring back data that "
+                + "was deleted later; before you switch over, run 'gyre repair' with all nodes up, then import "
+                + "again with --overwrite --prune"
         ]
     }
 
@@ -257,21 +283,26 @@ final class RedisImport {
         let problems: [(count: Int, hint: String)] = [
             (
                 tally[.conflict],
-                "--overwrite replaces all keys that have another value in Gyre, also those that clients have written there"
+                "some keys already exist in Gyre with a different value; use --overwrite to replace them, "
+                    + "including any that clients have written to Gyre"
             ),
             (
                 tally[.different],
-                "keys differ; stop the writers of the source, and import again with --overwrite unless clients write to Gyre already"
+                "some keys differ from the source; stop all writes to the source and import again with "
+                    + "--overwrite, unless clients are already writing to Gyre"
             ),
-            (tally[.failed], "keys could not be read, written or compared; remove the cause, and import again"),
+            (tally[.failed], "some keys could not be read, written or compared; fix the cause and import again"),
             (
                 options.prune && self.pruneObjection != nil ? tally[.onlyHere] : 0,
-                "--prune has deleted nothing: \(self.pruneObjection ?? "")"
+                "--prune did not delete anything: \(self.pruneObjection ?? "")"
             ),
-            (options.skipUnsupported ? 0 : tally[.unsupported], "--skip-unsupported leaves out what Gyre cannot hold"),
+            (
+                options.skipUnsupported ? 0 : tally[.unsupported],
+                "Gyre cannot store some keys; use --skip-unsupported to skip them"
+            ),
             (
                 options.follow && self.doubts.isEmpty ? 0 : tally[.changedHere],
-                "keys have changed in Gyre during the import"
+                "some keys were modified in Gyre during the import"
             ),
         ]
         for line in self.doubts { self.meter.warn(line) }

@@ -46,16 +46,16 @@ final class Replica: Sendable {
             _ = try await connection.ask("REPLCONF version 9.0.0")
             reply = try await connection.ask("PSYNC \(history) \(offset &+ 1)")
         } catch let error as SourceUnavailable where error.cause == .connectionLost && history == "?" {
-            reply = .error("it has closed the connection")
+            reply = .error("the server closed the connection")
         }
         if case .error(let text) = reply {
-            throw Refusal(description: "\(self.address) refuses PSYNC (\(text.prefix(100)))")
+            throw Refusal(description: "\(self.address) rejected PSYNC (\(text.prefix(100)))")
         }
         let words =
             if case .bulk(let line) = reply { String(buffer: line).split(separator: " ") } else { [Substring]() }
         if words.first == "CONTINUE" { return connection }
         guard words.count == 3, let start = Int64(words[2]) else {
-            throw Refusal(description: "\(self.address) has an unexpected reply to PSYNC")
+            throw Refusal(description: "\(self.address) sent an unexpected reply to PSYNC")
         }
         var head = ByteBuffer()
         try await self.download(connection) { piece in
@@ -86,7 +86,7 @@ final class Replica: Sendable {
             }
         } else {
             guard header.first == "$", var left = Int(header.dropFirst()) else {
-                throw Refusal(description: "\(self.address) makes no snapshot (\(header.prefix(100)))")
+                throw Refusal(description: "\(self.address) did not send a snapshot (\(header.prefix(100)))")
             }
             while left > 0 {
                 let piece = try await connection.bytes(atMost: left)

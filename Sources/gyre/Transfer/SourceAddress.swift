@@ -18,7 +18,9 @@ struct SourceAddress: Sendable, CustomStringConvertible {
     init(_ url: String, tls: TLSOptions) throws {
         let wrong = CommandFailure(
             .usage,
-            "a server is redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or rediss:// with TLS; % is written %25")
+            "invalid server URL: expected redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or rediss:// for "
+                + "TLS; write % in a password as %25"
+        )
         let parts = url.split(separator: "://", maxSplits: 1)
         guard parts.count == 2, ["redis", "rediss", "valkey", "valkeys"].contains(parts[0]) else { throw wrong }
         var (rest, words) = (parts[1], [ByteBuffer()])
@@ -48,7 +50,7 @@ struct SourceAddress: Sendable, CustomStringConvertible {
             options.tls = tls
             self.encryption = options.makeEncryption()
         } else if tls != TLSOptions() {
-            throw CommandFailure(.usage, "certificates are for a source with TLS, which is rediss://")
+            throw CommandFailure(.usage, "--source-ca, --source-cert and --source-key require TLS; use a rediss:// URL")
         }
     }
 }

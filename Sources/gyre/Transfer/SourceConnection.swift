@@ -43,7 +43,7 @@ final class SourceConnection {
         if case .error(let text) = reply, !text.hasPrefix("NOPERM") {
             // An error about an unknown command repeats its arguments.
             let shown = text.split(separator: ", with args", maxSplits: 1).first ?? ""
-            throw InputError("\(source) refuses the login: \(shown)")
+            throw InputError("authentication with \(source) failed: \(shown)")
         }
     }
 
@@ -94,9 +94,9 @@ final class SourceConnection {
 
     static func refusal(of command: String, _ reply: Reply, by source: SourceAddress) -> InputError {
         guard case .error(let text) = reply else {
-            return InputError("\(source) has an unexpected reply to \(command)")
+            return InputError("\(source) sent an unexpected reply to \(command)")
         }
-        return InputError("\(source) refuses \(command): \(text.prefix(200))")
+        return InputError("\(source) rejected \(command): \(text.prefix(200))")
     }
 
     func line() async throws -> String { String(buffer: try await self.parse { try $0.line() }) }
@@ -115,7 +115,7 @@ final class SourceConnection {
             do {
                 self.parser.append(try await channel.eventLoop.flatSubmit { receiver.value.next(channel) }.get())
             } catch {
-                throw SourceUnavailable(.connectionLost, "the connection to \(self.source) is lost: \(error)")
+                throw SourceUnavailable(.connectionLost, "lost the connection to \(self.source): \(error)")
             }
         }
     }
@@ -135,7 +135,7 @@ private final class Receiver: ChannelInboundHandler {
     func next(_ channel: any Channel) -> EventLoopFuture<ByteBuffer> {
         let promise = channel.eventLoop.makePromise(of: ByteBuffer.self)
         let timer = channel.eventLoop.scheduleTask(in: .seconds(Self.silenceSeconds)) {
-            channel.pipeline.fireErrorCaught(InputError("nothing came for \(Self.silenceSeconds) s"))
+            channel.pipeline.fireErrorCaught(InputError("no data received for \(Self.silenceSeconds) s"))
         }
         self.waiter = promise
         self.serve(channel)
@@ -162,7 +162,7 @@ private final class Receiver: ChannelInboundHandler {
     func channelReadComplete(context: ChannelHandlerContext) { self.serve(context.channel) }
 
     func channelInactive(context: ChannelHandlerContext) {
-        self.errorCaught(context: context, error: InputError("the server has closed it"))
+        self.errorCaught(context: context, error: InputError("the server closed it"))
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

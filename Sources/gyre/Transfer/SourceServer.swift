@@ -47,7 +47,10 @@ final class SourceServer: KeySource {
             let status = try await self.exchange([]).status
             guard status.isCurrent(after: earlier) else {
                 throw SourceUnavailable(
-                    .temporary, "\(self.address) is a replica, and no ping from its primary has confirmed its data yet")
+                    .temporary,
+                    "\(self.address) is a replica, and its primary has not yet pinged it "
+                        + "to confirm that it is up to date"
+                )
             }
             return status
         }
@@ -145,7 +148,8 @@ final class SourceServer: KeySource {
     func checkOwnership(of key: SourceKey) throws {
         guard self.verified?.shard?.serves(key.key) == false else { return }
         throw InputError(
-            "\(self.address) has \(key.text) but does not serve its hash slot; let the resharding finish, and import again"
+            "\(self.address) has the key \(key.text) but does not serve its hash slot; wait for "
+                + "resharding to finish, then import again"
         )
     }
 

@@ -27,6 +27,6 @@ struct SourceUnavailable: InputOutputError {
         if code == "LOADING" { throw SourceUnavailable(.loading, "\(address) \(SourceStatus.Obstacle.loading)") }
         // Redis has no separate code for its connection limit.
         guard Self.temporaryCodes.contains(code) || text.hasPrefix("ERR max number of clients") else { return }
-        throw SourceUnavailable(.temporary, "\(address) replies \(text.prefix(200))")
+        throw SourceUnavailable(.temporary, "\(address) replied: \(text.prefix(200))")
     }
 }
