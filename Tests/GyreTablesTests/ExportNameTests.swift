@@ -8,10 +8,10 @@ struct ExportNameTests {
             ("o.csv.gz", nil, "gyre export - --format csv | gzip >o.csv.gz"),
             ("o.JSONL.ZST", nil, "--format jsonl | zstd"),
             ("o.gz", .csv, "--format csv | gzip"), ("o.rdb.gz", nil, "run gzip on it"),
-            ("o.zip", nil, "not compressed"),
-            ("o.xlsx", nil, "cannot be a .xlsx"), ("o.parquet", .csv, "cannot be a .parquet"),
-            ("o.rdb", .csv, "contradicts --format"), ("o.csv", .jsonl, "contradicts --format"),
-            ("o.json", .csv, "contradicts --format"), ("o.csv.tmp", nil, "add --format csv"),
+            ("o.zip", nil, "does not compress"),
+            ("o.xlsx", nil, ".xlsx format is not supported"), ("o.parquet", .csv, ".parquet format is not supported"),
+            ("o.rdb", .csv, "does not match --format"), ("o.csv", .jsonl, "does not match --format"),
+            ("o.json", .csv, "does not match --format"), ("o.csv.tmp", nil, "add --format csv"),
             ("d/.jsonl", nil, "add --format jsonl"),
         ] as [(String, TableFormat?, String)])
     func orItIsRefused(name: String, given: TableFormat?, advice: String) {

@@ -68,19 +68,19 @@ struct TableTests {
     }
 
     @Test(arguments: [
-        ("a,b\n", "line 1: no header"), ("\nkey,value,tll\n", "line 2: the column \"tll\" is unknown"),
+        ("a,b\n", "line 1: found no header"), ("\nkey,value,tll\n", "line 2: the column \"tll\" is unknown"),
         ("key,value\na,1,5\n", "line 2: cell 3 has no column"),
-        ("key,value\na,\"1\n2\"\nb\n", "line 4: the row has 1 of 2"),
+        ("key,value\na,\"1\n2\"\nb\n", "line 4: the row has only 1 of 2"),
         ("key,value\na,\"x\nb,y\n", "line 2: a quotation mark is not closed"),
-        ("key,value\na,1\na,2\n", "line 3: the key \"a\" is in line 2 too"),
+        ("key,value\na,1\na,2\n", "line 3: the key \"a\" already appears on line 2"),
         ("key,value\n,1\n", "line 2: key is missing"),
         ("key,value,expires_at\na,1,01/02/2030\n", "line 2: expires_at:"),
         ("key,value,expires_at\na,1,2030-02-30T00:00:00Z\n", "line 2: expires_at:"),
         ("key,value,expires_at\na,1,1900000000\n", "line 2: expires_at:"),
-        (#"{"key":"a","value":"#, "line 1: the JSON is cut off"),
-        (#"{"key":"a","value":[1]}"#, "line 1: value: a list or"),
+        (#"{"key":"a","value":"#, "line 1: the JSON is truncated"),
+        (#"{"key":"a","value":[1]}"#, "line 1: value: an array or"),
         (#"{"key":"a","value_base64":"A"}"#, "line 1: value_base64: \"A\" is not"),
-        (#"{"key":"a","type":"zset","value":{"m":"nan"}}"#, "line 1: value: \"m\": its score"),
+        (#"{"key":"a","type":"zset","value":{"m":"nan"}}"#, "line 1: value: \"m\": the score"),
         (#"{"key":"a","value":"1","metadata":{"\u0000add":"1"}}"#, "line 1: this content_type or metadata is reserved"),
     ])
     func anErrorNamesLineAndCause(file: String, start: String) {

@@ -42,21 +42,21 @@ struct ScenarioFile: Sendable, CustomTestStringConvertible {
 
 @Suite struct ScenarioTextThatMakesNoSense {
     @Test(arguments: [
-        ("", 1, "begins with 'nodes"),
-        ("put cart plums via a", 1, "comes before 'nodes"),
-        ("nodes a a", 1, "two nodes are called a"),
+        ("", 1, "must start with a line such as 'nodes"),
+        ("put cart plums via a", 1, "not with 'put'"),
+        ("nodes a a", 1, "two nodes are named a"),
         ("nodes a b c d e f g h", 1, "1 to 7 nodes, not 8"),
-        ("nodes a b n=2 w=3", 1, "r and w 1 to n"),
-        ("nodes a b flavour=3", 1, "'flavour=3' is none of"),
-        ("nodes a b\n\ndance", 3, "'dance' is no verb"),
-        ("nodes a b\nput cart", 2, "a value is missing"),
-        ("nodes a b\nget cart via z", 2, "'z' is none of the nodes a b"),
-        ("nodes a b\nget cart at a", 2, "'via NODE' is expected"),
-        ("nodes a b\nget cart via a quickly", 2, "'quickly' is not understood"),
-        ("nodes a b\nget cart via a w=2", 2, "'get' knows no w="),
-        ("nodes a b\nrun 9h", 2, "3600s at most"),
-        ("nodes a b\nput x y via a times=5000", 2, "1 to 1000"),
-        ("nodes a b\nput x-# y via a times=999\nput y-# y via a times=999", 3, "1000 keys at most"),
+        ("nodes a b n=2 w=3", 1, "r and w between 1 and n"),
+        ("nodes a b flavour=3", 1, "invalid setting 'flavour=3'"),
+        ("nodes a b\n\ndance", 3, "unknown command 'dance'"),
+        ("nodes a b\nput cart", 2, "expected a value"),
+        ("nodes a b\nget cart via z", 2, "unknown node 'z'; the nodes are a b"),
+        ("nodes a b\nget cart at a", 2, "expected 'via NODE'"),
+        ("nodes a b\nget cart via a quickly", 2, "unexpected 'quickly'"),
+        ("nodes a b\nget cart via a w=2", 2, "'get' has no option w="),
+        ("nodes a b\nrun 9h", 2, "up to 3600s"),
+        ("nodes a b\nput x y via a times=5000", 2, "between 1 and 1000"),
+        ("nodes a b\nput x-# y via a times=999\nput y-# y via a times=999", 3, "at most 1000 keys"),
     ])
     func isRefusedWithItsLine(text: String, line: Int, reason: String) {
         let error = #expect(throws: ScenarioError.self) { try Scenario(parsing: text) }

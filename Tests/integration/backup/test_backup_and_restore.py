@@ -243,7 +243,7 @@ def test_backup_keeps_the_files_of_an_unreadable_backup(shared, store, name):
     (store / shared.old / name).chmod(0)
     result = shared.site.run("backup", store, "--json")
     (store / shared.old / name).chmod(0o700)
-    assert "nothing was removed" in result.stderr
+    assert "no old backups or files were removed" in result.stderr
     assert_restorable(shared.site, store, shared.old)
 
 

@@ -120,7 +120,7 @@ def test_receipt_counts_keys_that_changed_during_the_backup(cluster):
 
     # Each key counts once, whether it changed before or after it was copied.
     assert paused_backup(site, store, change)["keys_changed"] == 81
-    assert "changed  0 keys while it ran" in site.run("backup", store).stdout
+    assert "changed  0 keys while the backup ran" in site.run("backup", store).stdout
     # Keys that only move to other nodes have not changed.
     receipt = paused_backup(site, cluster.directory / "lowered", lambda: site.report("replicas", "1", "--yes", "--wait"))
     assert receipt["keys_changed"] == 0
@@ -187,9 +187,9 @@ def flushed(backed_up):
 @pytest.mark.parametrize(
     ("flags", "code", "message"),
     [
-        (["--bucket", "cart"], 1, "it has 'carts', 'redis'"),
+        (["--bucket", "cart"], 1, "its buckets are 'carts', 'redis'"),
         (["--key", "once", "--key", "onze"], 1, "no key 'onze'"),
-        (["--prefix", "x"], 1, "begins with 'x'"),
+        (["--prefix", "x"], 1, "starts with 'x'"),
         (["--key", "twice"], 64, "carts, redis"),
         (["--into", "copy"], 64, "--bucket"),
         (["--prefix", ""], 64, "empty"),
@@ -222,7 +222,7 @@ def test_keep_spares_the_last_backup_before_a_flush(cluster):
     for _ in range(2):
         result = site.run("backup", store, "--keep", "1", "--json")
         assert listed(store) == [good, result.json()["backup"]]
-        assert f"most keys are gone: backup {good}" in result.stderr
+        assert f"most keys have disappeared: backup {good}" in result.stderr
     # Commands that use the newest backup point to the spared one.
     assert f"--backup {good}" in site.run("restore", store, "--json").stderr
     assert f"--backup {good}" in site.run("backup", store, "--get", "counter").stderr
@@ -231,7 +231,7 @@ def test_keep_spares_the_last_backup_before_a_flush(cluster):
     # Restoring the newest backup does not remove the recovered keys again.
     result = site.run("restore", store, code=None)
     assert site.missing(keys) == 0
-    assert result.code != 0 and "would remove 100 keys" in result.stderr
+    assert result.code != 0 and "would delete 100 keys" in result.stderr
     # The spared backup is removed once the keys are back.
     made = site.report("backup", store, "--keep", "1")["backup"]
     assert listed(store) == [made] and not (store / good).exists()
@@ -244,7 +244,7 @@ def check_sample_is_readable(store):
         return offline("backup", store, *words, **options)
 
     (name,) = listed(store)
-    assert name in read("--list").stdout and read("--verify").stdout == f"{name}  sound\n"
+    assert name in read("--list").stdout and read("--verify").stdout == f"{name}  intact\n"
     lines = read("--keys").stdout.splitlines()
     assert len(lines) == 24 and {"carts\tboth", "redis\t--encoded-key=line%0Abreak"} < set(lines)
     assert sorted(read("--keys", "--bucket", "redis", "--prefix", "key:1").stdout.split()) == sorted(["key:1", *named("key", 20)[10:]])
@@ -301,7 +301,7 @@ def test_users_are_backed_up_for_administrators_and_restored(cluster):
 
     result = vault.run("backup", home / "reader", "--json", **login["reader"])
     assert result.json()["keys"] == len(keys)
-    assert "has no users" in result.stderr and not list(home.glob("reader/*/users"))
+    assert "does not include users" in result.stderr and not list(home.glob("reader/*/users"))
     assert "needs read on *" in vault.run("backup", home / "refused", code=64, **login["shop"]).stderr
     assert vault.report("backup", store, **login["ops"])["users"] == 5
     receipt = vault.report("backup", home / "socket", node=1, admin=True)
@@ -328,7 +328,7 @@ def test_users_are_backed_up_for_administrators_and_restored(cluster):
     # Partial restores, and backups without users, leave the users alone and warn about that.
     fresh = single(cluster, "fresh")
     for words in ([store, "--key", "a"], [store, "--bucket", "carts"], [store, "--no-users"], [home / "reader"]):
-        assert "serves everybody" in fresh.run("restore", *words, "--json").stderr and not users_of(fresh), words
+        assert "accepts unauthenticated clients" in fresh.run("restore", *words, "--json").stderr and not users_of(fresh), words
     assert "3600s" in fresh.run("bucket", "show", "empty").stdout
     assert len(fresh.report("restore", store, "--dry-run")["users"]["added"]) == 5 and not users_of(fresh)
     text = fresh.run("restore", store).stdout
@@ -338,7 +338,7 @@ def test_users_are_backed_up_for_administrators_and_restored(cluster):
     # An authentication mode that was set explicitly stays, with a warning.
     fresh.run("auth", "off", admin=True)
     result = fresh.run("restore", store)
-    assert "auth     is off" in result.stdout and "set it so" in result.stderr
+    assert "auth     is off" in result.stdout and "set explicitly" in result.stderr
 
 
 def test_acl_rules_and_passwords_are_restored(cluster):
@@ -358,4 +358,4 @@ def test_format_2_backup_without_users_is_read_and_restored(cluster):
     target = single(cluster)
     text = target.run("restore", cluster.directory / "format2").stdout
     assert "written  24 keys" in text and target.call(("GET", "counter"), ("LLEN", "queue")) == ["5000", 2]
-    assert "made without them" in text and "serves everybody" in text
+    assert "does not include users" in text and "accepts unauthenticated clients" in text

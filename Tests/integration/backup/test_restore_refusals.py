@@ -66,7 +66,7 @@ def test_keys_beyond_the_client_limits_are_restored_and_imported(cluster, member
     for name, bucket, source in ("carts.jsonl", "a", "carts"), ("carts.csv", "b", "carts"), ("db.jsonl", "c", "redis"):
         result = target.run("import", home / name, f"--bucket={bucket}")
         assert has_rows(bucket, source), name
-    assert ("'set' has more than 32 MiB" in result.stderr) == (member_bytes == LARGE_MEMBER_BYTES)
+    assert ("'set' exceeds the 32 MiB limit" in result.stderr) == (member_bytes == LARGE_MEMBER_BYTES)
     target.call(("DEL", "set"))
     target.run("import", home / "db.rdb")
     assert has_rows("redis", "redis")

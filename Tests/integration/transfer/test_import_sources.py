@@ -70,7 +70,7 @@ def test_a_replica_whose_primary_is_silent_is_not_in_sync(gyre, replicated):
         wait_for_output(process, "no differences as of")
         wait_for_link("up", replica)
         process.send_signal(signal.SIGINT)
-        wait_for_output(process, "no ping from its primary")
+        wait_for_output(process, "its primary has not yet pinged it")
         process.wait_for_exit()
 
 
@@ -135,7 +135,7 @@ def test_a_redis_cluster_is_imported_shard_by_shard(gyre, ours, redis_cluster):
     write(second, "{a}")
     first.do("SAVE")
     gyre("import", second.url)
-    assert "--prune has deleted nothing" in gyre("import", first.dump, "--overwrite", "--prune", code=1)
+    assert "--prune did not delete anything" in gyre("import", first.dump, "--overwrite", "--prune", code=1)
     assert ours("DBSIZE") == 200
     ours.do("SET {b}gone 1")
     assert "1 deleted" in gyre("import", first.url, "--prune")
@@ -173,15 +173,15 @@ def test_a_key_that_gyre_cannot_hold_is_outstanding(gyre, ours, redis_server):
     theirs.do("RPUSH jobs first")
     with gyre.following(theirs.url, code=1) as process:
         theirs.do(["RPUSH", "jobs", *["x" * (1 << 20)] * 33])
-        stays_behind(process, "1 key is not copied: 'jobs'")
+        stays_behind(process, "1 key has not been copied: 'jobs'")
         assert theirs.do("SET other 1", "WAIT 1 300")[1] == 0
         assert theirs.do("LTRIM jobs 0 1", "WAIT 1 60000")[1] == 1
         assert ours("LLEN", "jobs") == 2
         theirs.do(["SET", "k" * 5000, 1])
-        wait_for_output(process, "1 key is not copied: 'kkk")
+        wait_for_output(process, "1 key has not been copied: 'kkk")
         assert theirs.do(["DEL", "k" * 5000], "WAIT 1 60000")[1] == 1
         theirs.do(f"SETRANGE other {8 << 20} x")
-        wait_for_output(process, "1 key is not copied: 'other'")
+        wait_for_output(process, "1 key has not been copied: 'other'")
 
 
 def test_a_key_that_gyre_had_before_is_outstanding_until_it_is_resolved(gyre, ours, redis_server):
@@ -189,7 +189,7 @@ def test_a_key_that_gyre_had_before_is_outstanding_until_it_is_resolved(gyre, ou
     theirs = redis_server()
     theirs.do("SET taken theirs")
     with gyre.following(theirs.url) as process:
-        stays_behind(process, "1 key is not copied: 'taken'")
+        stays_behind(process, "1 key has not been copied: 'taken'")
         assert theirs.do("SET other 1", "WAIT 1 300")[1] == 0
         ours.do("DEL taken")
         wait_for_output(process, IN_SYNC)

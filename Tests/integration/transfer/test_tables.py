@@ -83,7 +83,7 @@ def test_nothing_is_replaced_without_overwrite(nodes, tmp_path):
 
 def test_a_wrong_last_line_writes_nothing(nodes):
     good = "key,value\n" + "".join(f"k{number},v\n" for number in range(1_000))
-    for last, cause in ('x,"cut', "cut off"), ("x," + "v" * (8 << 20) + "v", "too large"), ("k" * 4097 + ",v", "4096"), ("k0,v", "line 2"):
+    for last, cause in ('x,"cut', "truncated"), ("x," + "v" * (8 << 20) + "v", "too large"), ("k" * 4097 + ",v", "4096"), ("k0,v", "line 2"):
         said = load(nodes, "untouched", good + last, code=74)
         assert "line 1002: " in said and cause in said, said
     assert not exported(nodes, "untouched")
@@ -97,7 +97,7 @@ def test_other_tables_have_a_key_column(nodes):
 
 def test_invalid_json_is_not_stored_as_a_document(nodes):
     said = load(nodes, "documents", '{"id": 1}\n{"id": 2, "price": 01,}\n', "--key-column=id", code=74)
-    assert "line 2: the JSON is damaged" in said and not exported(nodes, "documents"), said
+    assert "line 2: invalid JSON" in said and not exported(nodes, "documents"), said
 
 
 def test_a_file_name_of_another_format_is_refused(nodes, tmp_path):

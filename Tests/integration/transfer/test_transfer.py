@@ -28,13 +28,13 @@ def test_an_rdb_file_is_imported_and_exported(gyre, ours, redis_server):
     assert f"copied: {len(wanted)} equal\n" in gyre("import", "-", input=theirs.dump.read_bytes())
     out.write_text("precious")
     gyre("export", out, code=64)
-    assert "servers differ" in gyre("export", out, "--overwrite", code=64)
+    assert "depends on the target server" in gyre("export", out, "--overwrite", code=64)
     assert out.read_text() == "precious"
     gyre("export", out, "--overwrite", "--rdb-version", int(theirs.dump.read_bytes()[6:9]))
     back = redis_server(loads=out)
     assert_same(wanted, back)
     ours.do("HEXPIRE hash:small 100 FIELDS 1 0")
-    assert "have TTLs" in gyre("export", out, "--overwrite", "--rdb-version=11", code=64)
+    assert "has fields with TTLs" in gyre("export", out, "--overwrite", "--rdb-version=11", code=64)
     assert not list(out.parent.glob("*.part"))
 
 
@@ -63,7 +63,7 @@ def test_existing_keys_are_kept_without_overwrite_or_prune(gyre, ours, redis_ser
     ours.do("INCRBY taken 5", "HINCRBY hash old 1", "EXPIRE hash 1000", "SET extra 1", "SELECT 1", "SET apart 1", "SELECT 0")
     theirs = redis_server("--repl-diskless-sync", "no")
     theirs.do("MSET taken 1 new 1", "HSET hash new 1")
-    assert "kept with another value: 'taken'" in gyre("import", theirs.url, code=1)
+    assert "not overwritten: 'taken'" in gyre("import", theirs.url, code=1)
     assert ours("MGET", "taken", "new") == [b"5", b"1"]
     assert "only in Gyre: 'extra'" in gyre("import", theirs.url, "--overwrite")
     assert "1 deleted" in gyre("import", theirs.url, "--prune", "--scan")
@@ -84,7 +84,7 @@ def test_what_does_not_fit_is_named_before_anything_is_written(gyre, ours, redis
     theirs.do(*others, "SELECT 19", "SET beyond 1", "SELECT 0")
     for way in ([], ["--scan"]):
         said = gyre("import", theirs.url, *way, code=64)
-        assert f"cannot hold {5 + len(others)} of" in said and "'wide' in database 0 (too large" in said, said
+        assert f"cannot store {5 + len(others)} of" in said and "'wide' in database 0 (too large" in said, said
     assert is_error(ours("RESTORE", "wide", 0, theirs("DUMP", "wide")), "TOOLARGE")
     assert ours("DBSIZE") == 0
     gyre("import", theirs.url, "--skip-unsupported")
@@ -205,7 +205,7 @@ def test_a_hosted_server_is_scanned(cluster, gyre, ours, redis_server):
     assert "WRONGPASS" in said and "mistyped" not in said, said
     assert "compared: 1 equal\n" in gyre("import", f"{url}/15", trust)
     with gyre.following(url, trust) as process:
-        assert "refuses PSYNC" in process.log()
+        assert "rejected PSYNC" in process.log()
         theirs.do("CLIENT KILL USER app", "DEL list:large")
         until(lambda: not ours("EXISTS", "list:large"), "the delete arrives")
         until(lambda: "following: in sync" in process.log(), "it is in sync")
@@ -230,5 +230,5 @@ def test_features_of_newer_servers_are_imported_and_exported(gyre, ours, redis_s
         assert paired(back("XINFO", "STREAM", "s"))[b"max-deleted-entry-id"] == b"2-1"
         assert paired(back("XINFO", "GROUPS", "s")[0])[b"entries-read"] == 2
         assert back("FCALL", "answer", 0) == 42
-        assert "libraries are left out" in gyre("export", theirs.dump, "--overwrite", "--rdb-version=9")
+        assert "skipping 1 function library" in gyre("export", theirs.dump, "--overwrite", "--rdb-version=9")
         ours.do("FUNCTION FLUSH")
