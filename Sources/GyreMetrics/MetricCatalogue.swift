@@ -1,4 +1,4 @@
-/// Every metric that a node exports, with what `docs/reference/metrics.md` says of it; a test compares the two and the exporter.
+/// Every metric that a node exports. `ExporterTests` generates the tables in `docs/reference/metrics.md` from this list.
 package enum MetricCatalogue {
     /// Bounds of a histogram that is not in the catalogue, in seconds.
     static let defaultBounds: [Double] = [0.001, 0.01, 0.1, 1, 10]
@@ -14,11 +14,22 @@ package enum MetricCatalogue {
 
     static let seriesRefused = MetricFamily(
         "gyre_metrics_series_refused_total", .counter, unit: "series",
-        "Metrics that were not kept because the limit of series was reached.")
+        "Time series that were not recorded because the limit on the number of series was reached.")
 
-    /// All families, by topic.
-    package static let families: [MetricFamily] =
-        requests + storage + peers + healing + connections + process + http + [seriesRefused]
+    /// All families by topic, under the headings that they have in the manual.
+    static let topics: [(title: String, families: [MetricFamily])] = [
+        ("Requests", requests),
+        ("Storage", storage),
+        ("Peers and ring", peers),
+        ("Hints, lag and anti-entropy", healing),
+        ("Regions", regions),
+        ("Connections", connections),
+        ("Process", process),
+        ("The HTTP listener", http),
+    ]
+
+    /// All families.
+    package static let families: [MetricFamily] = topics.flatMap(\.families)
 
     /// A counter without labels.
     private static func counter(_ name: String, _ unit: String, _ help: String) -> MetricFamily {
@@ -33,99 +44,114 @@ package enum MetricCatalogue {
     private static let requests: [MetricFamily] = [
         MetricFamily(
             "gyre_requests_total", .counter, unit: "requests", labels: ["operation", "outcome"],
-            "Requests of clients that were answered, by what was asked and how it ended."),
+            "Client requests answered, by operation and outcome."),
         MetricFamily(
             "gyre_request_duration_seconds", .histogram, unit: "seconds", labels: ["operation", "outcome"],
-            bounds: latencyBounds, "From the last byte of a request to the answer's place in the output."),
+            bounds: latencyBounds,
+            "Time from receiving the last byte of a request until its reply is queued for sending."),
         MetricFamily(
             "gyre_object_bytes", .histogram, unit: "bytes", labels: ["operation"], bounds: sizeBounds,
-            "Sizes of values put, and of records that gets returned."),
+            "Size of the values written by puts and of the records returned by gets."),
         MetricFamily(
             "gyre_siblings", .histogram, unit: "siblings", bounds: countBounds,
-            "Values that a get found under one key; more than one come from concurrent puts."),
-        counter("writes_stored", "writes", "Puts and deletes coordinated here that reached W disks."),
-        counter("writes_unknown", "writes", "Quorum shortfalls: writes that fewer than W nodes took."),
+            "Number of values that a get found for one key. More than one value results from concurrent puts."),
+        counter("writes_stored", "writes", "Puts and deletes coordinated by this node that were stored on W nodes."),
         counter(
-            "held_by_few", "requests", "Conditional writes done while most owners of their key were taken for dead."),
+            "writes_unknown", "writes",
+            "Writes that fewer than W nodes acknowledged. These writes may still take effect."),
         counter(
-            "transactions_committed", "transactions", "Transactions coordinated here that were committed atomically."),
+            "held_by_few", "requests",
+            "Keys locked without a majority of their owners because the other owners were declared dead."),
+        counter(
+            "transactions_committed", "transactions",
+            "Transactions coordinated by this node that were committed atomically."),
         counter(
             "transactions_recovered", "transactions",
-            "Transactions decided by recovery instead of their coordinator's first proposal."),
-        counter("transactions_split", "transactions", "Transactions that were too large and ran in parts."),
+            "Transactions whose outcome was decided by recovery instead of by the coordinator's first proposal."),
+        counter(
+            "transactions_split", "transactions",
+            "Transactions that were too large to commit atomically and ran in parts."),
         counter(
             "transactions_not_atomic", "transactions",
-            "Transactions that ran key by key, because nodes run an older program or are down."),
+            "Transactions that ran one key at a time because a node was down or ran an older version."),
         counter(
             "transactions_bypassed", "transactions",
-            "Open transactions that plain reads and writes stopped waiting for."),
-        gauge("transactions_open", "transactions", "Transactions that are prepared here and not decided."),
-        counter("reads_answered", "reads", "Gets coordinated here that reached R replicas."),
-        counter(
-            "unavailable", "requests", "Quorum shortfalls: requests refused because too few replicas could be reached."),
+            "Undecided transactions that non-transactional reads and writes stopped waiting for."),
+        gauge(
+            "transactions_open", "transactions",
+            "Transactions that are prepared on this node but not yet committed or aborted."),
+        counter("reads_answered", "reads", "Gets coordinated by this node that reached R replicas."),
+        counter("unavailable", "requests", "Requests refused because too few replicas were reachable."),
         counter(
             "disk_full_refusals", "writes",
-            "Writes of this node's clients, and copies from other nodes, refused because disks are full."),
-        counter("timeouts", "requests", "Requests whose deadline passed."),
-        counter("overloaded", "requests", "Requests refused because a limit of this node was reached."),
-        counter("forwards", "requests", "Requests handed to an owner of their key."),
-        counter("deduplicated", "requests", "Writes answered from memory because their request had been seen."),
-        counter("hedges", "reads", "Further replicas asked because one was slow."),
-        counter("read_repairs", "records", "Records sent to stale replicas after a get."),
-        counter("stand_ins", "nodes", "Nodes asked to be the fallback of an owner that failed during a write."),
+            "Writes refused because disks are full, including writes replicated from other nodes."),
+        counter("timeouts", "requests", "Requests that timed out."),
+        counter("overloaded", "requests", "Requests refused because this node reached a resource limit."),
+        counter("forwards", "requests", "Requests forwarded to an owner of the key."),
+        counter(
+            "deduplicated", "requests",
+            "Duplicate write requests that were answered from memory instead of being applied again."),
+        counter("hedges", "reads", "Hedged reads: extra read requests sent because a replica was slow."),
+        counter("read_repairs", "records", "Records sent to stale replicas by read repair."),
+        counter("stand_ins", "nodes", "Times that a fallback node was used because an owner failed during a write."),
     ]
 
     private static let storage: [MetricFamily] = [
         MetricFamily(
             "gyre_storage_commit_seconds", .histogram, unit: "seconds", bounds: latencyBounds,
-            "How long a group commit took, its sync included."),
+            "Duration of a group commit, including its fsync."),
         MetricFamily(
             "gyre_storage_commit_writes", .histogram, unit: "writes", bounds: countBounds,
-            "Writes that shared one group commit."),
+            "Number of writes in a group commit."),
         counter(
-            "storage_stalls", "commits", "Group commits that took 100 ms or longer: LevelDB or the disk held them up."),
-        counter("storage_batches", "batches", "Batches of requests handed to the disk threads."),
-        counter("storage_requests", "requests", "Requests handed to the disk threads."),
-        counter("corrupt_records", "records", "Corrupt records found on this disk."),
-        counter("healed", "records", "Corrupt records rewritten from other replicas."),
+            "storage_stalls", "commits",
+            "Group commits that took 100 ms or longer because LevelDB or the disk was slow."),
+        counter("storage_batches", "batches", "Batches of requests submitted to the storage threads."),
+        counter("storage_requests", "requests", "Requests submitted to the storage threads."),
+        counter("corrupt_records", "records", "Corrupt records found on this node's disk."),
+        counter("healed", "records", "Corrupt records restored from other replicas."),
         counter("versions_collected", "objects", "Objects whose expired versions were removed."),
-        gauge(
-            "tombstones", "keys",
-            "Keys that are deleted or have expired, of which this node still holds the tombstone."),
+        gauge("tombstones", "keys", "Deleted or expired keys for which this node still stores a tombstone."),
         gauge(
             "tombstones_wait_for", "members",
-            "Members that the collection of tombstones waits for: they are down, or run an older program."),
-        counter("tombstones_collected", "keys", "Tombstones removed here because nobody needs them any more."),
-        counter("objects_scanned", "objects", "Objects read by scans of the store."),
-        counter("record_cache_hits", "reads", "Reads of objects that the cache of records answered."),
-        counter("record_cache_misses", "reads", "Reads of objects that LevelDB was asked for."),
-        counter("bloom_checks", "questions", "Questions asked of Bloom filters."),
+            "Members that block tombstone garbage collection because they are down or run an older version."),
+        counter("tombstones_collected", "keys", "Tombstones removed from this node by garbage collection."),
+        counter("objects_scanned", "objects", "Objects read by storage scans."),
+        counter("record_cache_hits", "reads", "Object reads served from the record cache."),
+        counter("record_cache_misses", "reads", "Object reads that missed the record cache and went to LevelDB."),
+        counter("bloom_checks", "lookups", "Bloom filter lookups."),
         counter(
-            "bloom_negatives", "questions", "Questions that a Bloom filter answered with no, each a block not read."),
+            "bloom_negatives", "lookups", "Bloom filter lookups that ruled out the key. Each one saves a block read."),
         counter(
-            "bloom_false_positives", "questions",
-            "Questions answered with maybe for keys that were not there, estimated."),
-        gauge("leveldb_level_files", "files", by: "level", "Tables of one level of LevelDB."),
-        gauge("leveldb_level_bytes", "bytes", by: "level", "Bytes of one level of LevelDB, to the MiB."),
+            "bloom_false_positives", "lookups",
+            "Estimated number of Bloom filter lookups that matched a key that does not exist."),
+        gauge("leveldb_level_files", "files", by: "level", "Number of SSTable files in each LevelDB level."),
+        gauge("leveldb_level_bytes", "bytes", by: "level", "Size of each LevelDB level, rounded to whole MiB."),
         gauge(
             "leveldb_compaction_seconds", "seconds", by: "level",
-            "Time spent on compactions into one level since the start."),
+            "Time spent on compactions into each level since the node started."),
         gauge(
             "leveldb_compaction_read_bytes", "bytes", by: "level",
-            "Bytes that compactions into one level read, to the MiB."),
-        gauge("leveldb_compaction_written_bytes", "bytes", by: "level", "Bytes that they wrote, to the MiB."),
-        gauge("keys", "keys", "Keys with a value that this node holds."),
-        gauge("disk_bytes", "bytes", "Bytes of all files of the store."),
+            "Bytes read by compactions into each level, rounded to whole MiB."),
+        gauge(
+            "leveldb_compaction_written_bytes", "bytes", by: "level",
+            "Bytes written by compactions into each level, rounded to whole MiB."),
+        gauge("keys", "keys", "Keys stored on this node, not counting tombstones."),
+        gauge("disk_bytes", "bytes", "Total size of this node's database files."),
         gauge(
             "bucket_keys", "keys", by: "bucket",
-            "Keys that this node holds of each of its 100 largest buckets; those of all others under the empty name."),
-        gauge("bucket_bytes", "bytes", by: "bucket", "Bytes of their names and records."),
+            "Keys stored on this node in each of its 100 largest buckets. "
+                + "All other buckets are summed under an empty bucket label."),
+        gauge(
+            "bucket_bytes", "bytes", by: "bucket",
+            "Size of the key names and records stored on this node, for the same buckets as `gyre_bucket_keys`."),
         gauge(
             "partitions_uncounted", "partitions",
-            "Partitions whose keys this node has yet to count; the two above are absent meanwhile."),
+            "Partitions whose keys this node has not counted yet. The per-bucket metrics are absent until this is 0."),
         gauge(
             "collections_near_limit", "collections",
-            "Collections with 80 % of their limit or more; of the owners of each, one counts it."),
+            "Collections that have reached 80% of their size limit. "
+                + "Each collection is counted by only one of its owners."),
     ]
 
     private static let peers: [MetricFamily] = [
@@ -133,98 +159,118 @@ package enum MetricCatalogue {
             "gyre_peer_messages_total", .counter, unit: "messages", labels: ["kind", "direction"],
             "Messages between nodes, by kind (gossip, data, exchange, other) and direction (in, out)."),
         counter(
-            "peer_messages_dropped", "messages", "Messages to peers dropped: no connection, or too much waited on it."),
-        MetricFamily(
-            "gyre_region_lag_seconds", .gauge, unit: "seconds", labels: ["region"],
-            "Age of the oldest change of this region that the other has not acknowledged."),
-        MetricFamily(
-            "gyre_region_waiting_bytes", .gauge, unit: "bytes", labels: ["region"],
-            "Bytes of the change logs of this region that wait for the other."),
-        MetricFamily(
-            "gyre_region_connected", .gauge, unit: "0 or 1", labels: ["region"],
-            "Whether each node of this region is connected to each of the other."),
-        MetricFamily(
-            "gyre_region_sent_bytes_total", .counter, unit: "bytes", labels: ["region"],
-            "Bytes of records that this node has sent to the other region."),
-        counter("malformed_messages", "messages", "Messages of peers that made no sense."),
-        counter("replica_writes", "writes", "Writes of other coordinators made durable here."),
-        counter("replica_reads", "reads", "Reads of other coordinators answered here."),
-        counter("dials_failed", "dials", "Dials of peers that led to no connection."),
-        gauge("members", "nodes", by: "state", "Members by state, as this node sees them."),
-        gauge("ring_epoch", "changes", "Changes of the ring that this node has seen."),
+            "peer_messages_dropped", "messages",
+            "Messages to peers that were dropped because there was no connection or its send queue was full."),
+        counter("malformed_messages", "messages", "Malformed messages received from peers."),
+        counter("replica_writes", "writes", "Writes from other coordinators that this node stored durably."),
+        counter("replica_reads", "reads", "Reads from other coordinators that this node answered."),
+        counter("dials_failed", "attempts", "Failed attempts to connect to peers."),
+        gauge(
+            "members", "nodes", by: "state",
+            "Cluster members by state (joining, normal, leaving, down, removed), as seen by this node."),
+        gauge("ring_epoch", "changes", "Number of ring changes that this node has seen."),
     ]
 
     private static let healing: [MetricFamily] = [
-        gauge("hints_pending", "hints", by: "target", "Hints kept here for one node."),
-        gauge("hint_bytes", "bytes", by: "target", "Bytes of hints kept here for one node."),
+        gauge(
+            "hints_pending", "hints", by: "target",
+            "Hints stored on this node that are waiting for delivery to the target node."),
+        gauge("hint_bytes", "bytes", by: "target", "Size of the hints stored on this node for the target node."),
         gauge(
             "replication_lag_seconds", "seconds", by: "target",
-            "Age of the oldest write kept here that one node does not have yet."),
-        counter("hints_kept", "hints", "Hints made durable here."),
-        counter("hints_delivered", "hints", "Hints that their owner has on its own disk and that are gone here."),
-        counter("hints_refused", "hints", "Hints refused because the limit of bytes was reached."),
-        counter("exchanges_done", "exchanges", "Comparisons of a partition led by this node that came to their end."),
-        counter("exchanges_in_sync", "exchanges", "Those among them in which nothing differed."),
-        counter("exchanges_failed", "exchanges", "Comparisons led by this node that failed."),
-        counter("exchange_bytes", "bytes", "Bytes of comparisons led by this node, both directions."),
-        counter("keys_repaired", "keys", "Keys made equal by comparisons led by this node."),
+            "Age of the oldest write that this node has yet to deliver to the target node."),
+        counter("hints_kept", "hints", "Hints stored durably on this node."),
         counter(
-            "objects_removed", "objects", "Objects removed here after a change of the ring, when every owner had them."),
-        counter("leaves_corrected", "leaves", "Leaves of hash trees found wrong and built anew."),
-        counter("checkpoints_refused", "trees", "Kept hash trees that could not be read."),
+            "hints_delivered", "hints", "Hints that the target node stored on its disk and that this node then deleted."
+        ),
+        counter("hints_refused", "hints", "Hints refused because the size limit for hints was reached."),
+        counter(
+            "exchanges_done", "exchanges",
+            "Completed anti-entropy exchanges started by this node. An exchange compares two replicas of a partition."),
+        counter(
+            "exchanges_in_sync", "exchanges",
+            "Completed anti-entropy exchanges started by this node that found no differences."),
+        counter("exchanges_failed", "exchanges", "Failed anti-entropy exchanges started by this node."),
+        counter("exchange_bytes", "bytes", "Bytes sent and received in anti-entropy exchanges started by this node."),
+        counter("keys_repaired", "keys", "Keys repaired by anti-entropy exchanges started by this node."),
+        counter(
+            "objects_removed", "objects",
+            "Objects removed from this node after a ring change, once every owner had stored them."),
+        counter("leaves_corrected", "leaves", "Merkle tree leaves that were found to be incorrect and were rebuilt."),
+        counter("checkpoints_refused", "trees", "Saved Merkle trees that could not be read."),
+    ]
+
+    private static let regions: [MetricFamily] = [
+        gauge(
+            "region_lag_seconds", "seconds", by: "region",
+            "Age of the oldest change in this region that the remote region has not acknowledged."),
+        gauge(
+            "region_waiting_bytes", "bytes", by: "region",
+            "Size of the change log entries in this region that are waiting for the remote region."),
+        gauge(
+            "region_connected", "0 or 1", by: "region",
+            "1 if every node in this region is connected to every node in the remote region, otherwise 0."),
+        MetricFamily(
+            "gyre_region_sent_bytes_total", .counter, unit: "bytes", labels: ["region"],
+            "Bytes of records that this node has sent to the remote region."),
     ]
 
     private static let connections: [MetricFamily] = [
-        gauge("connections", "connections", "Connections that are open, of clients and peers."),
+        gauge("connections", "connections", "Open client and peer connections."),
         counter("connections_accepted", "connections", "Connections accepted."),
-        counter("connections_refused", "connections", "Connections refused because there were too many."),
-        counter("slow_readers", "connections", "Connections closed because their client did not read its answers."),
-        counter("handshakes_refused", "connections", "Handshakes refused or not completed in time."),
+        counter("connections_refused", "connections", "Connections refused because the connection limit was reached."),
+        counter("slow_readers", "connections", "Connections closed because the client did not read its replies."),
+        counter("handshakes_refused", "connections", "Handshakes that were refused or timed out."),
         counter(
             "denied", "requests",
-            "Requests of somebody who may not do that: refused, or let through where access is audited."),
-        counter("logins_failed", "logins", "Logins with a wrong name or secret."),
-        gauge("certificate_expiry_timestamp_seconds", "seconds", "When the node's certificate ends, since 1970."),
+            "Requests that failed a permission check, including those allowed to proceed under `gyre auth audit`."),
+        counter("logins_failed", "attempts", "Authentication attempts with a wrong user name or password."),
+        gauge(
+            "certificate_expiry_timestamp_seconds", "seconds",
+            "Expiry time of this node's certificate, as a Unix timestamp."),
         gauge(
             "certificate_renewal_due_timestamp_seconds", "seconds",
-            "When the node's certificate or one of its CAs should have been renewed, since 1970."),
+            "Time at which this node's certificate or one of its CAs is due for renewal, as a Unix timestamp."),
         gauge(
-            "certificate_renewals_failed", "looks",
-            "Looks at renewed files in vain since the last ones that could be used."),
-        counter("audit_dropped", "events", "Events without a line in the audit log, because too many waited."),
-        counter("frames_rejected", "frames", "Frames that could not be read; each ended its connection."),
-        counter("frames_unsendable", "frames", "Answers and messages too large to be sent."),
-        counter("received_bytes", "bytes", "Bytes read from native clients, Redis clients and peers."),
-        counter("sent_bytes", "bytes", "Bytes written to them."),
-        gauge("request_bytes", "bytes", "Bytes of values being put at the moment; limited to 256 MiB."),
+            "certificate_renewals_failed", "attempts",
+            "Failed attempts to load renewed certificate files since the last successful load."),
+        counter("audit_dropped", "events", "Events that were not written to the audit log because its queue was full."),
+        counter(
+            "frames_rejected", "frames",
+            "Protocol frames that could not be parsed. Each one caused its connection to be closed."),
+        counter("frames_unsendable", "frames", "Replies and messages that were too large to send."),
+        counter("received_bytes", "bytes", "Bytes received from native clients, Redis clients and peers."),
+        counter("sent_bytes", "bytes", "Bytes sent to native clients, Redis clients and peers."),
+        gauge("request_bytes", "bytes", "Size of the requests in flight."),
         gauge(
             "client_memory_bytes", "bytes",
-            "What clients make the node keep: requests, answers that they have not taken, and messages on their way to peers."
-        ),
-        gauge("client_memory_limit_bytes", "bytes", "The most that may be: `--memory`."),
+            "Memory used for client requests, unread replies and messages waiting to be sent to peers."),
+        gauge("client_memory_limit_bytes", "bytes", "Limit on `gyre_client_memory_bytes`, set with `--memory`."),
     ]
 
     private static let process: [MetricFamily] = [
         gauge(
             "event_loop_delay_seconds", "seconds",
-            "The longest wait of a due timer for the node's loop in the last second."),
-        gauge("memory_resident_bytes", "bytes", "Memory of the process that is in use."),
-        gauge("disk_free_bytes", "bytes", "What is left for the node on the disk of its data directory."),
-        gauge("disk_size_bytes", "bytes", "The size of that disk."),
-        gauge("start_time_seconds", "seconds", "When the process started, since 1970."),
-        counter("spans_written", "spans", "Spans of traced requests written to the trace file."),
+            "Longest time that a due timer waited for the node's event loop during the last second."),
+        gauge("memory_resident_bytes", "bytes", "Resident memory of the process."),
+        gauge(
+            "disk_free_bytes", "bytes", "Free space available to the node on the disk that holds its data directory."),
+        gauge("disk_size_bytes", "bytes", "Total size of the disk that holds the data directory."),
+        gauge("start_time_seconds", "seconds", "Start time of the process, as a Unix timestamp."),
+        counter("spans_written", "spans", "Tracing spans written to the trace file."),
         counter(
             "spans_dropped", "spans",
-            "Spans lost because too many waited, or because the trace file could not be written."),
+            "Tracing spans dropped because the queue was full or the trace file could not be written."),
         MetricFamily(
             "gyre_build_info", .gauge, unit: "", labels: ["version", "format"],
-            "Always 1; the labels are the version of Gyre and the newest format that it reads."),
+            "Always 1. The labels give the Gyre version and the newest data format that it can read."),
     ]
 
     private static let http: [MetricFamily] = [
         MetricFamily(
             "gyre_http_responses_total", .counter, unit: "responses", labels: ["class"],
-            "HTTP responses by class of status: 2xx, 3xx, 4xx, 5xx."),
+            "HTTP responses by status class (2xx, 3xx, 4xx, 5xx)."),
         gauge("http_connections", "connections", "Open HTTP connections."),
+        seriesRefused,
     ]
 }

@@ -16,9 +16,9 @@ package struct MetricFamily: Hashable, Sendable {
     package let kind: Kind
     /// The unit of the numbers, in the plural, such as `seconds` or `requests`.
     package let unit: String
-    /// The names of its labels, in the order of `docs/reference/metrics.md`.
+    /// The names of its labels, in the order in which the manual lists them.
     package let labels: [String]
-    /// One sentence for people.
+    /// The description in the `# HELP` line of a scrape and in the manual.
     package let help: String
     /// The upper bounds of a histogram's buckets, ascending; empty for the other kinds.
     package let bounds: [Double]
@@ -27,7 +27,7 @@ package struct MetricFamily: Hashable, Sendable {
     package init(
         _ name: String, _ kind: Kind, unit: String, labels: [String] = [], bounds: [Double] = [], _ help: String
     ) {
-        precondition(kind == .histogram || bounds.isEmpty, "\(name) has bounds and is no histogram")
+        precondition(kind == .histogram || bounds.isEmpty, "\(name) has bounds but is not a histogram")
         self.name = name
         self.kind = kind
         self.unit = unit

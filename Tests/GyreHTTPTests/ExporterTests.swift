@@ -61,22 +61,39 @@ struct ExporterTests {
         #expect(exporter.text.contains("c{i=\"0\"} 6\n"))
     }
 
-    @Test("has a family for every row of docs/reference/metrics.md, with the same kind, unit and labels, and no other")
+    /// With `UPDATE_METRICS_PAGE=1`, this test rewrites the tables instead of comparing them.
+    @Test("has the same metrics and descriptions as the tables in docs/reference/metrics.md")
     func table() throws {
         let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
             .deletingLastPathComponent()
-        let page = try String(contentsOf: root.appendingPathComponent("docs/reference/metrics.md"), encoding: .utf8)
-        let rows = page.split(separator: "\n").filter { $0.hasPrefix("| `gyre_") }.map { row in
-            row.split(separator: "|").map { $0.trimmingCharacters(in: .whitespaces) }
+        let file = root.appendingPathComponent("docs/reference/metrics.md")
+        var page = try String(contentsOf: file, encoding: .utf8)
+        let begin = try #require(page.firstRange(of: "<!-- BEGIN GENERATED METRICS -->\n"))
+        let end = try #require(page[begin.upperBound...].firstRange(of: "<!-- END GENERATED METRICS -->"))
+        let generated = begin.upperBound..<end.lowerBound
+        let tables = Self.tables()
+        if ProcessInfo.processInfo.environment["UPDATE_METRICS_PAGE"] == "1" {
+            page.replaceSubrange(generated, with: tables)
+            try page.write(to: file, atomically: true, encoding: .utf8)
+            return
         }
-        let documented = rows.map { ($0.first ?? "") + " " + $0.dropFirst().prefix(2).joined(separator: " ") }.sorted()
-        let exported = MetricCatalogue.families.map { family in
-            let labels = family.labels.isEmpty ? "" : "{\(family.labels.joined(separator: ","))}"
-            return "`\(family.name)\(labels)` \(family.kind.rawValue) \(family.unit)"
-        }.sorted()
-        #expect(
-            documented.map { $0.trimmingCharacters(in: .whitespaces) }
-                == exported.map { $0.trimmingCharacters(in: .whitespaces) })
+        let differences = tables.components(separatedBy: "\n")
+            .difference(from: page[generated].components(separatedBy: "\n"))
+        #expect(differences.isEmpty, "update the page with: UPDATE_METRICS_PAGE=1 swift test --filter ExporterTests")
+    }
+
+    /// The catalog as Markdown, with a heading and a table for each topic.
+    private static func tables() -> String {
+        var text = "\n"
+        for topic in MetricCatalogue.topics {
+            text += "### \(topic.title)\n\n| Name | Type | Unit | Description |\n|---|---|---|---|\n"
+            for family in topic.families {
+                let labels = family.labels.isEmpty ? "" : "{\(family.labels.joined(separator: ","))}"
+                text += "| `\(family.name)\(labels)` | \(family.kind.rawValue) | \(family.unit) | \(family.help) |\n"
+            }
+            text += "\n"
+        }
+        return text
     }
 
     @Test("shows nothing for a served node that the catalogue does not explain, and everything that it promises")
