@@ -1,5 +1,5 @@
-# Alerts for Prometheus. In its configuration:  rule_files: [/etc/prometheus/gyre-alerts.yaml]
-# critical: clients notice already, or soon will. warning: somebody should look today.
+# Alerting rules for Prometheus. Load them with:  rule_files: [/etc/prometheus/gyre-alerts.yaml]
+# A critical alert means that clients are affected, or soon will be. A warning should be investigated the same day.
 groups:
   - name: gyre
     rules:
@@ -8,115 +8,115 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: Prometheus sees no node of Gyre
-          description: All nodes are down, none was started with --http, or the scrape configuration names other addresses.
+          summary: Prometheus has no metrics from any Gyre node
+          description: Either all nodes are down, no node was started with --http, or the scrape configuration has the wrong addresses.
 
       - alert: GyreQuorumMissed
         expr: rate(gyre_unavailable_total[5m]) + rate(gyre_writes_unknown_total[5m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} reaches too few replicas for some requests"
-          description: Clients are refused, or do not know what became of a write. Run gyre status and start the nodes that it names.
+          summary: "{{ $labels.instance }} cannot reach a quorum for some requests"
+          description: Requests are failing, or writes have an unknown outcome. Run 'gyre status' and start the nodes that it reports as down.
 
       - alert: GyreDiskFull
         expr: rate(gyre_disk_full_refusals_total[5m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} refuses writes because disks are full"
-          description: gyre status names the full disks. Delete or consume data, make room on them, or add a node.
+          summary: "{{ $labels.instance }} is refusing writes because disks are full"
+          description: Run 'gyre status' to see which disks are full. Delete or consume data, free space on those disks, or add a node.
 
       - alert: GyreHintsRefused
         expr: rate(gyre_hints_refused_total[5m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} keeps no more hints"
-          description: The hints for a node that is away have reached --hints bytes, and writes need that node now. Start it, or replace it.
+          summary: "{{ $labels.instance }} cannot store more hints"
+          description: The hints for an unreachable node have reached the --hints size limit, so writes now depend on that node. Start it or replace it.
 
       - alert: GyreNodeDown
         expr: max by (job) (gyre_members{state="down"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} nodes of {{ $labels.job }} are down"
-          description: Writes go on, with hints for what the nodes miss. gyre status names them and the command that helps.
+          summary: "Nodes are down in {{ $labels.job }} (count: {{ $value }})"
+          description: Writes continue, and other nodes store hints for the nodes that are down. Run 'gyre status' to see which nodes are down and what to do.
 
       - alert: GyreNodeLags
         expr: max by (job, target) (gyre_replication_lag_seconds) > 60
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.target }} has not had all writes for {{ $value | humanizeDuration }}"
-          description: Hints wait for a node that is down or does not take them. If it is up, look at the logs of both sides.
+          summary: "{{ $labels.target }} has a replication lag of {{ $value | humanizeDuration }}"
+          description: Hints are waiting for a node that is down or does not accept them. If the node is up, check its log and the logs of the nodes that hold the hints.
 
       - alert: GyreDiskFillsUp
         expr: gyre_disk_free_bytes < 0.15 * gyre_disk_size_bytes
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left"
-          description: With only the reserve left (up to 328 MiB), writes that add data are refused. Make room or add a node. Replicas fill up together.
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space left"
+          description: When only the reserved space (up to 328 MiB) is left, the node refuses writes that add data. Free disk space or add a node. Check the other nodes too, because replicas fill up at about the same time.
 
       - alert: GyreDiskDamaged
         expr: increase(gyre_corrupt_records_total[1h]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} found corrupt records on its disk"
-          description: They are fetched from other replicas. If it goes on, replace the disk.
+          description: The node restores corrupt records from other replicas. If more corrupt records appear, replace the disk.
 
       - alert: GyreDiskSlow
         expr: rate(gyre_storage_stalls_total[5m]) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} waits for its disk"
-          description: Commits take 100 ms or longer, because compaction or the disk holds them up.
+          summary: "{{ $labels.instance }} has slow disk commits"
+          description: Commits are taking 100 ms or longer because of LevelDB compaction or a slow disk.
 
       - alert: GyreLoopLate
         expr: gyre_event_loop_delay_seconds > 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} answers late by {{ $value | humanizeDuration }}"
-          description: The machine is too busy for the node.
+          summary: "{{ $labels.instance }} has an event loop delay of {{ $value | humanizeDuration }}"
+          description: The machine is overloaded, so the node responds late.
 
       - alert: GyreSiblingsPileUp
         expr: histogram_quantile(0.99, rate(gyre_siblings_bucket[5m])) > 8
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: Clients of {{ $labels.instance }} leave many values under one key
-          description: Somebody puts without reading first. A put with the context of a read replaces what the read showed.
+          summary: Keys read through {{ $labels.instance }} have many siblings
+          description: A client is writing keys without reading them first. To replace the siblings, read the key and send the returned causal context with the next write.
 
       - alert: GyreFiltersUseless
         expr: rate(gyre_bloom_false_positives_total[1h]) > 0.05 * rate(gyre_bloom_checks_total[1h])
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} reads more blocks than it needs"
-          description: More than one in twenty Bloom filter answers is wrong.
+          summary: "{{ $labels.instance }} has a high Bloom filter false positive rate"
+          description: More than 5% of Bloom filter lookups are false positives, which cause unnecessary block reads.
 
       - alert: GyreTransactionStuck
         expr: increase(gyre_transactions_bypassed_total[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has a transaction that stays undecided"
-          description: Plain reads and writes have stopped waiting for it. gyre status names the nodes to start.
+          summary: "{{ $labels.instance }} has a transaction that is stuck undecided"
+          description: Reads and writes outside transactions have stopped waiting for this transaction. Run 'gyre status' to see which nodes to start.
 
-      # A node without encryption says 0.
+      # A node without TLS reports 0.
       - alert: GyreCertificateRenewalDue
         expr: (gyre_certificate_renewal_due_timestamp_seconds > 0) < time()
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The certificate of {{ $labels.instance }}, or its CA, should have been renewed
-          description: Less than a quarter of its lifetime is left, and less than 14 days. gyre status names it and the command that renews it.
+          summary: The certificate of {{ $labels.instance }}, or its CA, is due for renewal
+          description: The certificate has less than a quarter of its lifetime left and expires within 14 days. Run 'gyre status' to see which certificate it is and how to renew it.
 
       - alert: GyreCertificateExpiring
         expr: gyre_certificate_expiry_timestamp_seconds - time() < 3600 and (gyre_certificate_renewal_due_timestamp_seconds > 0) < time()
         labels: { severity: critical }
         annotations:
           summary: The certificate of {{ $labels.instance }} expires within an hour
-          description: Then neither clients nor other nodes can connect to it. Renew it; the node takes the new files without a restart.
+          description: After it expires, neither clients nor other nodes can connect to this node. Renew the certificate. The node loads the new files without a restart.
 
       - alert: GyreCertificateUnusable
         expr: gyre_certificate_renewals_failed > 0
@@ -124,7 +124,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} cannot use its new certificate files"
-          description: It goes on with the former ones, and would not start again. Its log says what is wrong with the files.
+          description: The node still uses its previous certificate, but it would fail to start after a restart. Its log explains what is wrong with the new files.
 
       - alert: GyreRegionBehind
         expr: max by (job, region) (gyre_region_lag_seconds) > 60
@@ -132,7 +132,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Region {{ $labels.region }} is more than a minute behind
-          description: What it lacks would be lost with the region that took the writes. gyre region list there says why.
+          description: If the source region were lost now, the writes that it has not replicated yet would be lost too. Run 'gyre region list' in the source region to see the cause.
 
       - alert: GyreRegionDisconnected
         expr: min by (job, region) (gyre_region_connected) < 1
@@ -140,4 +140,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Nodes of region {{ $labels.region }} cannot be reached
-          description: No region frees the space of deleted and expired keys meanwhile. Mend the link, or remove the node or the region.
+          description: Until they are reachable, no region can reclaim the disk space of deleted and expired keys. Restore the connection, or remove the unreachable node or region.

@@ -40,7 +40,7 @@ function excerpt(object, name) {
   const place = document.createElement("span"), data = field(object, name), whole = object[name + "_bytes"];
   place.className = "data";
   write(place, data);
-  if (whole) add(place, "span", " … " + bytes(whole) + " in all", "quiet");
+  if (whole) add(place, "span", " … " + bytes(whole) + " in total", "quiet");
   else if (data.length === 0) add(place, "span", "empty", "quiet");
   return place;
 }
@@ -95,8 +95,8 @@ function showBuckets() {
     const notes = [database(one.name), one.keys === null ? null : counted(one.keys, "key")].filter(Boolean);
     if (notes.length > 0) add(chip, "small", notes.join(" · "));
   }
-  const note = matching.length > shown.length ? count(matching.length - shown.length) + " more: type a part of the name"
-    : !browser.isComplete ? "some buckets may be missing here: type the name" : browser.buckets.length === 0 ? "no bucket with keys to list" : "";
+  const note = matching.length > shown.length ? count(matching.length - shown.length) + " more; type part of a name to filter"
+    : !browser.isComplete ? "this list may be incomplete; type the name of any other bucket" : browser.buckets.length === 0 ? "no buckets to show" : "";
   if (note) add(place, "span", note, "quiet");
 }
 
@@ -104,7 +104,7 @@ function beginSearch(bucket, prefix) {
   const search = browser.search = { bucket, prefix, keys: [], cursor: "0", searched: 0 };
   if (!bucket) search.note = "Choose a bucket.";
   if (browser.buckets.find((one) => one.name === bucket)?.may_list === false) {
-    search.note = "You may not list this bucket. Type the whole name of a key, and open it.";
+    search.note = "You do not have permission to list this bucket. Type the full name of a key and choose Open key.";
   }
   showBuckets();
   if (search.note) showFound(search); else searchOn(search);
@@ -135,10 +135,10 @@ function showFound(search) {
   list.scrollTop = scrolled;
   markOpened();
   const part = search.searched < 0.01 ? "less than 1" : Math.floor(100 * search.searched);
-  const found = counted(search.keys.length, "key") + (search.cursor === null ? "" : " in " + part + " % of the bucket");
+  const found = counted(search.keys.length, "key") + (search.cursor === null ? "" : " found, " + part + "% of the bucket searched");
   $("keys-note").className = search.problem ? "problem" : "quiet";
   $("keys-note").textContent = search.note || search.problem
-    || (search.isRunning ? "searching… " : "") + found + (isFull ? "; a longer prefix finds the others" : "");
+    || (search.isRunning ? "searching… " : "") + found + (isFull ? "; use a longer prefix to find the rest" : "");
   $("keys-more").hidden = Boolean(search.note) || search.isRunning || search.cursor === null || isFull;
 }
 function markOpened() {
@@ -153,7 +153,7 @@ async function openKey(bucket, key) {
   if (!bucket || !key) return void add(place, "p", "Choose a key to see its value, its TTL and its replicas.", "quiet");
   const head = add(place, "div", undefined, "key-head");
   add(head, "h2", key, "data");
-  add(head, "button", "Read again").onclick = () => openKey(bucket, key);
+  add(head, "button", "Reload").onclick = () => openKey(bucket, key);
   const values = add(place, "div", undefined, "values");
   add(values, "p", "reading…", "quiet");
   head.scrollIntoView({ block: "nearest" });
@@ -167,8 +167,8 @@ async function openKey(bucket, key) {
   if (!replicas.isDenied) showReplicas(add(place, "div", undefined, "replicas"), replicas);
 }
 function showValues(place, { siblings, merged }, opened) {
-  if (siblings.length === 0) add(place, "p", "There is no such key: it was never written, was deleted or has expired.");
-  if (siblings.length > 1) add(place, "p", siblings.length + " siblings: writes that did not see each other", "note wait");
+  if (siblings.length === 0) add(place, "p", "Key not found. It was never written, was deleted or has expired.");
+  if (siblings.length > 1) add(place, "p", siblings.length + " siblings: these values were written concurrently", "note wait");
   if (merged) showValue(place, merged, "merged", (again) => again.merged, opened);
   siblings.forEach((value, index) => showValue(place, value, siblings.length > 1 ? "sibling " + (index + 1) : null,
     (again) => siblings.length > 1 ? again.siblings.find((one) => one.vtag === value.vtag) : again.siblings[0], opened));
@@ -262,7 +262,7 @@ function showMembers(parent, first, pick, opened) {
     const value = found && pick(found);
     if (value?.type === first.type) return show(value, from);
     place.replaceChildren();
-    add(place, "p", problem || "The key has changed meanwhile: read it again.", "problem");
+    add(place, "p", problem || "The key has changed since it was loaded. Choose Reload.", "problem");
   };
   const show = (value, from) => {
     tools.replaceChildren();
@@ -274,7 +274,7 @@ function showMembers(parent, first, pick, opened) {
     step("next", value.next !== null, () => before.push(from) && value.next);
     const start = add(add(tools, "label", "from ", "quiet"), "input");
     Object.assign(start, { type: "number", min: 0, max: value.count - 1, value: from, required: true });
-    add(tools, "span", "to " + count(from + value.members.length - 1) + ", of " + count(value.count), "quiet");
+    add(tools, "span", "to " + count(from + value.members.length - 1) + " of " + count(value.count), "quiet");
     tools.onsubmit = (event) => {
       event.preventDefault();
       before.length = 0;
@@ -286,13 +286,13 @@ function showMembers(parent, first, pick, opened) {
 function showReplicas(place, { found, problem }) {
   const title = add(place, "h2", "Replicas ");
   if (!found) return void add(place, "p", problem, "problem");
-  add(title, "span", "partition " + found.partition + ", before this read ", "quiet");
+  add(title, "span", "partition " + found.partition + ", state before this read ", "quiet");
   title.append(badge(found.in_sync ? "in sync" : "not in sync", found.in_sync ? "good" : "wait"));
-  const holds = (one) => !one.reachable ? badge("does not answer", "bad") : one.corrupt ? badge("corrupt", "bad")
-    : one.role !== "primary" ? "hints only" : one.behind ? badge("behind", "wait")
+  const holds = (one) => !one.reachable ? badge("not responding", "bad") : one.corrupt ? badge("corrupt", "bad")
+    : one.role !== "primary" ? "hints only" : one.behind ? badge("out of date", "wait")
       : one.context === null ? "nothing" : one.siblings === 0 ? "tombstone" : counted(one.siblings, "version");
   table(place, [
-    ["node", (one) => one.name], ["holds", holds], ["size", (one) => one.digest ? bytes(one.bytes) : "–", "number"],
-    ["hints for it", (one) => count(one.hints_waiting), "number"], ["digest", (one) => one.digest ? one.digest.slice(0, 8) : "–", "number data"],
+    ["node", (one) => one.name], ["contents", holds], ["size", (one) => one.digest ? bytes(one.bytes) : "–", "number"],
+    ["pending hints", (one) => count(one.hints_waiting), "number"], ["digest", (one) => one.digest ? one.digest.slice(0, 8) : "–", "number data"],
   ], found.owners).className = "stacks";
 }

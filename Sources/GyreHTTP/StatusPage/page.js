@@ -18,7 +18,7 @@ async function attempt(path) {
   try {
     const { ok, status, document } = await ask(path, {}, 15000);
     return ok ? { found: document } : { problem: document.message, isDenied: status === 403 };
-  } catch (error) { return { problem: "this node does not answer" }; }
+  } catch (error) { return { problem: "this node is not responding" }; }
 }
 function add(parent, name, text, kind) {
   const element = document.createElement(name);
@@ -86,13 +86,13 @@ function say(kind, text) {
 function lose(text) {
   say("bad", text);
   document.body.className = "stale";
-  document.title = "○ no answer · " + view.title;
+  document.title = "○ no response · " + view.title;
 }
 
 async function pollStatus() {
   try {
     const { ok, document: status } = await ask("/v1/status");
-    if (!ok) return lose("this node cannot tell: " + (status.message || "no answer"));
+    if (!ok) return lose("status unavailable: " + (status.message || "no response"));
     view.lastAnswer = Date.now();
     document.body.className = "";
     view.nodes = status.nodes.filter((node) => node.state !== "removed");
@@ -119,7 +119,7 @@ async function pollStatus() {
     drawRing(status.ring);
     drawRegions(status.region, status.regions ?? []);
   } catch (error) {
-    lose("this node does not answer");
+    lose("this node is not responding");
   } finally { setTimeout(pollStatus, 1500); }
 }
 // Asks for the seconds that it lacks, and for all when those do not join the ones that it has.
@@ -141,7 +141,7 @@ async function pollStats(wanted) {
 // "down" is what its peers have concluded; "silent" gave no report, and may well run.
 const fate = (node) => node.state === "down" ? "down" : node.keys === null ? "silent" : node.state;
 const isOut = (node) => ["down", "silent"].includes(fate(node));
-const fateText = (node) => fate(node) === "silent" ? "does not answer" : node.state;
+const fateText = (node) => fate(node) === "silent" ? "not responding" : node.state;
 function showNodes() {
   const list = $("nodes");
   list.replaceChildren();
@@ -157,9 +157,9 @@ function showNodes() {
     const cut = (node.cannot_reach || []).map((other) => other.name || other.address);
     if (cut.length > 0) add(who, "span", "cannot reach " + cut.join(", "), "address problem");
     add(row, "div", undefined, "badge").append(badge(fateText(node), fate(node) === "down" ? "dead" : fate(node) === "normal" ? "good" : "wait"));
-    figure(row, (node.share * 100).toFixed(1) + " %", "of the ring");
+    figure(row, (node.share * 100).toFixed(1) + "%", "of the ring");
     figure(row, count(node.keys), "keys");
-    figure(row, bytes(node.disk_bytes), "disk" + (node.disk_free_bytes ? ", " + bytes(node.disk_free_bytes) + " free" : ""));
+    figure(row, bytes(node.disk_bytes), "on disk" + (node.disk_free_bytes ? ", " + bytes(node.disk_free_bytes) + " free" : ""));
     figure(row, load(node), "requests/s");
   }
 }
@@ -184,12 +184,12 @@ function showHints() {
   place.replaceChildren();
   const waiting = view.nodes.filter((node) => node.hints_pending > 0);
   if (waiting.length === 0) {
-    add(place, "p", "none: every node has what was written", "quiet");
+    add(place, "p", "No hints are waiting to be delivered.", "quiet");
     return;
   }
   table(place, [
-    ["for", (node) => node.name], ["hints", (node) => count(node.hints_pending), "number"],
-    ["bytes", (node) => bytes(node.hint_bytes), "number"], ["lag", (node) => duration(node.lag_s), "number"],
+    ["target node", (node) => node.name], ["hints", (node) => count(node.hints_pending), "number"],
+    ["size", (node) => bytes(node.hint_bytes), "number"], ["lag", (node) => duration(node.lag_s), "number"],
   ], waiting);
 }
 function showFacts() {
@@ -199,12 +199,12 @@ function showFacts() {
   list.replaceChildren();
   const all = [
     ["connections", count(last.connections)], ["memory", bytes(last.resident_bytes)],
-    ["loop delay", time(last.loop_delay_us)], ["values being put", bytes(last.request_bytes)],
+    ["event loop delay", time(last.loop_delay_us)], ["requests in flight", bytes(last.request_bytes)],
     ["received", bytes(last.received_bytes)], ["sent", bytes(last.sent_bytes)],
   ];
-  if (view.deleted) all.push(["deleted, not collected", count(view.deleted.tombstones)]);
-  if (view.deleted && view.deleted.waits_for.length > 0) all.push(["they stay until", view.deleted.waits_for.join(", ")]);
-  for (const node of view.nodes) if (node.transfers > 0) all.push(["transfers of " + node.name, count(node.transfers)]);
+  if (view.deleted) all.push(["tombstones", count(view.deleted.tombstones)]);
+  if (view.deleted && view.deleted.waits_for.length > 0) all.push(["tombstones are kept until", view.deleted.waits_for.join(", ")]);
+  for (const node of view.nodes) if (node.transfers > 0) all.push(["partitions to transfer on " + node.name, count(node.transfers)]);
   facts(list, all);
 }
 $("repair-start").onclick = async () => {
@@ -214,7 +214,7 @@ $("repair-start").onclick = async () => {
     view.repair = repair;
     showRepair(ok ? null : repair.message);
     if (ok) return followRepair(repair.id);
-  } catch (error) { showRepair("this node does not answer"); }
+  } catch (error) { showRepair("this node is not responding"); }
   $("repair-start").disabled = false;
 };
 async function followRepair(id) {
@@ -223,7 +223,7 @@ async function followRepair(id) {
     if (ok) view.repair = repair;
     showRepair(ok ? null : repair.message);
     if (ok && repair.state === "running") return setTimeout(() => followRepair(id), 1000);
-  } catch (error) { showRepair("this node does not answer"); }
+  } catch (error) { showRepair("this node is not responding"); }
   $("repair-start").disabled = false;
 }
 function showRepair(problem) {
@@ -231,10 +231,10 @@ function showRepair(problem) {
   place.replaceChildren();
   if (problem) return void add(place, "p", problem);
   const repair = view.repair;
-  if (!repair) return void add(place, "p", "runs by itself; started here, its progress is shown", "quiet");
+  if (!repair) return void add(place, "p", "Repair runs automatically in the background. If you start one from this page, its progress appears here.", "quiet");
   const done = repair.partitions_compared + repair.partitions_failed;
-  add(place, "p", repair.state + ": " + count(done) + " of " + count(repair.partitions_planned) + " comparisons, "
-    + count(repair.keys_differing) + " keys differed, " + count(repair.keys_repaired) + " repaired");
+  add(place, "p", repair.state + ": " + count(done) + " of " + counted(repair.partitions_planned, "comparison") + ", "
+    + counted(repair.keys_differing, "key") + " differed, " + count(repair.keys_repaired) + " repaired");
   const bar = add(add(place, "div", undefined, "bar"), "div");
   bar.style.width = (repair.partitions_planned ? 100 * done / repair.partitions_planned : 100) + "%";
   for (const error of repair.errors) add(place, "p", error);
@@ -265,10 +265,10 @@ function drawRegions(own, links) {
     shape(svg, "path", { d: `M121 ${middle} C150 ${middle} 130 ${y} 160 ${y} H399`, class: kind });
     shape(svg, "text", { x: 275, y: y - 8, class: "name" }, `${link.state}, lag ${link.lag_s.toFixed(1)} s`);
     const trip = link.round_trip_ms === null ? "" : `, round trip ${link.round_trip_ms} ms`;
-    shape(svg, "text", { x: 275, y: y + 18 }, bytes(link.waiting_bytes) + " wait" + trip);
-    box(399, y, link.region, `${link.connected} of ${link.nodes} nodes`);
+    shape(svg, "text", { x: 275, y: y + 18 }, bytes(link.waiting_bytes) + " pending" + trip);
+    box(399, y, link.region, `${link.connected} of ${counted(link.nodes, "node")}`);
   });
-  if (links.length > 0) box(1, middle, own, "here");
+  if (links.length > 0) box(1, middle, own, "this region");
 }
 function drawRing(ring) {
   const svg = $("ring");
@@ -286,7 +286,7 @@ function drawRing(ring) {
   let start = 0;
   for (const node of owners) {
     const gap = Math.min(0.004, node.share / 4), from = start + gap, to = start + node.share - gap, wide = to - from > 0.5 ? 1 : 0;
-    const text = node.name + " " + (node.share * 100).toFixed(1) + " %" + (isOut(node) ? ", " + fateText(node) : "");
+    const text = node.name + " " + (node.share * 100).toFixed(1) + "%" + (isOut(node) ? ", " + fateText(node) : "");
     const arc = shape(svg, "path", {
       d: `M${point(104, from)} A104 104 0 ${wide} 1 ${point(104, to)} L${point(72, to)} A72 72 0 ${wide} 0 ${point(72, from)} Z`,
       fill: colour(node.name), "data-name": node.name, "data-state": fate(node),
@@ -299,10 +299,10 @@ function drawRing(ring) {
     start += node.share;
   }
   if (!ring) return;
-  shape(svg, "text", { class: "middle", y: -4 }, owners.filter((node) => !isOut(node)).length + " of " + owners.length + " answer");
+  shape(svg, "text", { class: "middle", y: -4 }, owners.filter((node) => !isOut(node)).length + " of " + owners.length + " up");
   shape(svg, "text", { class: "under", y: 12 }, counted(ring.partitions, "partition"));
   shape(svg, "text", { class: "under", y: 25 }, counted(ring.replicas, "replica") + " of every key");
-  if (!ring.agreed) shape(svg, "text", { class: "under", y: 38 }, "nodes disagree");
+  if (!ring.agreed) shape(svg, "text", { class: "under", y: 38 }, "ring views differ");
 }
 const style = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 function prepare(canvas) {
@@ -424,8 +424,8 @@ function drawLatency(seconds) {
 }
 setInterval(() => {
   const age = (Date.now() - view.lastAnswer) / 1000;
-  $("freshness").textContent = view.lastAnswer === 0 ? "no answer yet"
-    : document.body.className === "" ? "live" : "last answer " + Math.round(age) + " s ago";
+  $("freshness").textContent = view.lastAnswer === 0 ? "no response yet"
+    : document.body.className === "" ? "live" : "last response " + Math.round(age) + " s ago";
 }, 1000);
 window.addEventListener("resize", drawCharts);
 showRepair(null);

@@ -42,7 +42,7 @@ function pollPanels() {
 async function pollPanel(name, panel) {
   const place = $(name + "-panel"), isAllowed = !panel.needs || view.me.may.includes(name);
   panel.isAsking = true;
-  const { found, problem } = isAllowed ? await attempt("/v1/" + name) : { problem: `This needs the grant ${panel.needs}:*.` };
+  const { found, problem } = isAllowed ? await attempt("/v1/" + name) : { problem: `You need the grant ${panel.needs}:* to see this.` };
   Object.assign(panel, { isAsking: false, due: performance.now() + panel.every });
   // What somebody is copying, or has reached with the keyboard, stays.
   const selection = getSelection(), text = JSON.stringify(found || problem);
@@ -54,7 +54,7 @@ async function pollPanel(name, panel) {
 function warn(place, texts) {
   for (const text of texts) add(place, "p", text, "note wait");
 }
-const missing = (found) => found.missing.map((one) => "without " + one.node + ": " + one.reason);
+const missing = (found) => found.missing.map((one) => "no data from " + one.node + ": " + one.reason);
 // A figure above a bar of its part of `most`.
 function measure(text, part, most) {
   const place = document.createElement("div");
@@ -77,33 +77,33 @@ function showUsage(place, usage) {
   warn(place, usage.warnings);
   const totals = add(place, "div", undefined, "totals");
   figure(totals, (usage.exact ? "" : "about ") + count(usage.keys), "keys");
-  figure(totals, bytes(usage.bytes), "one copy");
-  figure(totals, bytes(usage.stored_bytes), "all copies");
-  for (const node of usage.nodes) figure(totals, bytes(node.disk_bytes), "files of " + node.name);
+  figure(totals, bytes(usage.bytes), "one replica");
+  figure(totals, bytes(usage.stored_bytes), "all replicas");
+  for (const node of usage.nodes) figure(totals, bytes(node.disk_bytes), "on disk at " + node.name);
   const rows = usage.others ? [...usage.buckets, { ...usage.others, isRest: true }] : usage.buckets;
-  if (rows.length === 0) return void add(place, "p", "no bucket has keys", "quiet");
+  if (rows.length === 0) return void add(place, "p", "All buckets are empty.", "quiet");
   table(place, [
     ["bucket", (one) => one.isRest ? "all others" : bucketLink(one)], ["keys", (one) => count(one.keys), "number"],
-    ["with TTL", (one) => count(one.expiring), "number"], ["one copy", (one) => bytes(one.bytes), "number"],
-    ["all copies", (one) => measure(bytes(one.stored_bytes), one.stored_bytes, usage.stored_bytes), "number measure"],
+    ["with TTL", (one) => count(one.expiring), "number"], ["one replica", (one) => bytes(one.bytes), "number"],
+    ["all replicas", (one) => measure(bytes(one.stored_bytes), one.stored_bytes, usage.stored_bytes), "number measure"],
   ], rows).className = "stacks";
 }
 function showTop(place, top) {
   warn(place, [...new Set([...missing(top), ...top.warnings || []])]);
   const halves = add(place, "div", undefined, "halves"), hot = add(halves, "div"), large = add(halves, "div");
   const rate = (n) => count(n < 10 ? Math.round(10 * n) / 10 : Math.round(n));
-  add(add(hot, "h3", "Hottest "), "span", "requests a second, from a sample", "quiet");
-  if (top.hottest.length === 0) add(hot, "p", "no key is asked for", "quiet");
+  add(add(hot, "h3", "Hottest "), "span", "requests per second, sampled", "quiet");
+  if (top.hottest.length === 0) add(hot, "p", "No recent requests.", "quiet");
   else {
     table(hot, [
       ...keyColumns, ["reads", (one) => rate(one.reads_per_second), "number"], ["writes", (one) => rate(one.writes_per_second), "number"],
-      ["all", (one) => measure(rate(one.per_second), one.per_second, top.hottest[0].per_second), "number measure"],
+      ["total", (one) => measure(rate(one.per_second), one.per_second, top.hottest[0].per_second), "number measure"],
     ], top.hottest.slice(0, 10)).className = "stacks";
   }
-  add(add(large, "h3", "Largest "), "span", "one copy", "quiet");
-  if (top.largest.length === 0) return void add(large, "p", "no key has 1 KiB or more", "quiet");
+  add(add(large, "h3", "Largest "), "span", "size of one replica", "quiet");
+  if (top.largest.length === 0) return void add(large, "p", "No key holds 1 KiB or more.", "quiet");
   table(large, [
-    ...keyColumns, ["type", (one) => one.near_limit ? badge(one.type + " near its limit", "wait") : one.type, "word"],
+    ...keyColumns, ["type", (one) => one.near_limit ? badge(one.type + " near its size limit", "wait") : one.type, "word"],
     ["size", (one) => measure(bytes(one.bytes), one.bytes, top.largest[0].bytes), "number measure"],
   ], top.largest.slice(0, 10)).className = "stacks";
 }
@@ -112,21 +112,21 @@ function showJobs(place, found) {
   const progress = (job) => job.done === null ? (job.total === null ? "–" : count(job.total) + " " + (job.total === 1 ? job.unit.slice(0, -1) : job.unit) + " left")
     : job.total === null ? count(job.done) + " " + job.unit
     : measure(count(job.done) + " of " + count(job.total) + " " + job.unit, job.done, job.total);
-  if (found.jobs.length === 0) add(place, "p", "nothing is running", "quiet");
+  if (found.jobs.length === 0) add(place, "p", "No jobs are running.", "quiet");
   else {
     table(place, [
-      ["job", (job) => job.kind, "word"], ["node", (job) => job.node], ["what", (job) => job.what], ["progress", progress, "number measure"],
-      ["for", (job) => duration(job.seconds), "number"],
+      ["job", (job) => job.kind, "word"], ["node", (job) => job.node], ["description", (job) => job.what], ["progress", progress, "number measure"],
+      ["elapsed", (job) => duration(job.seconds), "number"],
     ], found.jobs).className = "stacks";
   }
   const last = found.last_backup;
-  add(add(place, "p", undefined, "backup"), "b", "Last backup ").after(!last ? "none is known"
-    : `ended ${duration(last.seconds_ago)} ago, ${moment(last.ended_ms)}: ${counted(last.keys, "key")}, ${bytes(last.bytes)}, in ${last.path}`);
+  add(add(place, "p", undefined, "backup"), "b", "Last backup ").after(!last ? "none recorded"
+    : `finished ${duration(last.seconds_ago)} ago, ${moment(last.ended_ms)}: ${counted(last.keys, "key")}, ${bytes(last.bytes)}, in ${last.path}`);
 }
 function showClients(place, found) {
   warn(place, missing(found));
   const totals = add(place, "div", undefined, "totals");
-  figure(totals, count(found.total), "in all");
+  figure(totals, count(found.total), "total");
   for (const [protocol, number] of Object.entries(found.protocols)) figure(totals, count(number), protocol);
   const text = (name, title = name) => [title, (one) => one[name] ? nameOf(one, name) : "–"];
   table(place, [
@@ -134,10 +134,10 @@ function showClients(place, found) {
     text("last_command", "last command"), ["age", (one) => duration(one.age_seconds), "number"], ["idle", (one) => duration(one.idle_seconds), "number"],
   ], found.clients.sort((a, b) => a.idle_seconds - b.idle_seconds).slice(0, 200)).className = "stacks";
   const more = found.left_out + Math.max(0, found.clients.length - 200);
-  if (more > 0) add(place, "p", count(more) + " more are not shown here: gyre clients", "quiet");
+  if (more > 0) add(place, "p", count(more) + " more not shown; run 'gyre clients' to list them", "quiet");
 }
 function showSettings(place, found) {
-  warn(place, found.nodes.filter((node) => node.error).map((node) => "without " + node.name + ": " + node.error.message));
+  warn(place, found.nodes.filter((node) => node.error).map((node) => "no data from " + node.name + ": " + node.error.message));
   const byName = new Map();
   // One line for all nodes that have the same.
   for (const node of found.nodes) {
@@ -148,16 +148,16 @@ function showSettings(place, found) {
     }
   }
   const rows = [...byName.values()].flatMap((lines) => [...lines.values()]);
-  const origin = (one) => one.origin === "changed" ? badge("changed; " + (one.at_start ?? "not set") + " at start", "wait") : one.origin;
+  const origin = (one) => one.origin === "changed" ? badge("changed; was " + (one.at_start ?? "not set") + " at startup", "wait") : one.origin;
   const show = (title, note, some) => {
     add(add(place, "h3", title + " "), "span", note, "quiet");
     table(place, [
       ["setting", (one) => one.isFirst ? one.name : "", "data"], ["value", (one) => one.value ?? "–", "data"],
-      ["nodes", (one) => one.nodes.length === found.nodes.length ? "all" : one.nodes.join(", ")], ["from", origin],
+      ["nodes", (one) => one.nodes.length === found.nodes.length ? "all" : one.nodes.join(", ")], ["source", origin],
     ], some).className = "settings";
   };
-  show("Without a restart", "gyre settings set NAME=VALUE", rows.filter((one) => one.changeable));
-  show("Read at the start", "", rows.filter((one) => !one.changeable));
+  show("Changeable at run time", "gyre settings set NAME=VALUE", rows.filter((one) => one.changeable));
+  show("Fixed at startup", "", rows.filter((one) => !one.changeable));
 }
 
 window.addEventListener("hashchange", showTab);
