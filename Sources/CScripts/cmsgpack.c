@@ -78,7 +78,7 @@ static int pack(lua_State *state) {
 static void push_value(struct unpacked *in, int depth);
 
 static void push_table(struct unpacked *in, uint64_t count, bool is_array, int depth) {
-    if (depth >= UNPACKED_DEPTH_MAX) luaL_error(in->state, "tables lie more than %d deep", UNPACKED_DEPTH_MAX);
+    if (depth >= UNPACKED_DEPTH_MAX) luaL_error(in->state, "tables are nested more than %d levels deep", UNPACKED_DEPTH_MAX);
     lua_newtable(in->state);
     for (uint64_t index = 1; index <= count; index++) {
         if (is_array) lua_pushnumber(in->state, (lua_Number)index);
@@ -126,7 +126,7 @@ static int unpack_limit(lua_State *state) {
     in.bytes = luaL_checklstring(state, 1, &in.count);
     lua_Number most = luaL_checknumber(state, 2), start = luaL_optnumber(state, 3, 0);
     luaL_argcheck(state, most >= 0, 2, "the limit is negative");
-    if (!(start >= 0 && start <= (lua_Number)in.count)) return luaL_error(state, "the offset is outside of the input");
+    if (!(start >= 0 && start <= (lua_Number)in.count)) return luaL_error(state, "the offset is outside the input");
     // As in Redis.
     if (most == 0 && start == 0) return unpack(state);
     lua_settop(state, 1);

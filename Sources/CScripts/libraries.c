@@ -142,7 +142,7 @@ static void open_redis(lua_State *state, const char *version) {
 int gyre_load_text(lua_State *state, struct word text, const char *name) {
     // Compiled code is not checked by the interpreter, and could do everything.
     if (!text.count || *text.bytes != LUA_SIGNATURE[0]) return luaL_loadbuffer(state, text.bytes, text.count, name);
-    lua_pushliteral(state, "only text can be loaded");
+    lua_pushliteral(state, "only source text can be loaded, not bytecode");
     return LUA_ERRSYNTAX;
 }
 

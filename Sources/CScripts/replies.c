@@ -12,7 +12,7 @@ struct reader {
 };
 
 static void expect(struct reader *in, bool condition) {
-    if (!condition) luaL_error(in->state, "the reply makes no sense");
+    if (!condition) luaL_error(in->state, "malformed reply from the node");
 }
 
 // Puts the value at the top into a table of its own.

@@ -22,7 +22,7 @@ static size_t digits(struct format *format, size_t standard, size_t least, size_
     if (!isdigit((uint8_t)*format->rest)) return standard;
     size_t number = 0;
     while (isdigit((uint8_t)*format->rest) && number <= most) number = number * 10 + (size_t)(*format->rest++ - '0');
-    if (number < least || number > most) luaL_error(format->state, "'%c' takes a size of %d to %d", format->letter, (int)least, (int)most);
+    if (number < least || number > most) luaL_error(format->state, "'%c' requires a size from %d to %d", format->letter, (int)least, (int)most);
     return number;
 }
 
@@ -68,7 +68,7 @@ static int pack(lua_State *state) {
             put_bits(&out, bits_of_real(luaL_checknumber(state, slot++), format.width), format.width, format.is_big);
         } else {
             lua_Number number = luaL_checknumber(state, slot++);
-            luaL_argcheck(state, number >= -0x1p63 && number < 0x1p64, slot - 1, "no number of 64 bits");
+            luaL_argcheck(state, number >= -0x1p63 && number < 0x1p64, slot - 1, "number does not fit in 64 bits");
             put_bits(&out, number < 0 ? (uint64_t)(int64_t)number : (uint64_t)number, format.width, format.is_big);
         }
     }

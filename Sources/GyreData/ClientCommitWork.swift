@@ -25,7 +25,7 @@ private final class ClientCommitWork: Work {
     /// What is refused before any key is locked.
     static func objection(to commit: ClientCommit) -> Failure? {
         let count = Set(commit.names).count
-        guard count > 0 else { return .badRequest("a transaction needs a key") }
+        guard count > 0 else { return .badRequest("a transaction must include at least one key") }
         guard count <= TransactionLimits.keysMax else { return .tooLarge(limit: UInt64(TransactionLimits.keysMax)) }
         for write in commit.writes {
             guard let value = write.value else { continue }
@@ -34,7 +34,7 @@ private final class ClientCommitWork: Work {
             }
             let hasControls = write.metadata.fields.contains { $0.name.readableBytesView.first == 0 }
             guard !hasControls, Collection.Kind(write.metadata) == nil else {
-                return .badRequest("the content type or a field of the metadata is reserved for the store")
+                return .badRequest("the content type or a metadata field name is reserved for internal use")
             }
         }
         return nil
@@ -82,8 +82,8 @@ private final class ClientCommitWork: Work {
         case .key, .abandoned: .badRequest("a key of the transaction cannot be written; nothing was changed")
         case .notAtomic:
             .badRequest(
-                "the transaction cannot be atomic while nodes run an older version or are down (see gyre status); nothing was changed"
-            )
+                "the transaction cannot be atomic while a node is down or runs an older version (see 'gyre status'); "
+                    + "nothing was changed")
         }
     }
 }

@@ -52,8 +52,8 @@ extension CollectionChange {
         }
         guard members.kind != .stream, self.edits.allSatisfy({ $0.kind == nil || $0.kind == members.kind }) else {
             throw .badRequest(
-                "members are added to sets, fields put into hashes, scores given in sorted sets, and elements appended to lists"
-            )
+                "the operation does not match the type of the collection: you can add members to a set, "
+                    + "put fields in a hash, set scores in a sorted set, and append elements to a list")
         }
         return members
     }
@@ -148,7 +148,7 @@ extension Failure {
     package init(_ error: KeyError) {
         self =
             switch error {
-            case .wrongType: .badRequest("there is a value of another type under this key")
+            case .wrongType: .badRequest("the key holds a value of a different type")
             case .notInteger: .badRequest("cannot increment: the value is not a 64-bit integer")
             case .overflow: .badRequest("the sum would overflow 64 bits; nothing was added")
             case .valueTooLarge: .tooLarge(limit: UInt64(KeyState.valueBytesMax))

@@ -72,7 +72,7 @@ struct AdminRoutes: Sendable {
         var options = RepairOptions()
         if body.readableBytes > 0 {
             guard let fields = JSONFields(body) else {
-                throw .badRequest("the body must be a JSON object of at most \(JSONFields.countMax) fields")
+                throw .badRequest("the body must be a JSON object with at most \(JSONFields.countMax) fields")
             }
             for (name, value) in fields.all {
                 switch (name, value) {
@@ -82,7 +82,8 @@ struct AdminRoutes: Sendable {
                 case ("dry_run", .bool(let flag)): options.isDry = flag
                 default:
                     throw .badRequest(
-                        "'\(name.prefix(40))' is not bucket, node, partition or dry_run, or has a wrong value")
+                        "the field '\(name.prefix(40))' is unknown or has the wrong type",
+                        try: "the fields are bucket (string), node (string), partition (integer) and dry_run (boolean)")
                 }
             }
         }
@@ -122,7 +123,8 @@ struct AdminRoutes: Sendable {
             let name: ObjectName
             do { name = try ObjectName(bucket: ByteBuffer(string: bucket), key: ByteBuffer(string: key)) } catch {
                 throw .badRequest(
-                    "a bucket has 1 to \(ObjectName.bucketBytesMax) bytes, a key 1 to \(ObjectName.keyBytesMax)")
+                    "a bucket name must be 1 to \(ObjectName.bucketBytesMax) bytes long, "
+                        + "and a key 1 to \(ObjectName.keyBytesMax) bytes")
             }
             guard case .location(let location) = try await self.objects.ask(.admin(.locate(name)), Self.timeout) else {
                 throw Self.unexpectedResponse
@@ -183,6 +185,6 @@ struct AdminRoutes: Sendable {
     private static let timeout = TimeSpan.seconds(1)
 
     private static var unexpectedResponse: Refusal {
-        Refusal(.internalServerError, "failed", "the node sent an unexpected answer")
+        Refusal(.internalServerError, "failed", "the node sent an unexpected response")
     }
 }

@@ -55,7 +55,7 @@ struct FeedRoute: Sendable {
         guard !self.access.server.isStopping,
             let response = try? await self.objects.local.submit(request, timeout: .seconds(5), trace: nil).get()
         else {
-            throw GyreError(.closed, "the node stops", try: "go on from the last token, at any node")
+            throw GyreError(.closed, "the node is shutting down", try: "resume from the last feed token on any node")
         }
         if case .failed(let failure) = response { throw GyreError(failure, isRead: true) }
         return self.access.delivered(feed: response, to: requester, channel)

@@ -48,13 +48,13 @@ enum BucketDocument {
         let rules = Set(changes.filter { if case .siblings = $0 { true } else { false } })
         guard rules.count <= 1 else { throw .badRequest("allow_mult and last_write_wins contradict each other") }
         guard (1...BucketChange.countMax).contains(changes.count) else {
-            throw .badRequest("give 1 to \(BucketChange.countMax) properties")
+            throw .badRequest("the request must set 1 to \(BucketChange.countMax) properties")
         }
         return changes
     }
 
     private static func change(_ name: String, _ value: JSONInput) throws(Refusal) -> BucketChange? {
-        func refusal(_ forms: String) -> Refusal { .badRequest("props.\(name): give \(forms)") }
+        func refusal(_ forms: String) -> Refusal { .badRequest("props.\(name) must be \(forms)") }
         func size() throws(Refusal) -> QuorumSize {
             switch value {
             case .null, .text("default"): return .standard
@@ -89,7 +89,7 @@ enum BucketDocument {
         case "home":
             if case .null = value { return .home(nil) }
             guard case .text(let region) = value, RegionRecord.objection(toName: region) == nil else {
-                throw refusal("a region, or null for all")
+                throw refusal("a region name, or null to allow writes in all regions")
             }
             return .home(BucketHome(region, isMoving: true))
         case "ttl_s":
@@ -99,12 +99,12 @@ enum BucketDocument {
                 return .timeToLive(UInt64(seconds) * 1_000)
             case .number(let seconds) where seconds >= 0.001 && seconds < 1e12:
                 return .timeToLive(UInt64(seconds * 1_000))
-            default: throw refusal("a number of seconds, or null for ever")
+            default: throw refusal("a number of seconds, or null for no expiry")
             }
         default:
             throw .badRequest(
-                "there is no property '\(name.prefix(40))'",
-                try: "n_val, r, w, pr, pw, allow_mult, last_write_wins, ttl_s, sloppy, home")
+                "unknown bucket property '\(name.prefix(40))'",
+                try: "use n_val, r, w, pr, pw, allow_mult, last_write_wins, ttl_s, sloppy or home")
         }
     }
 

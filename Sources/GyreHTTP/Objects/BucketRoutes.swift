@@ -40,7 +40,9 @@ struct BucketRoutes: Sendable {
         case "true": isStream = false
         case "stream": isStream = true
         default:
-            throw .badRequest("listing keys takes a while", try: "keys=true, or keys=stream for one document a page")
+            throw .badRequest(
+                "listing keys can be slow, so it must be requested explicitly",
+                try: "add keys=true to the query, or keys=stream to get one JSON document per page")
         }
         let prefix = try Self.prefix(query)
         let properties = withProperties ? try await self.properties(of: bucket).body : ByteBuffer()
@@ -54,7 +56,10 @@ struct BucketRoutes: Sendable {
         switch try query.text("buckets") {
         case "true": try await self.listing(ListRequest(bucket: nil), "buckets", isStream: false, query)
         case "stream": try await self.listing(ListRequest(bucket: nil), "buckets", isStream: true, query)
-        default: throw .badRequest("listing buckets reads every key", try: "buckets=true, or buckets=stream")
+        default:
+            throw .badRequest(
+                "listing buckets reads every key, so it must be requested explicitly",
+                try: "add buckets=true or buckets=stream to the query")
         }
     }
 
@@ -90,14 +95,14 @@ struct BucketRoutes: Sendable {
     static func prefix(_ query: Query) throws(Refusal) -> ByteBuffer {
         let prefix = query.bytes("prefix") ?? ByteBuffer()
         guard prefix.readableBytes <= ObjectName.keyBytesMax else {
-            throw .badRequest("a prefix has at most \(ObjectName.keyBytesMax) bytes")
+            throw .badRequest("the prefix must be at most \(ObjectName.keyBytesMax) bytes long")
         }
         return prefix
     }
 
     func page(_ request: ListRequest) async throws(Refusal) -> ListedNames {
         guard case .listed(let names) = try await self.objects.ask(.list(request), self.listTimeout) else {
-            throw Refusal(.internalServerError, "failed", "the node sent an unexpected answer")
+            throw Refusal(.internalServerError, "failed", "the node sent an unexpected response")
         }
         return names
     }
@@ -109,14 +114,15 @@ struct BucketRoutes: Sendable {
         switch try query.text("encoding") {
         case nil: false
         case "percent": true
-        case let text?: throw .badRequest("encoding=\(text.prefix(40)): give percent, or leave it out")
+        case let text?:
+            throw .badRequest("invalid encoding=\(text.prefix(40)): use encoding=percent, or omit the parameter")
         }
     }
 
     private func document(_ request: ClientRequest, _ status: HTTPResponse.Status) async throws(Refusal) -> Answer {
         guard case .buckets(let report) = try await self.objects.ask(request, self.timeout),
             let record = report.buckets.first
-        else { throw Refusal(.internalServerError, "failed", "the node sent an unexpected answer") }
+        else { throw Refusal(.internalServerError, "failed", "the node sent an unexpected response") }
         return Answer(status, json: BucketDocument.text(record, report))
     }
 }

@@ -68,18 +68,18 @@ struct CollectionDocument {
     init(_ type: DataType, _ body: ByteBuffer, of name: ObjectName) throws(Refusal) {
         let help =
             type == .sets
-            ? "{\"add\":\"a\"}, {\"add_all\":[\"a\",\"b\"]}, \"remove\" or \"remove_all\""
+            ? "{\"add\":\"a\"}, {\"add_all\":[\"a\",\"b\"]}, {\"remove\":\"a\"} or {\"remove_all\":[\"a\",\"b\"]}"
             : "{\"update\":{\"name_register\":\"text\",\"name_counter\":1},\"remove\":[\"name_register\"]}, "
-                + "with maps at most \(MapField.depthMax) deep"
+                + "with maps nested at most \(MapField.depthMax) levels deep"
         guard let document = JSONReader.read(body).flatMap({ try? Document($0, depth: 0) }) else {
-            throw .badRequest("the body must be a document such as \(help)")
+            throw .badRequest("the body must be a JSON document such as \(help)")
         }
         let seen = try ObjectRequest.seen(document.context, of: name, in: "context")
         self.change = CollectionChange(kind: type.kind, edits: [], seen: seen)
         self.type = type
         if type == .sets { try self.changeSet(document, at: "") } else { try self.changeMap(document, at: "") }
         guard !self.change.edits.isEmpty else {
-            throw .badRequest("the document changes nothing; it must be such as \(help)")
+            throw .badRequest("the body contains no changes; send a JSON document such as \(help)")
         }
     }
 
@@ -127,7 +127,7 @@ struct CollectionDocument {
             default: break
             }
             guard self.change.edits.count > count else {
-                throw .badRequest("the value of '\(name.prefix(100))' does not fit its name")
+                throw .badRequest("the value of '\(name.prefix(100))' does not match the type that its name ends in")
             }
         }
     }
@@ -135,15 +135,16 @@ struct CollectionDocument {
     /// What a field of the map at `path` is, and its name in the hash.
     private static func field(_ name: String, at path: String) throws(Refusal) -> (MapField, String) {
         guard let field = MapField(name: name) else {
-            throw .badRequest("'\(name.prefix(100))' must end in _register, _counter, _flag, _set or _map")
+            throw .badRequest(
+                "the field name '\(name.prefix(100))' must end in _register, _counter, _flag, _set or _map")
         }
         if path.isEmpty, field == .register || field == .counter {
             return (field, String(name.dropLast(field.rawValue.count)))
         }
         guard !name.utf8.contains(0), path.utf8.count + name.utf8.count < MapField.pathBytesMax else {
             throw .badRequest(
-                "the names that lead to '\(name.prefix(100))' have a zero byte, or \(MapField.pathBytesMax) bytes and more"
-            )
+                "the path to the field '\(name.prefix(100))' must be shorter than \(MapField.pathBytesMax) bytes, "
+                    + "and its names must not contain a zero byte")
         }
         return (field, path + "\0" + name)
     }

@@ -39,6 +39,6 @@ extension ObjectRoutes {
         case ("decrement", .integer(let number))? where number != .min: return -Int64(number)
         default: break
         }
-        throw .badRequest("the body must be a whole number, {\"increment\":N} or {\"decrement\":N}")
+        throw .badRequest("the body must be an integer, {\"increment\":N} or {\"decrement\":N}")
     }
 }

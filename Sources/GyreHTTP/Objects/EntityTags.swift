@@ -67,7 +67,8 @@ enum TagCondition: Equatable {
         self = .tags(strong, weak: weak)
     }
 
-    private static let malformed = Refusal.badRequest("an entity tag must stand in quotes", try: "\"TAG\", or *")
+    private static let malformed = Refusal.badRequest(
+        "an entity tag must be enclosed in double quotes", try: "send \"TAG\" or *")
 
     /// Whether it names one of `tags`, which are strong; `isStrong` leaves out weak ones, as `If-Match` does (RFC 9110 §8.8.3.2).
     func names(oneOf tags: [String], isStrong: Bool) -> Bool {

@@ -58,7 +58,8 @@ struct ObjectRequest {
     {
         guard let text, !text.isEmpty else { return nil }
         do throws(GyreError) { return try CausalContext(text: text).vector(for: name) } catch {
-            throw .badRequest("\(place): \(error.message)", try: "send back what a GET of this key answered")
+            throw .badRequest(
+                "\(place): \(error.message)", try: "send the causal context that a GET of this key returned")
         }
     }
 
@@ -76,7 +77,7 @@ struct ObjectRequest {
         }
         for field in fields where field.name.canonicalName.hasPrefix(prefix) {
             let name = field.name.rawName.dropFirst(prefix.count)
-            guard !name.isEmpty else { throw .badRequest("X-Riak-Meta- needs a name behind it") }
+            guard !name.isEmpty else { throw .badRequest("an X-Riak-Meta- header needs a name after the prefix") }
             kept.append(
                 MetadataField(
                     name: ByteBuffer(substring: name), value: try Self.kept(field.value, field.name.rawName)))
@@ -85,8 +86,9 @@ struct ObjectRequest {
             return try VersionMetadata(contentType: type, fields: kept)
         } catch {
             throw .badRequest(
-                "Content-Type is at most \(VersionMetadata.contentTypeBytesMax) bytes long, and X-Riak-Meta-* are at most "
-                    + "\(VersionMetadata.fieldsMax) of \(VersionMetadata.fieldBytesMax) bytes each")
+                "the metadata is too large: Content-Type is limited to \(VersionMetadata.contentTypeBytesMax) bytes, "
+                    + "and X-Riak-Meta-* to \(VersionMetadata.fieldsMax) headers of "
+                    + "\(VersionMetadata.fieldBytesMax) bytes each")
         }
     }
 
@@ -94,7 +96,8 @@ struct ObjectRequest {
     private static func kept(_ value: String, _ name: String) throws(Refusal) -> ByteBuffer {
         guard !value.unicodeScalars.contains("\u{FFFD}") else {
             throw .badRequest(
-                "\(name.prefix(80)) is not UTF-8 text, or contains U+FFFD", try: "encode it, as percent or base64")
+                "the header \(name.prefix(80)) is not valid UTF-8, or contains U+FFFD",
+                try: "encode the value with percent-encoding or base64")
         }
         return ByteBuffer(string: value)
     }

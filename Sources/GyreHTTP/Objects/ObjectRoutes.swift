@@ -181,7 +181,7 @@ struct ObjectRoutes: Sendable {
     }
 
     static var unexpectedResponse: Refusal {
-        Refusal(.internalServerError, "failed", "the node sent an unexpected answer")
+        Refusal(.internalServerError, "failed", "the node sent an unexpected response")
     }
 
     /// 128 random bits: no value contains them by accident, and nobody can know them in advance.

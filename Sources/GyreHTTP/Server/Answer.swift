@@ -79,11 +79,12 @@ struct Refusal: Error {
 
     /// 404 for a path that means nothing.
     static let noRoute = Refusal(
-        .notFound, "noRoute", "there is nothing at this path", try: "docs/using/http.md lists what there is")
+        .notFound, "noRoute", "no endpoint exists at this path", try: "see docs/using/http.md for the list of endpoints"
+    )
 
     /// 412.
     static let precondition = Refusal(
-        .preconditionFailed, "preconditionFailed", "what the request asked for does not hold; nothing was changed",
+        .preconditionFailed, "preconditionFailed", "the request's precondition is not met; nothing was changed",
         try: "read the key again")
 
     /// What the node or the client said, with the status that fits.

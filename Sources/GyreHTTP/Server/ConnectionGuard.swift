@@ -169,7 +169,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private func refuse(_ method: HTTPRequest.Method, _ context: ChannelHandlerContext) {
         self.standing = .finished
         let refusal = Refusal(
-            .serviceUnavailable, "overloaded", "too many connections are open", try: "try again later, or another node")
+            .serviceUnavailable, "overloaded", "too many connections are open",
+            try: "try again later, or use another node")
         let response = refusal.answer.response(to: method)
         var head = response.head
         head.headerFields[.connection] = "close"

@@ -19,7 +19,7 @@ struct HTTPAccess: Sendable {
     func check(_ use: HTTPUse, _ request: Request, _ channel: any Channel) async throws(Refusal) -> Requester {
         guard self.server.tls?.stillTrusts(self.gate.security(of: channel)) ?? true else {
             channel.close(promise: nil)
-            throw Self.unauthorized("the CA of the certificate is trusted no more")
+            throw Self.unauthorized("the CA that issued the client certificate is no longer trusted")
         }
         guard use.need != .nothing else { return .unknown }
         let requester = try await self.requester(request, channel)
@@ -37,7 +37,8 @@ struct HTTPAccess: Sendable {
                 try await audit.log.record(self.event(.admin, use, requester, channel, result: "ok"))
             } catch {
                 throw Refusal(
-                    .serviceUnavailable, "failed", "nothing was done, because the audit log cannot be written: \(error)"
+                    .serviceUnavailable, "failed",
+                    "the request was not executed because the audit log cannot be written: \(error)"
                 )
             }
         } else if let category = use.category, let bucket = use.bucket, audit.covers(bucket) {
@@ -75,7 +76,7 @@ struct HTTPAccess: Sendable {
         guard let (user, secret) = Self.credentials(header) else {
             // A proxy may add a header of its own, which does no harm while logins are optional.
             if self.server.access.mode == .off { return self.gate.certified(channel, self.server.tls) }
-            throw Self.unauthorized("the Authorization header must be Basic, with a user and its secret")
+            throw Self.unauthorized("the Authorization header must use the Basic scheme, with a user name and password")
         }
         let result = await self.server.access.check(user, secret)
         let word: String
@@ -94,7 +95,7 @@ struct HTTPAccess: Sendable {
             // While logins are optional, a name that is not a user's is ignored. A wrong secret must not lift the rules of a user.
             let claimed = self.server.access.loggedName(user).map(Requester.user) ?? .unknown
             if self.server.access.mode(for: claimed) != .on { return self.gate.certified(channel, self.server.tls) }
-            throw Self.unauthorized("there is no such user, or it is disabled, or the secret is wrong")
+            throw Self.unauthorized("authentication failed: wrong user name or password, or the user is disabled")
         }
     }
 
@@ -109,7 +110,7 @@ struct HTTPAccess: Sendable {
 
     private static func unauthorized(_ message: String) -> Refusal {
         var refusal = Refusal(
-            .unauthorized, "denied", message, try: "send a user and its secret: curl -u NAME https://…")
+            .unauthorized, "denied", message, try: "send a user name and password: curl -u NAME https://…")
         refusal.answer.fields[.wwwAuthenticate] = "Basic realm=\"gyre\", charset=\"UTF-8\""
         return refusal
     }

@@ -161,7 +161,7 @@ package final class HTTPListener: Service, Sendable {
 
     /// What a client without encryption is told where there has to be some.
     private static let plainRefusal: ByteBuffer = {
-        let text = "this node takes encrypted connections only: use https://\n"
+        let text = "this node accepts only TLS connections; use https://\n"
         return ByteBuffer(
             string: "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\nContent-Length: "
                 + "\(text.utf8.count)\r\n\r\n\(text)")
@@ -179,9 +179,10 @@ package final class HTTPListener: Service, Sendable {
     private static func explanation(_ error: any Error, _ address: PeerAddress) -> String {
         guard let error = error as? IOError else { return "cannot listen on \(address) for HTTP: \(error)" }
         switch error.errnoCode {
-        case EADDRINUSE: return "\(address) is in use by another process; choose another --http, or stop that one"
-        case EACCES: return "may not listen on \(address); choose a port above 1023 for --http"
-        case EADDRNOTAVAIL: return "\(address) is not an address of this machine; choose another --http"
+        case EADDRINUSE:
+            return "\(address) is in use by another process; stop that process, or choose another address with --http"
+        case EACCES: return "no permission to listen on \(address); choose a port above 1023 for --http"
+        case EADDRNOTAVAIL: return "\(address) is not an address of this machine; choose another address with --http"
         default: return "cannot listen on \(address) for HTTP: \(error)"
         }
     }

@@ -228,7 +228,8 @@ struct HTTPRoutes: Sendable {
 
     private static func notAllowed(_ methods: String) -> Refusal {
         var refusal = Refusal(
-            .methodNotAllowed, "methodNotAllowed", "this path does not take that method", try: methods)
+            .methodNotAllowed, "methodNotAllowed", "the method is not allowed for this path",
+            try: "allowed methods: \(methods)")
         refusal.answer.fields[.allow] = methods
         return refusal
     }
@@ -237,12 +238,13 @@ struct HTTPRoutes: Sendable {
     private func checkHost(_ request: Request, _ channel: any Channel) throws(Refusal) {
         guard let authority = request.head.authority, request.headers[.secondHost] == nil,
             let host = HostNames.host(in: authority)
-        else { throw .badRequest("a request has one Host header, such as localhost:7401") }
+        else { throw .badRequest("the request must have exactly one valid Host header, such as localhost:7401") }
         guard let address = channel.localAddress?.ipAddress, HostNames.isLoopback(address),
             !self.hosts.answers(to: host, self.log)
         else { return }
         throw Refusal(
-            .misdirectedRequest, "misdirected", "this node does not answer to the host name '\(host.prefix(255))'",
+            .misdirectedRequest, "misdirected",
+            "this node does not accept requests for the host name '\(host.prefix(255))'",
             try: "use localhost, or start the node with --http-allowed-host \(host.prefix(255))")
     }
 
@@ -250,7 +252,7 @@ struct HTTPRoutes: Sendable {
     private static func checkOrigin(_ request: Request) throws(Refusal) {
         guard !Self.isRead(request), let origin = request.headers[.origin] else { return }
         guard let host = request.head.authority, origin == "http://\(host)" || origin == "https://\(host)" else {
-            throw Refusal(.forbidden, "forbidden", "a page of another origin may not change anything here")
+            throw Refusal(.forbidden, "forbidden", "cross-origin requests are not allowed to make changes")
         }
     }
 }

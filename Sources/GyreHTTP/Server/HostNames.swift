@@ -55,8 +55,8 @@ package final class HostNames: Sendable {
         if isFirst {
             log.warning(
                 """
-                answered an HTTP request for another host name over loopback, which web pages can misuse (DNS rebinding); \
-                name the hosts that clients use with --http-allowed-host, and others are refused
+                served an HTTP request for an unlisted host name over loopback, which allows DNS rebinding attacks; \
+                list your clients' host names with --http-allowed-host so that all others are refused
                 """, metadata: ["host": "\(host.prefix(255))"])
         }
         return true

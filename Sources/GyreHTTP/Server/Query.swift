@@ -17,7 +17,7 @@ struct Query {
     init(_ text: Substring) throws(Refusal) {
         for item in text.split(separator: "&") {
             guard self.items.count < Self.itemsMax else {
-                throw .badRequest("the query has more than \(Self.itemsMax) items")
+                throw .badRequest("the query has more than \(Self.itemsMax) parameters")
             }
             let parts = item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             let value = parts.count > 1 ? parts[1] : ""
@@ -36,7 +36,7 @@ struct Query {
     func text(_ name: String) throws(Refusal) -> String? {
         guard let bytes = self.bytes(name) else { return nil }
         guard let text = String(validating: bytes.readableBytesView, as: UTF8.self) else {
-            throw .badRequest("\(name) is not UTF-8 text")
+            throw .badRequest("the query parameter \(name) is not valid UTF-8")
         }
         return text
     }
@@ -53,7 +53,9 @@ struct Query {
             // For PR, PW and DW, zero is what Riak says for none.
             if text == "0", ["pr", "pw", "dw"].contains(name) { return .standard }
             guard let count = UInt8(text), count > 0 else {
-                throw .badRequest("\(name)=\(text.prefix(40)): give a number from 1 on, one, quorum, all or default")
+                throw .badRequest(
+                    "invalid \(name)=\(text.prefix(40)): expected a number from 1 to N, 'one', 'quorum', "
+                        + "'all' or 'default'")
             }
             return .count(count)
         }
@@ -65,7 +67,7 @@ struct Query {
         case nil, "default": standard
         case "false": false
         case "true": true
-        case let text?: throw .badRequest("\(name)=\(text.prefix(40)): give true or false")
+        case let text?: throw .badRequest("invalid \(name)=\(text.prefix(40)): expected true or false")
         }
     }
 
@@ -74,7 +76,8 @@ struct Query {
         guard let text = try self.text(name) else { return nil }
         guard let number = Int(text), range.contains(number) else {
             throw .badRequest(
-                "\(name)=\(text.prefix(40)): give a whole number from \(range.lowerBound) to \(range.upperBound)")
+                "invalid \(name)=\(text.prefix(40)): expected an integer from \(range.lowerBound) to "
+                    + "\(range.upperBound)")
         }
         return number
     }

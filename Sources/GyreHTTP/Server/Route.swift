@@ -79,10 +79,10 @@ enum Route: Equatable {
             type = DataType(rawValue: String(words[1]))
             guard type != nil || words[1] == "default" else {
                 throw Refusal(
-                    .notFound, "noRoute", "there is no bucket type '\(words[1].prefix(40))'",
+                    .notFound, "noRoute", "unknown bucket type '\(words[1].prefix(40))'",
                     try:
-                        "the types are 'default', and 'counters', 'sets' and 'maps' for datatypes; properties belong to buckets"
-                )
+                        "use 'default' for plain values, or 'counters', 'sets' or 'maps' for data types; "
+                        + "properties are set on buckets, not on bucket types")
             }
             words.removeFirst(2)
         }
@@ -158,8 +158,9 @@ enum Route: Equatable {
     private static func refusal(_ error: ObjectNameError) -> Refusal {
         switch error {
         case .bucket(let bytes, let bytesMax):
-            .badRequest("a bucket has 1 to \(bytesMax) bytes, this one \(bytes)")
-        case .key(let bytes, let bytesMax): .badRequest("a key has 1 to \(bytesMax) bytes, this one \(bytes)")
+            .badRequest("a bucket name must be 1 to \(bytesMax) bytes long, but this one has \(bytes) bytes")
+        case .key(let bytes, let bytesMax):
+            .badRequest("a key must be 1 to \(bytesMax) bytes long, but this one has \(bytes) bytes")
         }
     }
 }

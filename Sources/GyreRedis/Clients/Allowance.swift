@@ -38,7 +38,8 @@ package final class Allowance: Rights {
         case .user(let name): self.rights.objection(to: need, of: name) ?? self.lack(onScripts: need, of: name)
         case .unknown: need == .nothing ? nil : Requester.loginFirst
         case .removedNode:
-            need == .nothing || need == .status ? nil : "the certificate is that of a node that was removed"
+            need == .nothing || need == .status
+                ? nil : "the certificate belongs to a node that was removed from the cluster"
         }
     }
 
@@ -198,7 +199,7 @@ package final class Allowance: Rights {
         let isAllowed: Bool
         switch command.name {
         case "publish" where arguments.count > 1, "spublish" where arguments.count > 1:
-            if Notifications.isOwn(arguments[1]) { return "only Gyre publishes on the channels of notifications" }
+            if Notifications.isOwn(arguments[1]) { return "clients cannot publish on keyspace notification channels" }
             isAllowed = self.allows(channel: arguments[1])
         case "subscribe", "ssubscribe": isAllowed = arguments.from(1).allSatisfy { self.hears(nil, on: $0) }
         case "psubscribe":

@@ -150,7 +150,8 @@ final class Batch: Work {
             return (took > .zero ? self.calls.refusal : nil).map(self.abandon) ?? .done
         }
         guard took < Self.runMost else {
-            return self.abandon(.error("TOOLARGE a transaction runs for at most 30 s; nothing was changed"))
+            return self.abandon(
+                .error("TOOLARGE the transaction exceeded the time limit of 30 seconds; nothing was changed"))
         }
         let reply: Reply
         switch self.parts[self.replies.count] {

@@ -181,7 +181,10 @@ extension Client {
         (command.readsEarlierWrite, command.replyBytes) = (false, 0)
         guard !self.pipeline.isOvertaken(command) else {
             return self.complete(
-                command, .error("ERR the write before this read has failed, and a later write followed it; read again"))
+                command,
+                .error(
+                    "ERR this pipelined read has no valid result: the write before it failed, "
+                        + "and a later write to the same key follows it; retry the read"))
         }
         self.pipeline.touch(command, command.access)
         self.resume(command)

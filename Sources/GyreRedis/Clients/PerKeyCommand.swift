@@ -116,7 +116,9 @@ final class PerKeyCommand {
         if reply.isError {
             self.refusal = reply
         } else if self.reservation.bytes + bytes > RedisService.replyBytesMax {
-            self.refusal = .error("TOOLARGE the values have more than \(RedisService.replyBytesMax) bytes; use GET")
+            self.refusal = .error(
+                "TOOLARGE the values exceed the reply limit of \(RedisService.replyBytesMax) bytes; "
+                    + "read them individually with GET")
         } else if self.take(bytes) {
             self.replies[part] = reply
         } else {

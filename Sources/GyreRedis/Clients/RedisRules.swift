@@ -36,18 +36,21 @@ package struct RedisRules {
         self.before = rights ?? UserRights(isEnabled: false)
         (self.rules, self.permissions) = (self.before.rules, self.before.onDatabases)
         self.fromNothing = self.before.grants.isEmpty ? ["-@all"] : nil
-        guard words.count <= Self.wordsMax else { throw Self.refusal("at most \(Self.wordsMax) are taken at once") }
+        guard words.count <= Self.wordsMax else {
+            throw Self.refusal("one command accepts at most \(Self.wordsMax) modifiers")
+        }
         // As with Redis a new user is off until a word says something else.
         if rights == nil { self.isEnabled = false }
         for word in words {
             try self.read(word)
             guard self.passwords.count + self.digests.count <= UserRights.secretsMax else {
-                throw ReplyError("ERR a user has at most \(UserRights.secretsMax) secrets")
+                throw ReplyError("ERR a user can have at most \(UserRights.secretsMax) passwords")
             }
             guard self.rules.isSound else {
                 throw Self.refusal(
-                    "a user has at most \(UserRules.patternsMax) patterns of keys and of channels, and "
-                        + "\(UserRules.commandsMax) rules about commands, of at most \(UserRules.bytesMax) bytes each")
+                    "a user can have at most \(UserRules.patternsMax) key patterns, "
+                        + "\(UserRules.patternsMax) channel patterns and \(UserRules.commandsMax) command rules, "
+                        + "each up to \(UserRules.bytesMax) bytes long")
             }
         }
         let hadKeys = !self.before.onDatabases.isEmpty
@@ -92,15 +95,16 @@ package struct RedisRules {
         case _ where text.utf8.starts(with: "#".utf8):
             let digits = text.dropFirst().compactMap { $0.isASCII ? $0.hexDigitValue : nil }
             guard digits.count == StoredSecret.hashBytes * 2, word.readableBytes == digits.count + 1 else {
-                throw Self.refusal("a hash is SHA-256, in 64 hexadecimal digits")
+                throw Self.refusal("a password hash must be a SHA-256 hash of 64 hexadecimal digits")
             }
             let bytes = stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] * 16 + digits[$0 + 1]) }
             self.digests.append(.digest(ByteBuffer(bytes: bytes)))
         case _ where text.first == "+" || text.first == "-": try self.read(command: text)
         default:
             throw Self.refusal(
-                "known are on off reset resetpass >secret #hash ~keys %R~keys %W~keys allkeys resetkeys &channels "
-                    + "allchannels resetchannels +command -command +@category -@category")
+                "unknown modifier; the supported modifiers are: on off reset resetpass >password #hash ~keys %R~keys "
+                    + "%W~keys allkeys resetkeys &channels allchannels resetchannels +command -command "
+                    + "+@category -@category")
         }
     }
 
@@ -117,7 +121,7 @@ package struct RedisRules {
             return
         }
         guard !self.namesKeys || !self.allowsAllKeys else {
-            throw Self.refusal("a pattern behind ~* would have no effect; leave one of them out")
+            throw Self.refusal("a key pattern after ~* would have no effect; remove either the pattern or ~*")
         }
         self.rules.keys = (self.rules.keys ?? []).filter { $0 != key && $0 != .init(Self.star) } + [key]
     }

@@ -29,7 +29,7 @@ final class Watch {
         self.isBroken = true
         let new = Set(try keys.map { try Database.name(bucket, $0) }.filter { !self.names.contains($0) })
         guard self.names.count + new.count <= TransactionLimits.keysMax else {
-            throw ReplyError("ERR at most \(TransactionLimits.keysMax) keys can be watched")
+            throw ReplyError("ERR a connection can watch at most \(TransactionLimits.keysMax) keys")
         }
         let kept = new.sorted().map(\.copied)
         self.names.formUnion(kept)

@@ -282,8 +282,10 @@ package enum Database {
     static func name(_ bucket: ByteBuffer, _ key: ByteBuffer) throws(ReplyError) -> ObjectName {
         do throws(ObjectNameError) { return try ObjectName(bucket: bucket, key: key) } catch {
             switch error {
-            case .bucket(let bytes, let most): throw ReplyError("ERR a bucket has 1 to \(most) bytes, not \(bytes)")
-            case .key(let bytes, let most): throw ReplyError(limit: "ERR a key has 1 to \(most) bytes, not \(bytes)")
+            case .bucket(let bytes, let most):
+                throw ReplyError("ERR a bucket name must be 1 to \(most) bytes long, not \(bytes)")
+            case .key(let bytes, let most):
+                throw ReplyError(limit: "ERR a key must be 1 to \(most) bytes long, not \(bytes)")
             }
         }
     }

@@ -24,7 +24,10 @@ enum CommonSubsequence {
             throw ReplyError("ERR If you want both the length and indexes, please just use IDX.")
         }
         guard strings[0].count * strings[1].count <= Self.cellsMax else {
-            throw ReplyError(limit: "TOOLARGE the product of the lengths in an LCS is at most \(Self.cellsMax)")
+            throw ReplyError(
+                limit:
+                    "TOOLARGE the strings are too long for LCS: "
+                    + "the product of their lengths must not exceed \(Self.cellsMax)")
         }
         let runs = Self.runs(strings[0], strings[1])
         let common = runs.reversed().flatMap { strings[0][$0.starts[0]...].prefix($0.length) }

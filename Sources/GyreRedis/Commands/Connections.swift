@@ -127,12 +127,14 @@ enum Server {
     @Sendable private static func config(_ arguments: Arguments, _ client: Client) throws -> Reply? {
         switch (arguments.keyword(1), arguments.count) {
         case ("GET", 3...66): return try client.connection?.run(.settings(arguments.from(2)))
-        case ("GET", 67...): throw ReplyError("ERR CONFIG GET takes at most 64 patterns")
+        case ("GET", 67...): throw ReplyError("ERR CONFIG GET accepts at most 64 patterns")
         case ("SET", 4) where arguments.shown(2, 32).lowercased() == "notify-keyspace-events":
             try client.service.configureNotifications(arguments[3])
             return .ok
         case ("SET", 4):
-            throw ReplyError("ERR CONFIG SET failed - all but notify-keyspace-events is immutable; see 'gyre settings'")
+            throw ReplyError(
+                "ERR CONFIG SET failed - only notify-keyspace-events can be set; use 'gyre settings' for other settings"
+            )
         default: throw ReplyError.subcommand(arguments)
         }
     }

@@ -12,7 +12,9 @@ struct ExpiringFields {
             let wish = try ExpiringFields(arguments, hasValues: false, at: transaction.key.now)
             let reply = Reply.array(try transaction.key.members(wish.fields, .hash).map(Reply.value))
             guard reply.bytesExpected <= Self.replyBytesMax else {
-                throw ReplyError(limit: "TOOLARGE the reply of HGETEX has at most \(Self.replyBytesMax >> 20) MiB")
+                throw ReplyError(
+                    limit:
+                        "TOOLARGE the HGETEX reply would exceed \(Self.replyBytesMax >> 20) MiB; request fewer fields")
             }
             if let expiry = wish.expiry {
                 _ = try Hashes.expire(wish.fields, at: expiry, in: &transaction)

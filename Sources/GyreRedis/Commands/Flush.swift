@@ -100,7 +100,7 @@ final class Flush {
         // Once more, for nodes that have read a script meanwhile.
         if self.buckets.contains(ScriptStore.bucket) { self.service.scripts.forgetEverywhere() }
         if case .error(let reason) = reply, self.walk != nil {
-            self.service.host.warn("a flush was not done to its end; run it again", reason: reason)
+            self.service.host.warn("FLUSHDB or FLUSHALL did not finish; run the command again", reason: reason)
         }
         self.done(reply)
     }

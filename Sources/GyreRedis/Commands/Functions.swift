@@ -131,7 +131,8 @@ enum Functions {
             }
             guard texts.count < Self.restoredMax, let text = try input.string(bytesMax: room) else {
                 throw ReplyError(
-                    "TOOLARGE a payload has at most \(Self.restoredMax) libraries and \(Collection.bytesMax >> 20) MiB")
+                    "TOOLARGE a FUNCTION RESTORE payload is limited to \(Self.restoredMax) libraries and "
+                        + "\(Collection.bytesMax >> 20) MiB")
             }
             texts.append(text)
             room -= text.readableBytes

@@ -5,7 +5,8 @@ import NIOCore
 
 /// Which keys of a database a client or a script asks for. Pure value.
 struct Listing {
-    static let tooLarge = Reply.error("TOOLARGE the keys have more than \(RedisService.replyBytesMax) bytes; use SCAN")
+    static let tooLarge = Reply.error(
+        "TOOLARGE the matching key names exceed the reply limit of \(RedisService.replyBytesMax) bytes; use SCAN")
 
     let bucket: ByteBuffer
     /// For the next page.
@@ -43,7 +44,7 @@ struct Listing {
     /// Those of a page that match, and that the user may see.
     func shown(_ keys: [ByteBuffer], to rights: (any Rights)?) throws(ReplyError) -> [ByteBuffer] {
         guard let found = self.pattern.map({ $0.filter(keys) }) ?? keys else {
-            throw ReplyError(limit: "ERR the pattern takes too long to match; use a shorter one")
+            throw ReplyError(limit: "ERR the pattern takes too long to match; use a shorter pattern")
         }
         guard let rights else { return found }
         return found.filter { (try? ObjectName(bucket: self.bucket, key: $0)).map(rights.sees) ?? false }

@@ -44,7 +44,7 @@ enum Members {
         let length = all.count(at: now)
         guard length > 0 else { return [] }
         guard count >= -Int64(Self.drawnMax) else {
-            throw ReplyError(limit: "TOOLARGE at most \(Self.drawnMax) members are drawn with a negative count")
+            throw ReplyError(limit: "TOOLARGE a negative count can request at most \(Self.drawnMax) members")
         }
         let living = length == all.count(at: 0) ? nil : all.pairs(at: now)
         // A shuffle that stops early, with only the places noted that it has moved.

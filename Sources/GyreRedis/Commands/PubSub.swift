@@ -104,7 +104,7 @@ extension Client {
                 !subscriber.subscriptions.contains($0)
             })
         guard subscriber.subscriptions.count + new.count <= Subscriber.countMax else {
-            return .error("ERR at most \(Subscriber.countMax) channels and patterns")
+            return .error("ERR a connection can subscribe to at most \(Subscriber.countMax) channels and patterns")
         }
         guard subscriber.reservation.grow(by: new.reduce(0) { $0 + $1.bytes }) else { return .overloaded }
         subscriber.holds += 1

@@ -19,7 +19,9 @@ enum SiblingCommands {
             var put = PutRequest(id: client.state.nextID(), name: name, seen: .blind, value: arguments[3])
             if arguments.count == 5 {
                 guard let vector = ContextToken(text: String(buffer: arguments[4]))?.vector(for: name) else {
-                    throw ReplyError("ERR the context is damaged or belongs to another key; use the one of GYRE.GET")
+                    throw ReplyError(
+                        "ERR the causal context is invalid or belongs to another key; "
+                            + "use the context that GYRE.GET returns for this key")
                 }
                 put.seen = .given(vector)
             }

@@ -158,7 +158,7 @@ struct Sort {
                 var found = name.flatMap { transaction.key(named: $0) }
                 if let name, found == nil { missing.insert(name) }
                 guard missing.count < TransactionLimits.keysMax else {
-                    throw ReplyError(limit: "TOOLARGE a SORT reads at most \(TransactionLimits.keysMax) keys")
+                    throw ReplyError(limit: "TOOLARGE SORT can read at most \(TransactionLimits.keysMax) keys")
                 }
                 do {
                     values.append(try field.map { try found?.member($0, .hash) } ?? found?.string())
@@ -172,7 +172,8 @@ struct Sort {
     private mutating func charge(_ bytes: Int) throws {
         self.lookupBytes += bytes
         guard self.lookupBytes <= Self.lookupBytesMax else {
-            throw ReplyError(limit: "TOOLARGE the BY and GET of a SORT take at most \(Self.lookupBytesMax >> 20) MiB")
+            throw ReplyError(
+                limit: "TOOLARGE the BY and GET lookups of one SORT are limited to \(Self.lookupBytesMax >> 20) MiB")
         }
     }
 }

@@ -94,7 +94,9 @@ enum SortedSetAlgebra {
         where !seen.insert(transaction[key].name).inserted { repeatedBytes += transaction[key].bytes }
         guard repeatedBytes <= Collection.bytesMax else {
             throw ReplyError(
-                limit: "TOOLARGE keys that are named again have at most \(Collection.bytesMax >> 20) MiB together")
+                limit:
+                    "TOOLARGE repeated input keys are limited to \(Collection.bytesMax >> 20) MiB in total; "
+                    + "list each key once")
         }
         var result: [ByteBuffer: Double] = [:]
         for (number, weight) in options.weights.enumerated() {

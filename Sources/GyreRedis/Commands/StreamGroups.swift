@@ -222,7 +222,8 @@ enum StreamGroups {
 struct GroupReader {
     static let noRoom = ReplyError(
         limit:
-            "TOOLARGE the stream has no room for more pending entries; acknowledge some with XACK, or trim the stream")
+            "TOOLARGE the stream is too large to record more pending entries; acknowledge some with XACK, "
+            + "or trim the stream")
     /// Each pending entry has both names.
     private static let nameBytesMax = 1_024
     /// A read that finds nothing writes the consumer's time only after so many milliseconds, so that polling costs few syncs.
@@ -238,7 +239,7 @@ struct GroupReader {
 
     static func name(_ name: ByteBuffer) throws(ReplyError) -> ByteBuffer {
         guard name.readableBytes > Self.nameBytesMax else { return name }
-        throw ReplyError(limit: "TOOLARGE the name of a group or a consumer has at most \(Self.nameBytesMax) bytes")
+        throw ReplyError(limit: "TOOLARGE a group or consumer name is limited to \(Self.nameBytesMax) bytes")
     }
 
     static func require(_ group: ByteBuffer, of key: inout KeyState, _ place: String = "") throws {

@@ -112,8 +112,8 @@ struct StreamRead {
                 guard repeatedWork <= Self.repeatedWorkMax else {
                     throw ReplyError(
                         limit:
-                            "TOOLARGE a read goes through at most \(Self.repeatedWorkMax) entries of streams that it names again; name each stream once"
-                    )
+                            "TOOLARGE a read can scan at most \(Self.repeatedWorkMax) entries of streams that are "
+                            + "listed more than once; list each stream once")
                 }
                 guard let entries = read.map(Reply.array) else { continue }
                 found.append((.bulk(transaction[key].name.key), entries))
@@ -121,8 +121,8 @@ struct StreamRead {
                 guard found.count == 1 || bytes <= 2 * RedisService.replyBytesMax else {
                     throw ReplyError(
                         limit:
-                            "TOOLARGE a read of several streams returns at most \(RedisService.replyBytesMax >> 19) MiB; use COUNT"
-                    )
+                            "TOOLARGE a read of several streams can return at most "
+                            + "\(RedisService.replyBytesMax >> 19) MiB; use COUNT")
                 }
             }
         } catch {

@@ -46,7 +46,9 @@ enum Transactions {
             // What has waited for `EXEC` counts for its commands from now on.
             client.chargeQueue()
             guard watch?.isExpired != true else {
-                throw ReplyError("EXECABORT Transaction discarded because it held over 64 KiB for more than 60 s.")
+                throw ReplyError(
+                    "EXECABORT Transaction discarded because it held more than 64 KiB of memory for "
+                        + "more than 60 seconds.")
             }
             guard !queue.isBroken else {
                 throw ReplyError("EXECABORT Transaction discarded because of previous errors.")
@@ -84,7 +86,7 @@ package struct QueuedCommands {
     fileprivate mutating func append(_ call: Call) throws(ReplyError) {
         let (command, arguments) = (call.command, call.arguments)
         guard self.count < Self.countMax, self.bytes + arguments.bytes <= Self.bytesMax else {
-            throw ReplyError("TOOLARGE a transaction has at most \(Self.countMax) commands and 64 MiB")
+            throw ReplyError("TOOLARGE a transaction is limited to \(Self.countMax) commands and 64 MiB")
         }
         let database = self.bucket ?? call.database
         if let next = command.selects(arguments) { self.bucket = Database.buckets[next] }
@@ -117,7 +119,9 @@ extension Client {
             throw ReplyError("ERR \(command.name.uppercased()) inside MULTI is not allowed")
         }
         guard self.state.watch == nil || !command.flags(for: arguments).contains(.notIsolated) else {
-            throw ReplyError("ERR \(command.name.uppercased()) cannot be isolated, so it is not allowed after WATCH")
+            throw ReplyError(
+                "ERR \(command.name.uppercased()) cannot run in isolation, "
+                    + "so it is not allowed in a transaction that uses WATCH")
         }
         let call = self.call(command, arguments)
         try self.state.queue?.append(call)
@@ -159,7 +163,8 @@ extension Client {
         let batch = Batch(parts, commands, of: self.user, watch: watch, self.service)
         guard watch == nil else {
             guard batch.names.count > TransactionLimits.keysMax else { return batch }
-            throw ReplyError("EXECABORT a transaction after WATCH locks at most \(TransactionLimits.keysMax) keys")
+            throw ReplyError(
+                "EXECABORT a transaction that uses WATCH can access at most \(TransactionLimits.keysMax) keys")
         }
         // Scripts take locks in any case, and together they write each key once.
         if batch.names.count == 1 || batch.hasScript && batch.names.count <= Executor.leasesMax { return batch }

@@ -30,7 +30,7 @@ package struct ReplyParser: Sendable {
             self.rest.moveReaderIndex(to: end + 1)
             if line.readableBytes > 0 { return line }
         }
-        guard self.rest.readableBytes < Self.lineBytesMax else { throw ParseError("a line is too long") }
+        guard self.rest.readableBytes < Self.lineBytesMax else { throw ParseError("a line in the reply is too long") }
         return nil
     }
 
@@ -38,7 +38,7 @@ package struct ReplyParser: Sendable {
     package mutating func next() throws(ParseError) -> Reply? {
         while var reply = try self.element() {
             self.openBytes = self.open.isEmpty ? 0 : self.openBytes + reply.bytesExpected
-            guard self.openBytes <= Self.bytesMax else { throw ParseError("an array is too long") }
+            guard self.openBytes <= Self.bytesMax else { throw ParseError("an array in the reply is too long") }
             if case .header(let count) = reply {
                 self.open.append((count, []))
                 continue

@@ -13,10 +13,11 @@ package struct SourceStatus: Sendable {
             switch self {
             case .loading: "is loading its data"
             case .primaryLost:
-                "is a replica that is not connected to its primary, so it may lack writes; repair the link, or import from the primary"
+                "is a replica that is not connected to its primary, so it may be missing writes; "
+                    + "restore the replication link, or import from the primary"
             case .clusterDown: "reports that its Redis Cluster is down"
             case .noSlots: "serves no hash slots of its Redis Cluster"
-            case .slotsMigrating: "is migrating hash slots; let the resharding finish"
+            case .slotsMigrating: "is migrating hash slots; wait for the resharding to finish"
             }
         }
     }
@@ -35,7 +36,7 @@ package struct SourceStatus: Sendable {
             case .promoted:
                 "was a replica and is now a primary; import again from the server that the applications write to"
             case .dataReplaced:
-                "has replaced its data with that of another primary; check that primary's data, and import again from it"
+                "has replaced its data with another primary's data; check that primary's data, and import again from it"
             case .slotsChanged:
                 "is gaining or losing hash slots; import all shards again when the resharding has finished"
             }

@@ -112,7 +112,7 @@ package struct CommandParser {
                 return false
             }
             guard self.byte(at: self.position + count) == 13, self.byte(at: self.position + count + 1) == 10 else {
-                throw ParseError("an argument does not end where its length says")
+                throw ParseError("an argument does not match its declared length")
             }
             self.places.append((self.position, count))
             self.position += count + 2

@@ -11,7 +11,7 @@ package struct GlobPattern: Sendable {
     /// Steps that matching one page of names, or one message, may take; a few hundredths of a second.
     static let stepsMax = 32 << 20
     /// The refusal where they are not enough.
-    static let tooCostly = ReplyError(limit: "ERR the pattern takes too long to match; use a shorter one")
+    static let tooCostly = ReplyError(limit: "ERR the pattern takes too long to match; use a shorter pattern")
 
     /// The elements that are no bytes; those of sets follow.
     private static let many: UInt16 = 256
@@ -57,7 +57,8 @@ package struct GlobPattern: Sendable {
     /// Refuses one of more than `bytesMax` bytes; anything else is a pattern.
     static func check(_ pattern: ByteBuffer) throws(ReplyError) {
         guard pattern.readableBytes > Self.bytesMax else { return }
-        throw ReplyError(limit: "ERR a pattern has at most \(Self.bytesMax) bytes, not \(pattern.readableBytes)")
+        throw ReplyError(
+            limit: "ERR a pattern must be at most \(Self.bytesMax) bytes long, not \(pattern.readableBytes)")
     }
 
     /// Reads a pattern.

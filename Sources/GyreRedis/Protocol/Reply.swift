@@ -123,8 +123,9 @@ extension Transaction {
         guard self.format < format else { return }
         throw ReplyError(
             limit:
-                "UNAVAILABLE this command needs all nodes upgraded to \(format.firstRelease ?? "the newest version") and up once;"
-                + " see gyre status")
+                "UNAVAILABLE this command is not available until every node has been started with "
+                + "\(format.firstRelease.map { "version \($0) or later" } ?? "the newest version");"
+                + " see 'gyre status'")
     }
 }
 
@@ -157,7 +158,7 @@ package struct ReplyError: Error, Sendable {
     package static func subcommand(_ arguments: Arguments) -> ReplyError {
         ReplyError(
             "ERR unknown subcommand or wrong number of arguments for '\(arguments.shown(1, 64))'."
-                + " Try \(arguments.name.uppercased()) in docs/using/redis.md.")
+                + " See \(arguments.name.uppercased()) in docs/using/redis.md.")
     }
 }
 
@@ -169,12 +170,13 @@ extension Reply {
     /// The most bytes of one reply, however much memory there is: it is encoded in one buffer.
     package static let bytesMax = 512 << 20
     /// That in place of a longer one.
-    static let tooLong = Reply.error("TOOLARGE a reply has at most \(Self.bytesMax >> 20) MiB; nothing was changed")
+    static let tooLong = Reply.error(
+        "TOOLARGE the reply would exceed the limit of \(Self.bytesMax >> 20) MiB; nothing was changed")
 
     /// A list is full, since it cannot go on in segments.
     static let unsealed = Reply.error(
-        "TOOLARGE a list grows by more than \(Collection.bytesMax >> 20) MiB only with conflicts=lww, when all nodes run 0.9.0 and most are up with room on their disks; see gyre status"
-    )
+        "TOOLARGE a list can grow by more than \(Collection.bytesMax >> 20) MiB only if its bucket has conflicts=lww, "
+            + "all nodes run 0.9.0 or later, and a majority of them are up and have free disk space; see 'gyre status'")
 
     /// What a handler has thrown.
     package init(thrown error: any Error) {
@@ -194,18 +196,20 @@ extension Reply {
         case .valueTooLarge: self.init(Failure.tooLarge(limit: UInt64(KeyState.valueBytesMax)))
         case .collectionTooLarge:
             self = .error(
-                "TOOLARGE a collection has at most \(Collection.bytesMax >> 20) MiB; remove members, or use another key"
-            )
+                "TOOLARGE the collection would exceed the limit of \(Collection.bytesMax >> 20) MiB; remove members, "
+                    + "or use another key")
         case .listTooLarge:
             self = .error(
-                "TOOLARGE a list has at most \(Collection.listBytesMax >> 30) GiB in \(Collection.segmentsMax) segments; remove elements, or use another key"
-            )
+                "TOOLARGE the list would exceed the limit of \(Collection.listBytesMax >> 30) GiB or "
+                    + "\(Collection.segmentsMax) segments; remove elements, or use another key")
         case .longList:
             self = .error(
-                "TOOLARGE the list has passed 32 MiB and lies in segments; take up to 128 MiB at a time with LRANGE or LPOP"
-            )
+                "TOOLARGE the list has grown beyond 32 MiB and is stored in segments; "
+                    + "read at most 128 MiB at a time with LRANGE or LPOP")
         case .needsOwners:
-            self = .error("UNAVAILABLE a long list needs most owners and conflicts=lww for that; nothing was changed")
+            self = .error(
+                "UNAVAILABLE this operation on a long list requires conflicts=lww and a reachable majority of the "
+                    + "key's owners; nothing was changed")
         case .corrupt, .deferred: self.init(Failure.corrupt)
         }
     }
@@ -217,19 +221,22 @@ extension Reply {
         case .key(let error): self.init(error)
         case .partial(let cause):
             let text = if case .error(let text) = Reply(cause) { text.lowercased() } else { "" }
-            self = .error("UNKNOWN a part may have been written; cause: \(text)")
+            self = .error("UNKNOWN the command may have been partially applied; one of its writes failed with: \(text)")
         case .notRun:
-            self = .error("UNAVAILABLE an earlier write to this key got no answer; this command was not run, try again")
-        case .lockLost: self = .error("UNAVAILABLE too few owners kept the keys locked; nothing was changed")
-        case .busy: self = .error("UNAVAILABLE another transaction keeps a key locked; nothing was changed")
+            self = .error(
+                "UNAVAILABLE this command was not run because an earlier write to the same key got no response; "
+                    + "try again")
+        case .lockLost:
+            self = .error("UNAVAILABLE could not keep the keys locked on enough of their owners; nothing was changed")
+        case .busy: self = .error("UNAVAILABLE a key is locked by another transaction; nothing was changed")
         case .tooLarge:
             self = .error(
-                "TOOLARGE a transaction or script has at most \(TransactionLimits.keysMax) keys and writes at most \(TransactionLimits.bytesMax >> 20) MiB; nothing was changed"
-            )
+                "TOOLARGE a transaction or script can access at most \(TransactionLimits.keysMax) keys and write at "
+                    + "most \(TransactionLimits.bytesMax >> 20) MiB; nothing was changed")
         case .notAtomic:
             self = .error(
-                "UNAVAILABLE at most \(Executor.leasesMax) keys can be locked until all nodes are upgraded and up; nothing was changed"
-            )
+                "UNAVAILABLE at most \(Executor.leasesMax) keys can be locked together while a node is down or runs an "
+                    + "older version; nothing was changed")
         case .abandoned: self.init(Failure.unexpectedResponse)
         }
     }
@@ -240,25 +247,33 @@ extension Reply {
     static func text(of failure: Failure) -> String {
         switch failure {
         // The code that clients know for a store without room.
-        case .diskFull: "OOM the disk is full: make room or add a node; commands that remove or consume data still work"
+        case .diskFull:
+            "OOM the disk is full; free disk space or add a node (commands that delete or consume data still work)"
         case .clocksDisagree:
-            "UNAVAILABLE the command depends on the time, and the clocks of the nodes disagree; nothing was changed, see gyre status"
-        case .unavailable(let needed, let got): "UNAVAILABLE needed \(needed) got \(got)"
-        case .unknown(let needed, let got): "UNKNOWN needed \(needed) got \(got); the write may yet take effect"
-        case .overloaded: "OVERLOADED a limit of the node was reached; try again later"
+            "UNAVAILABLE the command depends on the current time, but the nodes' clocks disagree (see 'gyre status'); "
+                + "nothing was changed"
+        case .unavailable(let needed, let got):
+            "UNAVAILABLE too few replicas are reachable (\(got) of \(needed) required); see 'gyre status'"
+        case .unknown(let needed, let got):
+            "UNKNOWN too few replicas acknowledged the write (\(got) of \(needed) required); it may still take effect"
+        case .overloaded: "OVERLOADED the node has reached a resource limit; try again later"
         case .tooLarge(let limit) where limit == UInt64(Siblings.siblingsMax):
-            "TOOLARGE the key has \(limit) siblings; read it with GYRE.GET, and GYRE.PUT one value with the context"
-        case .tooLarge(let limit): "TOOLARGE above the limit of \(limit)"
-        case .timeout: "TIMEOUT the time is up; a write may yet take effect"
+            "TOOLARGE the key has \(limit) siblings; read them with GYRE.GET, "
+                + "then write one value with GYRE.PUT and the returned context"
+        // Only limits on bytes are this large. A smaller limit may count bytes or items.
+        case .tooLarge(let limit) where limit >= 1 << 20: "TOOLARGE the data exceeds the limit of \(limit) bytes"
+        case .tooLarge(let limit): "TOOLARGE the request exceeds a limit of \(limit); see docs/reference/limits.md"
+        case .timeout: "TIMEOUT the command timed out; if it was a write, it may still take effect"
         case .longList: "WRONGTYPE Operation against a key holding the wrong kind of value"
         case .readOnly(let home): "READONLY \(home.refusalText)"
         case .missingSegment:
-            "ERR a segment of this list is missing; run 'gyre repair' or restore a backup, or drop its elements with LTRIM"
+            "ERR a segment of this list is missing; run 'gyre repair', restore a backup, "
+                + "or remove the missing elements with LTRIM"
         case .unexpectedResponse: "ERR the node sent an unexpected response"
         case .badRequest(let reason): "ERR \(reason)"
-        case .notMember: "NOTMEMBER this node is not serving, or not yet; try another"
-        case .corrupt: "CORRUPT every replica that answered holds a damaged record"
-        case .exists: "ERR there is a value already"
+        case .notMember: "NOTMEMBER this node is not an active member of the cluster; try another node"
+        case .corrupt: "CORRUPT the key's record is corrupt on every replica that responded"
+        case .exists: "ERR the key already has a value"
         case .lockBusy: "ERR the key is locked by another command; nothing was changed"
         case .conflict: "ERR another command changed the key at the same time; nothing was changed"
         case .denied(let reason): "NOPERM \(reason)"

@@ -11,7 +11,8 @@ enum Channel {
     static func check(_ name: ByteBuffer) throws(ReplyError) {
         if Self.isShard(name) { throw ReplyError(limit: "ERR channels that begin with \\x00shard: are reserved") }
         guard name.readableBytes > Self.bytesMax else { return }
-        throw ReplyError(limit: "ERR a channel has at most \(Self.bytesMax) bytes, not \(name.readableBytes)")
+        throw ReplyError(
+            limit: "ERR a channel name must be at most \(Self.bytesMax) bytes long, not \(name.readableBytes)")
     }
 
     /// Where the message of a `PUBLISH` or `SPUBLISH` goes.
@@ -19,7 +20,7 @@ enum Channel {
         try Self.check(arguments[1])
         if arguments.keyword(0) == "SPUBLISH" { return Self.shard(arguments[1]) }
         if SentinelChannels.contains(arguments[1]) {
-            throw ReplyError("ERR only Gyre publishes on \(String(buffer: arguments[1]))")
+            throw ReplyError("ERR clients cannot publish on the reserved channel \(String(buffer: arguments[1]))")
         }
         return arguments[1]
     }

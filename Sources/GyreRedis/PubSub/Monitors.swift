@@ -8,7 +8,7 @@ final class Monitors {
         let monitors = client.service.monitors
         guard !client.isMonitor else { return .ok }
         guard monitors.clients.count < Monitors.countMax else {
-            throw ReplyError("ERR a node has at most \(Monitors.countMax) monitors")
+            throw ReplyError("ERR a node allows at most \(Monitors.countMax) MONITOR clients")
         }
         monitors.clients.append(client)
         client.beginMonitoring()

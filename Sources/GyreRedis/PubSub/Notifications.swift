@@ -23,7 +23,7 @@ struct NotificationSetting: Comparable {
             throw ReplyError(refusal + "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
         }
         guard letters.isDisjoint(with: Set("mn")) else {
-            throw ReplyError(refusal + "Gyre sends no events of the classes m and n.")
+            throw ReplyError(refusal + "Gyre does not support the event classes m and n.")
         }
         (self.letters, self.setAt) = (letters.contains("A") ? letters.union(Self.all) : letters, setAt)
     }

@@ -181,7 +181,8 @@ final class Subscriptions {
         // A subscriber must not miss a message and go on.
         for entry in found.untold {
             for (_, client) in entry.clients.sorted(by: { $0.key < $1.key }) {
-                self.service.host.warn("subscriber's connection closed", reason: "its patterns take too long to match")
+                self.service.host.warn(
+                    "closed a subscriber's connection", reason: "its patterns take too long to match")
                 client.unsubscribeFromAll()
                 client.connection?.endAfterReplies()
             }

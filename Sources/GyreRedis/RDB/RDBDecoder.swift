@@ -149,7 +149,7 @@ struct RDBDecoder {
             self.members.push([name], isFront: false) { 0 }
             if name.readableBytes > Segment.elementBytesMax { self.bytesMax = Collection.bytesMax }
         } else if !self.members.put(name, value, until: expiry == 0 ? nil : min(expiry, UInt64(Int64.max))) {
-            throw RDBError("a member occurs twice")
+            throw RDBError("a collection contains a duplicate member")
         }
         if self.members.bytes > self.bytesMax { self.room = -1 }
     }
@@ -186,7 +186,7 @@ extension RedisValue {
             throw Unsupported.type("type \(byte) of RDB version \(decoder.version)")
         }
         self = try decoder.value(type)
-        guard try !decoder.input.has(1) else { throw RDBError("bytes follow the value") }
+        guard try !decoder.input.has(1) else { throw RDBError("there is unexpected data after the value") }
         if case .collection(let members) = self, members.isEmpty { throw RDBError("a collection has no members") }
     }
 }

@@ -75,7 +75,7 @@ package struct RDBFileReader {
         let header = try input.has(9) ? String(buffer: try input.bytes(9)) : ""
         guard let name = ["REDIS", "VALKEY"].first(where: header.hasPrefix),
             let version = UInt16(header.dropFirst(name.count))
-        else { throw RDBError("it is no RDB file, which begins with REDIS or VALKEY and a version") }
+        else { throw RDBError("it is not an RDB file (it does not begin with REDIS or VALKEY and a version number)") }
         self.decoder = RDBDecoder(input, version: Int(version))
         if takesLongLists { self.decoder.listBytesMax = Collection.listBytesMax }
         // Redis and Valkey begin a file with properties such as their version, and `gyre export` writes none.
@@ -112,7 +112,7 @@ package struct RDBFileReader {
             case .moduleData: _ = try self.decoder.skipModule()
             case .library: return .library(try self.text())
             case .keyMetadata where self.version >= RDBVersion.valkey:
-                throw RDBError("it was saved during a slot migration; save it again afterwards")
+                throw RDBError("it was saved during a slot migration; save it again after the migration has finished")
             case .keyMetadata:
                 hasMetadata = true
                 for _ in 0..<(try self.decoder.input.number()) {
@@ -121,7 +121,9 @@ package struct RDBFileReader {
                 }
             case nil:
                 guard let type = self.decoder.type(byte) else {
-                    throw RDBError("type \(byte) of RDB version \(self.version) is unknown: damaged, or too new")
+                    throw RDBError(
+                        "unknown value type \(byte) in RDB version \(self.version); the file is damaged, "
+                            + "or its format is too new")
                 }
                 return .entry(try self.entry(type, expiry: expiry, hasMetadata: hasMetadata))
             }
@@ -134,7 +136,7 @@ package struct RDBFileReader {
         do {
             return try SourceEntry(SourceKey(self.database, key), expiry: expiry) {
                 let value = try self.decoder.value(type)
-                guard !hasMetadata else { throw Unsupported.type("metadata of modules") }
+                guard !hasMetadata else { throw Unsupported.type("module metadata") }
                 return value
             }
         } catch let error as RDBError {
@@ -159,7 +161,7 @@ package struct RDBFileReader {
         // With `rdbchecksum no` it is zero, and before version 5 there is none.
         if self.version >= 5, ![0, sum].contains(try self.decoder.input.fixed(UInt64.self)) { throw RDBError.checksum }
         if try self.decoder.input.has(1), try !self.readEndMark() {
-            throw RDBError("bytes follow the end, as in an append-only file")
+            throw RDBError("there is more data after the end of the snapshot, so this may be an append-only file")
         }
         self.isOver = true
     }

@@ -43,12 +43,12 @@ package struct RDBError: Error, Equatable, Sendable, CustomStringConvertible {
 
     init(_ description: String) { self.description = description }
 
-    static let truncated = RDBError("the data is cut off")
-    static let checksum = RDBError("the checksum is wrong")
+    static let truncated = RDBError("the data is truncated")
+    static let checksum = RDBError("the checksum does not match")
     /// The file is only the first part of an append-only file.
     package static let appendOnly = RDBError(
-        "it is the base of an append-only file and lacks all later writes; import from the running server, or from a file made with 'redis-cli --rdb'"
-    )
+        "it is the base snapshot of an append-only file and does not contain later writes; "
+            + "import from the running server, or from a file created with 'redis-cli --rdb'")
     static func damaged(_ part: String) -> RDBError { RDBError("\(part) is damaged") }
 }
 

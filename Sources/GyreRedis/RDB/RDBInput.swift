@@ -73,7 +73,7 @@ struct RDBInput {
         case ..<0x80: UInt64(first & 0x3F) << 8 | UInt64(try self.byte())
         case 0x80: UInt64(try self.fixed(UInt32.self, .big))
         case 0x81: try self.fixed(UInt64.self, .big)
-        default: throw RDBError.damaged("a length")
+        default: throw RDBError.damaged("a length field")
         }
     }
 
@@ -107,7 +107,7 @@ struct RDBInput {
             case 3: try self.skip(4)
             case 4: try self.skip(8)
             case 5: try self.skipString()
-            default: throw RDBError.damaged("the data of a module")
+            default: throw RDBError.damaged("module data")
             }
         }
     }

@@ -32,7 +32,7 @@ extension RDBDecoder {
         if type.has(.streamWithProducers) { try self.skipProducers() }
         guard self.room >= 0 else { return members }
         guard Set(stream.groups.map(\.name)).count == stream.groups.count else {
-            throw RDBError("a group occurs twice")
+            throw RDBError("a stream contains a duplicate consumer group")
         }
         stream.fill(&members)
         return members
@@ -98,7 +98,9 @@ extension RDBDecoder {
             for _ in 0..<(try self.input.number()) {
                 let key = try self.input.bytes(16)
                 guard self.keeps(consumer.readableBytes) else { continue }
-                guard let (time, count) = unowned.removeValue(forKey: key) else { throw RDBError.damaged("a group") }
+                guard let (time, count) = unowned.removeValue(forKey: key) else {
+                    throw RDBError.damaged("a consumer group")
+                }
                 group.pending.append(
                     .init(id: EntryID(key: key), consumer: consumer, deliveredAt: time, deliveries: count))
             }
@@ -113,7 +115,7 @@ extension RDBDecoder {
         }
         // What `XNACK` has released has no consumer, and can be claimed from the one without a name.
         if type.has(.streamWithReleases) { try readPending(of: ByteBuffer()) }
-        guard unowned.isEmpty || self.room < 0 else { throw RDBError.damaged("a group") }
+        guard unowned.isEmpty || self.room < 0 else { throw RDBError.damaged("a consumer group") }
         group.consumers = group.allConsumers
         return group
     }

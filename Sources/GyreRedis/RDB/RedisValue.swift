@@ -48,10 +48,12 @@ package enum Unsupported: Error, Equatable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .tooLarge:
-            "too large: a string has at most \(KeyState.valueBytesMax >> 20) MiB, a collection \(Collection.bytesMax >> 20) MiB; a list \(Collection.listBytesMax >> 30) GiB in an import without --follow and --scan"
-        case .type(let name): "Gyre has no \(name)"
-        case .key: "a key has 1 to \(ObjectName.keyBytesMax) bytes"
-        case .database: "Gyre has the databases 0 to \(Database.count - 1)"
+            "the value is too large: the limit is \(KeyState.valueBytesMax >> 20) MiB for a string, "
+                + "\(Collection.bytesMax >> 20) MiB for a collection, and \(Collection.listBytesMax >> 30) GiB for a "
+                + "list that is imported without --follow or --scan"
+        case .type(let name): "Gyre does not support \(name)"
+        case .key: "a key must be 1 to \(ObjectName.keyBytesMax) bytes long"
+        case .database: "Gyre supports only databases 0 to \(Database.count - 1)"
         }
     }
 }

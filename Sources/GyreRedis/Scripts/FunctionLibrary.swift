@@ -54,12 +54,12 @@ struct FunctionLibrary: Sendable {
     }
 
     private static var tooLarge: ReplyError {
-        ReplyError("TOOLARGE a library has at most \(Self.bytesMax >> 20) MiB and \(Self.functionsMax) functions")
+        ReplyError("TOOLARGE a library is limited to \(Self.bytesMax >> 20) MiB and \(Self.functionsMax) functions")
     }
 
     private static func check(_ name: ByteBuffer, _ prefix: String) throws(ReplyError) {
         guard name.readableBytes <= Self.nameBytesMax else {
-            throw ReplyError("TOOLARGE the name of a library or function has at most \(Self.nameBytesMax) bytes")
+            throw ReplyError("TOOLARGE a library or function name is limited to \(Self.nameBytesMax) bytes")
         }
         let characters = name.readableBytesView.map { Character(UnicodeScalar($0)) }
         guard !characters.isEmpty, characters.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") })
@@ -103,7 +103,8 @@ struct FunctionLibrary: Sendable {
 
     init(name: ByteBuffer, encoded: ByteBuffer) throws(ReplyError) {
         var rest = encoded
-        let damaged = ReplyError("CORRUPT a stored library cannot be read; FUNCTION FLUSH removes all libraries")
+        let damaged = ReplyError(
+            "CORRUPT a stored library cannot be read; remove all libraries with FUNCTION FLUSH, then load them again")
         guard rest.readInteger() == Self.format, let hash = rest.readLengthPrefixedSlice(as: UInt32.self),
             hash.readableBytes == 40, let entries = rest.readLengthPrefixedSlice(as: UInt32.self)
         else { throw damaged }

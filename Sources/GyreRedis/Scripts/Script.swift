@@ -44,7 +44,7 @@ package struct Script: Sendable {
             throw ReplyError("ERR Number of keys can't be greater than number of args")
         }
         guard count <= TransactionLimits.keysMax else {
-            throw ReplyError("ERR a script has at most \(TransactionLimits.keysMax) keys in KEYS")
+            throw ReplyError("ERR a script accepts at most \(TransactionLimits.keysMax) keys in KEYS")
         }
         switch kind {
         case .body: self.text = .body(arguments[1])

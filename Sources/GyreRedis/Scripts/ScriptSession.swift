@@ -205,13 +205,13 @@ package final class ScriptSession: @unchecked Sendable {
             self.reservedBytes += more
         }
         guard reply.bytesExpected > Self.bytesMax else { return reply }
-        throw ReplyError(limit: "TOOLARGE a reply to a script has at most \(Self.bytesMax >> 20) MiB")
+        throw ReplyError(limit: "TOOLARGE the reply to a command in a script is limited to \(Self.bytesMax >> 20) MiB")
     }
 
     private func publish(_ message: ByteBuffer, on channel: ByteBuffer, in world: some ScriptWorld) throws -> Reply {
         self.publishedBytes += message.readableBytes + channel.readableBytes + Reservation.itemBytes
         guard self.publishedBytes <= Self.bytesMax else {
-            throw ReplyError(limit: "ERR a script publishes at most \(Self.bytesMax >> 20) MiB")
+            throw ReplyError(limit: "ERR a script can publish at most \(Self.bytesMax >> 20) MiB")
         }
         self.transaction.messages.append((message, channel))
         return .count(world.subscribers(of: channel))

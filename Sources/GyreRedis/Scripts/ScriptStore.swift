@@ -16,7 +16,7 @@ final class ScriptStore {
     private static let life: UInt64 = 30 * 86_400_000
     private static let noScript = ReplyError("NOSCRIPT No matching script. Please use EVAL.")
     private static let noFunction = ReplyError("ERR Function not found")
-    static let turnedOff = Failure.badRequest("scripts are turned off on this node (--scripts off)")
+    static let turnedOff = Failure.badRequest("scripts are disabled on this node (--scripts off)")
 
     typealias Found = Result<ScriptSource, ReplyError>
 

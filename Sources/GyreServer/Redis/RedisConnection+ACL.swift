@@ -46,8 +46,8 @@ extension RedisConnection {
         case ("DELUSER", 2...): try self.deleteUsers(words.dropFirst(), done)
         default:
             throw ReplyError(
-                "ERR unknown subcommand or wrong number of arguments for '\(command.prefix(64))'. Try ACL in docs/using/redis.md."
-            )
+                "ERR unknown subcommand or wrong number of arguments for '\(command.prefix(64))'. "
+                    + "See ACL in docs/using/redis.md.")
         }
     }
 

@@ -25,7 +25,7 @@ extension RedisConnection {
         let operation = buckets.count == 1 ? "flushdb" : "flushall"
         let bucket = buckets.count == 1 ? buckets[0] : nil
         self.shell.log.notice(
-            "\(operation) was asked for",
+            "a client requested \(operation)",
             metadata: [
                 "bucket": "\(bucket.map(BucketScope.text) ?? "all databases")", "remote": "\(self.remote)",
                 "user": "\(self.access.requester.user?.description ?? "")",
@@ -68,7 +68,7 @@ extension RedisConnection {
     private func answer(to login: Login, _ result: LoginResult) -> Reply {
         switch result {
         case .user(let name): self.become(.user(name))
-        case .busy: return .error("ERR too many passwords wait to be checked; try again")
+        case .busy: return .error("ERR too many authentication attempts are in progress; try again")
         case .wrong:
             // As long as nobody has to log in, the user that every client of Redis takes for granted needs no password.
             guard self.shell.access.mode != .on, login.user == Login.standardUser, !self.hasStandardUser else {

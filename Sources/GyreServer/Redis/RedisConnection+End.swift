@@ -44,7 +44,7 @@ extension RedisConnection {
             return self.receivedBytes
         } onStall: { [weak self] in
             guard let self else { return }
-            self.refuseBytes("a command was left unfinished")
+            self.refuseBytes("timed out waiting for the rest of the command")
         }
     }
 
@@ -63,7 +63,8 @@ extension RedisConnection {
     /// body of a request. What its head led to is answered, and no further line is read.
     func refuseBrowser() {
         self.shell.counters.framesRejected += 1
-        self.shell.notice("HTTP request at the Redis port, connection closed", ["remote": "\(self.remote)"])
+        self.shell.notice(
+            "closed a connection that sent an HTTP request to the Redis port", ["remote": "\(self.remote)"])
         self.endAfterReplies()
     }
 

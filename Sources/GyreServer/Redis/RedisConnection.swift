@@ -286,7 +286,8 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         self.shell.counters.slowReaders += 1
         self.shell.notice(
             behind > Self.behindMax
-                ? "client does not read its messages" : "--memory is used up, subscriber's connection closed",
+                ? "closed the connection of a subscriber that reads its messages too slowly"
+                : "closed a subscriber's connection because the --memory limit was reached",
             ["bytes": "\(behind)", "remote": "\(self.remote)"])
         self.isClosing = true
         context.close(promise: nil)

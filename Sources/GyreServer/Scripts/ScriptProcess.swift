@@ -68,9 +68,11 @@ final class ScriptProcess: @unchecked Sendable {
         let deadline = NIODeadline.now() + Self.startSpan
         let first = try? self.receive { () throws(Trouble) in if .now() > deadline { throw .tooLong } }
         guard first?.kind == gyre_script_ready, clock_getcpuclockid(id, &self.clock) == 0 else {
-            throw .cannotStart("it does not answer")
+            throw .cannotStart("the process does not respond")
         }
-        guard first?.value == 1 || !Self.hasSeccomp else { throw .cannotStart("it has got no seccomp filter") }
+        guard first?.value == 1 || !Self.hasSeccomp else {
+            throw .cannotStart("the process could not install its seccomp filter")
+        }
     }
 
     /// Kills the process, if there is one.

@@ -147,10 +147,10 @@ struct ScriptRun {
     private static func text(of trouble: Trouble) -> String {
         switch trouble {
         case .tooLong, .tooLarge:
-            "ERR the script took too long or too much memory and was stopped; it has changed nothing"
+            "ERR the script exceeded its time or memory limit and was stopped; nothing was changed"
         case .killed: Script.killed
-        case .broken: "ERR the script has ended its interpreter; it has changed nothing"
-        case .cannotStart(let reason): "UNAVAILABLE no script process could be started: \(reason)"
+        case .broken: "ERR the script process crashed; nothing was changed"
+        case .cannotStart(let reason): "UNAVAILABLE cannot start a script process: \(reason)"
         }
     }
 }
