@@ -17,7 +17,9 @@ struct DataCommandTests {
     }
 
     @Test func aBitFieldBeyondTheLimitChangesNothing() throws {
-        try converse("BITFIELD k SET u8 0 65 SET u8 #8388608 1 | EXISTS k -> -TOOLARGE above the limit of 8388608 :0")
+        try converse(
+            "BITFIELD k SET u8 0 65 SET u8 #8388608 1 | EXISTS k -> -TOOLARGE the data exceeds the limit of 8388608 bytes :0"
+        )
     }
 
     @Test func denseHyperLogLogsMergeIntoThatOfAllElements() throws {

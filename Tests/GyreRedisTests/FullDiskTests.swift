@@ -9,7 +9,7 @@ import Testing
 @Suite("A full disk lets clients remove and consume data")
 struct FullDiskTests {
     private static let oom =
-        "-OOM the disk is full: make room or add a node; commands that remove or consume data still work"
+        "-OOM the disk is full; free disk space or add a node (commands that delete or consume data still work)"
     private static let fillList = "RPUSH l " + (0..<40).map { "e\($0)" }.joined(separator: " ")
 
     private func fill(_ cluster: RedisCluster, nodes: some Sequence<Int>, freeMiB: UInt64 = 300) throws {

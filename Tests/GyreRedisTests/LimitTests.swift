@@ -8,7 +8,7 @@ import Testing
 /// Simulated nodes have 256 MiB.
 @Suite("Limits hold on every route")
 struct LimitTests {
-    private static let overloaded = "-OVERLOADED a limit of the node was reached; try again later"
+    private static let overloaded = "-OVERLOADED the node has reached a resource limit; try again later"
 
     /// The reply of `EXEC`.
     private func exec(_ commands: [String], in cluster: RedisCluster, on connection: SimConnection? = nil) throws
@@ -79,7 +79,7 @@ struct LimitTests {
             let streams = String(repeating: " x", count: times) + String(repeating: " 0", count: times)
             return try cluster.ask(connection, ["XREADGROUP GROUP g c STREAMS" + streams])
         }
-        #expect(try read(times: 8_000).prefix(60).hasPrefix("-TOOLARGE a read goes through at most 100000 entries"))
+        #expect(try read(times: 8_000).prefix(60).hasPrefix("-TOOLARGE a read can scan at most 100000 entries"))
         #expect(try read(times: 2) == "*2 *2 $1 x *0 *2 $1 x *0")
     }
 
@@ -94,13 +94,13 @@ struct LimitTests {
     @Test func aReplyIsWholeOrAnError() throws {
         let cluster = try RedisCluster()
         let connection = cluster.connect()
-        let tooLong = "-TOOLARGE a reply has at most 512 MiB; nothing was changed"
+        let tooLong = "-TOOLARGE the reply would exceed the limit of 512 MiB; nothing was changed"
         try converse("SADD s \(self.letters(60_000)) | SADD t a | HSET h a 1 | ZADD z 1 a", in: cluster)
         #expect(try cluster.ask(connection, ["SRANDMEMBER s -10000"]).prefix(100) == tooLong)
         #expect(try self.exec(["SRANDMEMBER s -10000"], in: cluster).prefix(100) == tooLong)
         for command in ["SRANDMEMBER t", "HRANDFIELD h", "ZRANDMEMBER z"] {
             let came = try cluster.ask(connection, [command + " -1048577"])
-            #expect(came.prefix(100) == "-TOOLARGE at most 1048576 members are drawn with a negative count")
+            #expect(came.prefix(100) == "-TOOLARGE a negative count can request at most 1048576 members")
         }
     }
 
@@ -138,7 +138,7 @@ struct LimitTests {
         try converse(
             """
             \(isQueue ? "" : "MULTI | ")SET a 1
-            EXEC -> -EXECABORT Transaction discarded because it held over 64 KiB for more than 60 s.
+            EXEC -> -EXECABORT Transaction discarded because it held more than 64 KiB of memory for more than 60 seconds.
             MULTI | EXISTS a | EXEC -> +OK +QUEUED *1 :0
             """, in: cluster, on: large)
         try converse("EXEC -> *1 +OK", in: cluster, on: small)
@@ -193,7 +193,7 @@ struct LimitTests {
     @Test func aTransactionHasItsKeysForHalfAMinuteAtMost() throws {
         let cluster = try RedisCluster()
         let came = try self.exec(["SET a 1"] + Array(repeating: "EVAL 'SLEEP 9000' 0", count: 5), in: cluster)
-        #expect(came == "-TOOLARGE a transaction runs for at most 30 s; nothing was changed")
+        #expect(came == "-TOOLARGE the transaction exceeded the time limit of 30 seconds; nothing was changed")
         try converse("EXISTS a -> :0", in: cluster)
     }
 
@@ -208,7 +208,7 @@ struct LimitTests {
             ZUNION 3 t t t WITHSCORES -> *2 $1 b $1 3
             """, in: cluster)
         let came = try cluster.ask(cluster.connect(), ["ZUNION 600" + String(repeating: " long", count: 600)])
-        #expect(came.prefix(100) == "-TOOLARGE keys that are named again have at most 32 MiB together")
+        #expect(came.prefix(100) == "-TOOLARGE repeated input keys are limited to 32 MiB in total; list each key once")
     }
 
     @Test func aRefusedSubscriptionHasNoEffect() throws {
@@ -220,7 +220,7 @@ struct LimitTests {
         }
         for command in ["SUBSCRIBE", "PUBLISH"] {
             let words = [ByteBuffer(string: command), long, ByteBuffer(string: "a")]
-            #expect(run(words) == "-ERR a channel has at most 65536 bytes, not 65537")
+            #expect(run(words) == "-ERR a channel name must be at most 65536 bytes long, not 65537")
         }
         let sets = String(repeating: "[]", count: 2_040)
         let patterns = ["PSUBSCRIBE"] + (0..<2_000).map { "\($0)" + sets }
@@ -234,7 +234,7 @@ struct LimitTests {
         let (text, pattern) = (self.letters(60_000), "*" + self.letters(4_000) + "b*")
         try converse("SADD s \(text)", in: cluster)
         let came = try cluster.ask(cluster.connect(), ["SSCAN s 0 MATCH \(pattern)"])
-        #expect(came == "-ERR the pattern takes too long to match; use a shorter one")
+        #expect(came == "-ERR the pattern takes too long to match; use a shorter pattern")
         try cluster.ask(costly, ["PSUBSCRIBE \(pattern)"])
         try cluster.ask(plain, ["PSUBSCRIBE a*", "SUBSCRIBE next"])
         // The second message waits for another turn, behind the first.

@@ -66,7 +66,7 @@ struct ParserTests {
         ParserCase("a number in place of an argument", "*1\r\n:1\r\n", [], error: "expected '$', got ':'"),
         ParserCase(
             "an argument that is longer than it says", "*1\r\n$1\r\nabc\r\n", [],
-            error: "an argument does not end where its length says"),
+            error: "an argument does not match its declared length"),
     ]
 
     @Test("reads", arguments: cases)

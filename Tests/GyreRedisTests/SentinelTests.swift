@@ -123,7 +123,8 @@ struct SentinelTests {
         "+elected-leader", "+role-change", "switch-master", "failover-end-for-timeout",
     ])
     func clientsCannotAnnounceOtherEvents(channel: String) throws {
-        try converse("PUBLISH \(channel) x -> -ERR only Gyre publishes on \(channel)", in: self.cluster)
+        try converse(
+            "PUBLISH \(channel) x -> -ERR clients cannot publish on the reserved channel \(channel)", in: self.cluster)
         let listener = self.cluster.connect(0)
         listener.send(["SUBSCRIBE \(channel)"])
         try self.cluster.wait(.milliseconds(100))
@@ -139,7 +140,9 @@ struct SentinelTests {
 
     @Test func clientsCannotAnnounceASwitch() throws {
         let listeners = try self.listeners(at: 0)
-        try converse("PUBLISH +switch-master x -> -ERR only Gyre publishes on +switch-master", in: self.cluster)
+        try converse(
+            "PUBLISH +switch-master x -> -ERR clients cannot publish on the reserved channel +switch-master",
+            in: self.cluster)
         self.cluster.receive(ByteBuffer(string: "x"), on: ByteBuffer(string: "+switch-master"), at: 0)
         #expect(listeners[0].take() == "")
     }

@@ -59,7 +59,8 @@ struct StreamTests {
         let cluster = try RedisCluster(nodes: 3, isUpgraded: false)
         try converse("XADD s 5-1 f v\nwait 100", in: cluster)
         #expect(
-            try cluster.ask(cluster.connect(), ["XGROUP CREATE s g 0"]).hasPrefix("-UNAVAILABLE this command needs all")
+            try cluster.ask(cluster.connect(), ["XGROUP CREATE s g 0"]).hasPrefix(
+                "-UNAVAILABLE this command is not available until every node")
         )
         #expect(cluster.records(of: try name("s")).map { Collection($0.versions[0])?.count(at: 0) } == [1, 1, 1])
     }

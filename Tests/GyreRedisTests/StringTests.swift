@@ -16,8 +16,8 @@ struct StringTests {
             SETNX k w | SETNX n w | GETSET k w | GETSET m w | GETDEL k | GETDEL k | GET k -> :0 :1 $1 v $-1 $1 w $-1 $-1
             EXISTS k n n m | DEL k n n | UNLINK m n | EXISTS m -> :3 :1 :1 :0
             MSET a 1 b 2 a 3 | MGET a no b | MGET a -> +OK *3 $1 3 $-1 $1 2 *1 $1 3
-            SET "" v -> -ERR a key has 1 to 4096 bytes, not 0
-            GET \(String(repeating: "k", count: 4_097)) -> -ERR a key has 1 to 4096 bytes, not 4097
+            SET "" v -> -ERR a key must be 1 to 4096 bytes long, not 0
+            GET \(String(repeating: "k", count: 4_097)) -> -ERR a key must be 1 to 4096 bytes long, not 4097
             GET a b -> -ERR wrong number of arguments for 'get' command
             MSET a b c -> -ERR wrong number of arguments for 'mset' command
             NOPE a -> -ERR unknown command 'NOPE', with args beginning with: 'a'\u{20}

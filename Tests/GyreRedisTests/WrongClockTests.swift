@@ -7,7 +7,7 @@ import Testing
 /// One wrong clock neither hides nor deletes data.
 @Suite struct WrongClockTests {
     private static let refusal =
-        "-UNAVAILABLE the command depends on the time, and the clocks of the nodes disagree; nothing was changed, see gyre status"
+        "-UNAVAILABLE the command depends on the current time, but the nodes' clocks disagree (see 'gyre status'); nothing was changed"
 
     private func filledCluster(nodes: Int) throws -> RedisCluster {
         let cluster = try RedisCluster(nodes: nodes, collects: true)

@@ -166,7 +166,7 @@ def test_lua_functions_survive_extreme_numbers(node):
                     reply = client("EVAL", LUA, 0, library, name)
                 except ConnectionError as error:
                     raise AssertionError(f"the node has ended in {library}.{name}") from error
-                assert reply is None or "too much memory" in reply, reply
+                assert reply is None or "time or memory limit" in reply, reply
 
 
 def test_extreme_numbers_give_the_right_results(node):

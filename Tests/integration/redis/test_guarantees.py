@@ -42,7 +42,7 @@ def test_commands_that_cannot_be_isolated_are_refused(nodes):
     for other in (["KEYS", "*"], ["FLUSHDB"], ["SCAN", 0], ["DBSIZE"], ["RANDOMKEY"], ["GYRE.PUT", "redis", "iso", 2]):
         client("WATCH", "iso")
         assert is_error(client.multi(["SET", "iso", 1], other), "EXECABORT"), other
-    assert is_error(client("WATCH", *range(16_385)), "ERR at most 16384")
+    assert is_error(client("WATCH", *range(16_385)), "ERR a connection can watch at most 16384")
     assert client.multi(["SET", "iso", 1]) is None, "a refused WATCH protects nothing"
     assert client.pipeline([["WATCH", "iso"], ["SET", "iso", 0]]) == ["OK", "OK"]
     assert client.multi(["SELECT", 1], ["SET", "iso", 1]) is None

@@ -246,7 +246,7 @@ def send_largest_inputs(observer, row, route):
 
 def is_done(reply, wanted):
     """On a very busy machine a long transaction runs out of its time."""
-    return reply == wanted or is_error(reply, "TOOLARGE a transaction runs for at most")
+    return reply == wanted or is_error(reply, "TOOLARGE the transaction exceeded the time limit")
 
 
 def test_transaction_with_too_large_replies_is_refused(node):

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from harness import Error, is_error, served, together, until
 
-STOPPED = "ERR the script took too long or too much memory"
+STOPPED = "ERR the script exceeded its time or memory limit"
 LOOP = "while true do end"
 
 
@@ -42,7 +42,7 @@ def test_runaway_scripts_are_stopped_without_effect(nodes):
     def run(body):
         client = nodes[0].client()
         reply = client("EVAL", f"redis.call('set', ARGV[1], 1) {body}", 0, body)
-        assert isinstance(reply, Error) and reply.endswith("it has changed nothing"), (body, reply)
+        assert isinstance(reply, Error) and reply.endswith("; nothing was changed"), (body, reply)
         assert client("EXISTS", body) == 0
 
     bodies = [
@@ -78,7 +78,7 @@ def test_script_process_is_sandboxed(nodes):
 def test_killed_script_process_is_replaced(nodes):
     client = nodes[1].client()
     os.kill(busy_process(nodes[1], client, "EVAL", f"redis.call('set', 'lost', 1) {LOOP}", 0), signal.SIGKILL)
-    assert is_error(client.reply(), "ERR the script has ended its interpreter") and client("EXISTS", "lost") == 0
+    assert is_error(client.reply(), "ERR the script process crashed") and client("EXISTS", "lost") == 0
     assert client("EVAL", "return 1", 0) == 1
     for process in processes(nodes[1]):
         os.kill(process, signal.SIGKILL)
@@ -198,7 +198,7 @@ def test_scripts_can_be_turned_off(cluster):
     client = node.client()
     replies = [client("EVAL", "return 1", 0), client("EVALSHA", "0" * 40, 0), client("SCRIPT", "LOAD", "return 1")]
     replies.append(client.multi(["SET", "k", 1], ["EVAL", "return 1", 0]))
-    assert all(is_error(reply, "ERR scripts are turned off") for reply in replies), replies
+    assert all(is_error(reply, "ERR scripts are disabled") for reply in replies), replies
     assert client("EXISTS", "k") == 0 and not processes(node)
 
 

@@ -39,7 +39,7 @@ def test_administrator_sees_all_panels(node, page):
     redis = node.client("chief")
     assert redis.pipeline([["CLIENT", "SETNAME", "<b>worker</b>"], ["SELECT", 7]]) == ["OK", "OK"]
     visit(page, node, "chief", "#usage")
-    shows(page, "#usage-panel", "redis:7db 721", "files of n3")
+    shows(page, "#usage-panel", "redis:7db 721", "on disk at n3")
     screenshots(page, "usage")
     # Only the visible panel is requested.
     assert not any(url.endswith(("/top", "/clients", "/settings")) for url in requested(page))
@@ -56,12 +56,12 @@ def test_administrator_sees_all_panels(node, page):
     until(shows_hot_key, "the hot key is shown", interval=0.2)
     shows(page, "#top-panel", HOT + "redis:7", LARGE + "redis:7db 7string")
     shows(page, "#clients-panel", "n1redischief<b>worker</b>", "n1httpchief")
-    shows(page, "#jobs-panel", "Last backup ended", "<b>night")
+    shows(page, "#jobs-panel", "Last backup finished", "<b>night")
     screenshots(page, "activity")
     click(page, "#top-panel a", LARGE)
     shows(page, "#key", LARGE, "the first 64.0 KiB")
     click(page, "nav a", "Settings")
-    shows(page, "#settings-panel", "log-levelwarningallchanged; info at start", "namen1n1flag")
+    shows(page, "#settings-panel", "log-levelwarningallchanged; was info at startup", "namen1n1flag")
     screenshots(page, "settings")
     path = page.value("document.querySelector('#report:not([hidden]) a').getAttribute('href')")
     report = node.http("GET", path, user="chief")

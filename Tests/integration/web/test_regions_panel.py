@@ -13,6 +13,6 @@ def test_unreachable_region_is_shown_as_down(cluster, page):
         node.pause()
     assert eu.client()("INCR", "counter") == 1
     visit(page, eu)
-    shows(page, "#regions", "down, lag", "us0 of 3 nodes", "euhere")
+    shows(page, "#regions", "down, lag", "us0 of 3 nodes", "euthis region")
     screenshots(page, "regions")
     assert_no_errors(page, eu)

@@ -99,10 +99,10 @@ def check_failure_of_a_peer(page, peer):
     struck = "getComputedStyle(document.querySelector('.node[data-name=n3] b')).textDecorationLine === 'line-through'"
     fill = "getComputedStyle(document.querySelector('#ring [data-name=n3]')).fill.match(/\\d+/g)"
     assert page.value(f"{struck} && Math.max(...{fill}) - Math.min(...{fill}) < 25")
-    shows(page, "#ring", "2 of 3 answer")
+    shows(page, "#ring", "2 of 3 up")
     screenshot(page, "status-down", 1240, 1000, "dark")
     page.value("location.hash = '#keys?bucket=default&key=hello'")
-    shows(page, "#key", "written 2", "n3does not answer", "not in sync")
+    shows(page, "#key", "written 2", "n3not responding", "not in sync")
     click(page, "nav a", "Overview")
 
 
@@ -110,7 +110,7 @@ def check_failure_of_the_serving_node(page, nodes):
     nodes[0].kill()
     faint = "getComputedStyle(document.querySelector('main')).opacity < 1"
     age = "document.getElementById('freshness').textContent"
-    looks_old = f"document.title.startsWith('○ no answer') && {faint} && {age}.startsWith('last answer')"
+    looks_old = f"document.title.startsWith('○ no response') && {faint} && {age}.startsWith('last response')"
     wait_for(page, looks_old, "the page is marked as stale")
     screenshot(page, "status-gone", 1240, 1000, "light")
     nodes.start(wait=False)
