@@ -168,7 +168,7 @@ extension GyreClient {
         _ name: String, _ properties: [BucketProperty], timeout: Duration? = nil
     ) async throws(GyreError) -> Bucket {
         guard properties.count <= BucketChange.countMax else {
-            throw GyreError(.badRequest, "more than \(BucketChange.countMax) properties at once")
+            throw GyreError(.badRequest, "at most \(BucketChange.countMax) properties can be set in one request")
         }
         let request = ClientRequest.admin(.bucketSet(try Self.bucketName(name), properties.map(\.change)))
         return try Self.bucket(in: await self.call(request, timeout: timeout))
@@ -179,7 +179,8 @@ extension GyreClient {
             return try BucketName(ByteBuffer(string: name))
         } catch {
             let bytesMax = ObjectName.bucketBytesMax
-            throw GyreError(.badRequest, "a bucket has 1 to \(bytesMax) bytes, this one \(name.utf8.count)")
+            throw GyreError(
+                .badRequest, "a bucket name must be 1 to \(bytesMax) bytes long, but this one has \(name.utf8.count)")
         }
     }
 

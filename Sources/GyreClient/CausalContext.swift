@@ -21,7 +21,7 @@ public struct CausalContext: Hashable, Sendable, CustomStringConvertible {
     public init(text: String) throws(GyreError) {
         guard let token = ContextToken(text: text) else {
             throw GyreError(
-                .badRequest, "not a causal context: \(text.prefix(40))", try: Self.advice,
+                .badRequest, "invalid causal context '\(text.prefix(40))'", try: Self.advice,
                 command: Self.commandAdvice)
         }
         self.token = token
@@ -38,12 +38,12 @@ public struct CausalContext: Hashable, Sendable, CustomStringConvertible {
     package func vector(for name: ObjectName) throws(GyreError) -> VersionVector {
         guard let vector = self.token.vector(for: name) else {
             throw GyreError(
-                .badRequest, "the context is damaged or belongs to another key", try: Self.advice,
+                .badRequest, "the causal context is corrupt or belongs to another key", try: Self.advice,
                 command: Self.commandAdvice)
         }
         return vector
     }
 
-    private static let advice = "use the context that a get or put of this key gave"
+    private static let advice = "use the context returned by a get or put of this key"
     private static let commandAdvice = "use the context that 'gyre get' prints for this key"
 }

@@ -21,9 +21,13 @@ public struct ChangeFeed: AsyncSequence, Sendable {
         bucket: BucketName?, prefix: ByteBuffer, from token: String?, ask: @escaping Ask, clock: @escaping Clock
     ) throws(GyreError) {
         let cursor = token.flatMap(FeedCursor.init(token:))
-        guard token == nil || cursor != nil else { throw GyreError(.badRequest, "that is no token of the change feed") }
+        guard token == nil || cursor != nil else {
+            throw GyreError(
+                .badRequest, "invalid feed token", try: "start again without a feed token",
+                command: "start again without --from")
+        }
         guard prefix.readableBytes <= ObjectName.keyBytesMax else {
-            throw GyreError(.badRequest, "a prefix has at most \(ObjectName.keyBytesMax) bytes")
+            throw GyreError(.badRequest, "a prefix must be at most \(ObjectName.keyBytesMax) bytes long")
         }
         self.request = FeedRequest(bucket: bucket, prefix: prefix, cursor: cursor)
         self.ask = ask

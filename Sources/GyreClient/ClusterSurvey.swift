@@ -77,7 +77,7 @@ final class ClusterSurvey {
                 to: address, options: self.options, encryption: self.encryption, loop: self.loop
             ) { welcome in
                 welcomes[index] = welcome
-                return "was only asked for its cluster ID"
+                return "was contacted only to read its cluster ID"
             }
             // The connection never opens, so this call is not sent. It completes when the connection ends.
             connection.send(.admin(.status), deadline: .distantFuture) { _ in

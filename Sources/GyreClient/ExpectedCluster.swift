@@ -21,12 +21,12 @@ package struct ExpectedCluster: Sendable {
             return nil
         case (let own?, let other?):
             return own == other
-                ? nil : "belongs to another cluster: its cluster ID is \(other), and this client expects \(own)"
+                ? nil : "belongs to another cluster: its cluster ID is \(other), but this client expects \(own)"
         case (let own?, nil):
-            return self.members.contains(node) ? nil : "has no cluster ID, and this client expects \(own)"
+            return self.members.contains(node) ? nil : "has no cluster ID, but this client expects \(own)"
         case (nil, let other?):
             guard self.members.isEmpty || self.members.contains(node) else {
-                return "has cluster ID \(other), and is not a member of the cluster that this client knows"
+                return "has cluster ID \(other) and is not a member of the cluster that this client was connected to"
             }
             self.id = other
             return nil

@@ -32,7 +32,7 @@ extension GyreClient {
         let members = status.members.map(\.record).filter { $0.state != .removed }
         if let late = members.first(where: { $0.format < .tombstoneGC }) {
             throw GyreError(
-                .badRequest, "\(late.name) runs an older program, which cannot clear buckets",
+                .badRequest, "\(late.name) runs an older version that cannot clear buckets",
                 try: "upgrade all nodes first")
         }
         guard case .moment(let moment) = try await self.call(.admin(.moment(after: nil))) else {

@@ -74,7 +74,7 @@ extension GyreClient {
         let bucket = try await self.bucket(String(buffer: name.bucket), timeout: Self.segmentTimeout)
         try await segments(bucket.writes * 2 > bucket.replicas ? .count(UInt8(clamping: bucket.writes)) : .quorum)
         guard .now - began < .seconds(Self.pinSeconds / 2) else {
-            throw GyreError(.timeout, "the segments of a long list took more than half an hour")
+            throw GyreError(.timeout, "storing the segments of a long list took more than 30 minutes")
         }
         try await head()
         try await change([.remove(pin)])

@@ -14,8 +14,9 @@ extension GyreClient {
             } catch { guard error.code == .timeout else { throw error } }
         } while deadline - .now > .milliseconds(500)
         throw GyreError(
-            .timeout, "the regions do not have each other's writes yet, or a node of some region is down",
-            try: "see gyre region list and gyre status in each region")
+            .timeout,
+            "timed out waiting for the regions to catch up: replication is still in progress, or a node is down",
+            try: "run 'gyre region list' and 'gyre status' in each region")
     }
 
     /// Adds or removes a region. The check before a first link can outlast a request. It then continues on the node that was asked,
@@ -52,7 +53,9 @@ extension GyreClient {
         while now.isHomeMoving || now.home != region {
             guard ContinuousClock.now < deadline else {
                 throw GyreError(
-                    .timeout, "the home has not moved yet; it does when all nodes of all regions are up",
+                    .timeout,
+                    "the bucket's home region has not moved yet; the move completes when all "
+                        + "nodes of all regions are up",
                     mayHaveHappened: true)
             }
             try? await Task.sleep(for: .milliseconds(100))

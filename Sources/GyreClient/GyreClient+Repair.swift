@@ -24,8 +24,8 @@ extension GyreClient {
         } catch {
             guard error.mayHaveHappened else { throw error }
             throw GyreError(
-                error.code, "no answer came; the repair may have started",
-                try: "ask for the repairProgress of RepairID(text: \"\(id)\")", command: "gyre repair --watch \(id)",
+                error.code, "the node did not respond, but the repair may have started",
+                try: "call repairProgress with RepairID(text: \"\(id)\")", command: "gyre repair --watch \(id)",
                 mayHaveHappened: true
             )
         }
@@ -54,8 +54,8 @@ extension GyreClient {
         let members = try await self.members(with: [id.node], until: deadline)
         guard members.contains(where: { $0.node == id.node }) else {
             throw GyreError(
-                .badRequest, "no member of this cluster has started a repair \(id)",
-                try: "use an id that startRepair gave", command: "use the id that 'gyre repair' printed"
+                .badRequest, "repair \(id) was not started by any node of this cluster",
+                try: "use an ID returned by startRepair", command: "use the ID that 'gyre repair' printed"
             )
         }
         let response: ClientResponse
@@ -67,8 +67,8 @@ extension GyreClient {
                 throw GyreError(
                     .unavailable,
                     "\(nodeName(id.node, among: members)), which coordinates the repair, cannot be reached; "
-                        + "what was repaired stays repaired",
-                    try: "start it again with startRepair", command: "start it again: gyre repair", needed: 1, got: 0
+                        + "keys that are already repaired stay repaired",
+                    try: "call startRepair again", command: "run 'gyre repair' again", needed: 1, got: 0
                 )
             case .unavailable, .unknown, .overloaded, .tooLarge, .badRequest, .notMember, .corrupt, .exists, .closed:
                 throw error
@@ -82,14 +82,17 @@ extension GyreClient {
         if let partition = options.partition {
             guard let exact = UInt32(exactly: partition), exact < report.partitionCount else {
                 throw GyreError(
-                    .badRequest, "no partition \(partition)", try: "they are 0 to \(max(1, report.partitionCount) - 1)")
+                    .badRequest, "partition \(partition) does not exist",
+                    try: "use a number from 0 to \(max(1, report.partitionCount) - 1)")
             }
             request.partition = exact
         }
         if let bucket = options.bucket {
             guard (1...ObjectName.bucketBytesMax).contains(bucket.utf8.count) else {
                 throw GyreError(
-                    .badRequest, "a bucket has 1 to \(ObjectName.bucketBytesMax) bytes, this one \(bucket.utf8.count)")
+                    .badRequest,
+                    "a bucket name must be 1 to \(ObjectName.bucketBytesMax) bytes long, but this "
+                        + "one has \(bucket.utf8.count)")
             }
             request.bucket = ByteBuffer(string: bucket)
         }
@@ -100,8 +103,8 @@ extension GyreClient {
             guard found.count == 1, let member = found.first else {
                 throw GyreError(
                     .badRequest, found.isEmpty ? "no node is named \(wanted)" : "several nodes are named \(wanted)",
-                    try: "explain shows names and NodeIDs, and either will do",
-                    command: "'gyre status' shows names, 'gyre ring' NodeIDs, and either will do"
+                    try: "use a node name or node ID, as returned by explain",
+                    command: "use a name from 'gyre status' or a node ID from 'gyre ring'"
                 )
             }
             request.node = member.node

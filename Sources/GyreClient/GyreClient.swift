@@ -53,18 +53,21 @@ public final class GyreClient: Sendable {
         var seeds: [PeerAddress] = []
         for node in nodes {
             guard let seed = PeerAddress(socket: node) ?? PeerAddress(parsing: node) else {
-                throw GyreError(.badRequest, "not HOST:PORT: \(node)", try: "for example 127.0.0.1:7400")
+                throw GyreError(
+                    .badRequest, "invalid node address '\(node)': expected HOST:PORT",
+                    try: "an address such as 127.0.0.1:7400")
             }
             seeds.append(seed)
         }
         guard !seeds.isEmpty else {
             throw GyreError(
-                .badRequest, "no node given", try: "nodes: [\"127.0.0.1:7400\"]", command: "--node HOST:PORT")
+                .badRequest, "no node address was given", try: "nodes: [\"127.0.0.1:7400\"]",
+                command: "--node HOST:PORT")
         }
         if let text = options.clusterID, ClusterID(hexadecimal: text) == nil {
             throw GyreError(
-                .badRequest, "not a cluster ID: \(text)",
-                try: "use the sixteen hexadecimal digits that gyre status shows")
+                .badRequest, "invalid cluster ID '\(text)'",
+                try: "use the 16 hexadecimal digits that 'gyre status' shows")
         }
         let loop = (group ?? MultiThreadedEventLoopGroup.singleton).next()
         let core = NIOLoopBoundBox<RoutedClient?>.makeEmptyBox(valueType: RoutedClient.self, eventLoop: loop)
@@ -277,7 +280,7 @@ public final class GyreClient: Sendable {
                 fields: fields.map { MetadataField(name: $0.name, value: $0.value) }
             )
         } catch {
-            throw GyreError(.badRequest, "the content type or the metadata is above a limit")
+            throw GyreError(.badRequest, "the content type or the metadata exceeds a size limit")
         }
     }
 
@@ -288,9 +291,10 @@ public final class GyreClient: Sendable {
         } catch {
             switch error {
             case .bucket(let bytes, let bytesMax):
-                throw GyreError(.badRequest, "a bucket has 1 to \(bytesMax) bytes, this one \(bytes)")
+                throw GyreError(
+                    .badRequest, "a bucket name must be 1 to \(bytesMax) bytes long, but this one has \(bytes)")
             case .key(let bytes, let bytesMax):
-                throw GyreError(.badRequest, "a key has 1 to \(bytesMax) bytes, this one \(bytes)")
+                throw GyreError(.badRequest, "a key must be 1 to \(bytesMax) bytes long, but this one has \(bytes)")
             }
         }
     }
@@ -318,7 +322,7 @@ public final class GyreClient: Sendable {
 
     /// What to say about an answer that does not belong to its question.
     static var unexpectedResponse: GyreError {
-        GyreError(.unavailable, "the node sent an unexpected answer")
+        GyreError(.unavailable, "the node sent an unexpected response")
     }
 }
 

@@ -37,63 +37,71 @@ extension GyreError {
 
     private static func unavailable(needed: Int, got: Int) -> GyreError {
         GyreError(
-            .unavailable, "needed \(needed) replicas, reached \(got); nothing was changed",
-            try: "see which nodes are down, or ask for fewer replicas with reads: or writes:",
-            command: "see which nodes are down with 'gyre status', or ask for fewer replicas", needed: needed, got: got)
+            .unavailable, "not enough replicas are reachable (\(needed) required, \(got) reached); nothing was changed",
+            try: "check which nodes are down, or require fewer replicas with reads: or writes:",
+            command: "check which nodes are down with 'gyre status', or lower the read or write quorum", needed: needed,
+            got: got)
     }
 
     private static func unknown(needed: Int, got: Int) -> GyreError {
         GyreError(
-            .unknown, "\(got) of \(needed) replicas took the write; it may yet take effect",
-            try: "read the key before you write it again", needed: needed, got: got, mayHaveHappened: true)
+            .unknown, "\(got) of \(needed) required replicas acknowledged the write; it may still take effect",
+            try: "read the key before retrying the write", needed: needed, got: got, mayHaveHappened: true)
     }
 
     private static func tooLarge(limit: UInt64) -> GyreError {
         guard limit == UInt64(Siblings.siblingsMax) else {
+            // The failure does not carry a unit, but no limit on a number of items is this high.
+            let unit = limit >= 1 << 20 ? " bytes" : ""
             return GyreError(
-                .tooLarge, "above the limit of \(limit)", try: "split the value, or merge the siblings first",
+                .tooLarge, "the request exceeds the limit of \(limit)\(unit)",
+                try: "split the value, or merge the siblings first",
                 limit: limit)
         }
         return GyreError(
-            .tooLarge, "the key has \(limit) siblings, and takes no more",
-            try: "read it, and put one value for all of them with the context that the read gave", limit: limit)
+            .tooLarge, "the key has reached the limit of \(limit) siblings",
+            try: "read the key, then replace its siblings by writing one value with the returned context", limit: limit)
     }
 
     private static func denied(_ reason: String) -> GyreError {
         var error = GyreError(
-            .badRequest, reason, try: "log in as a user who may do that: ClientOptions.login",
-            command: "name a user who may do that: --user NAME")
+            .badRequest, reason, try: "set ClientOptions.login to a user who has the required permission",
+            command: "use --user NAME with a user who has the required permission")
         error.isDenied = true
         return error
     }
 
     private static let overloaded = GyreError(
-        .overloaded, "the node is at a limit", try: "make fewer calls at once, or give them more time: timeout:",
-        command: "try again later, or more slowly")
+        .overloaded, "the node is overloaded", try: "make fewer concurrent calls, or pass a longer timeout:",
+        command: "retry later, or send requests at a lower rate")
 
     private static let timeout = GyreError(
-        .timeout, "the deadline passed before enough replicas answered", try: "give the call more time: timeout:",
-        command: "try again with a longer --timeout", mayHaveHappened: true)
+        .timeout, "the request timed out before enough replicas responded",
+        try: "pass a longer timeout:, and note that a write that timed out may still take effect",
+        command: "use a longer --timeout, and note that a write that timed out may still take effect",
+        mayHaveHappened: true)
 
     private static let notMember = GyreError(
         .notMember, "the node is not a member of the cluster yet", try: "wait until it has joined")
 
     private static let diskFull = GyreError(
-        .unavailable, "the disks that the key belongs on are full; nothing was changed",
-        try: "make room or add a node; deletes and removals of members still work", needed: 0, got: 0)
+        .unavailable, "the disks of the nodes that store this key are full; nothing was changed",
+        try: "free up space or add a node; deleting keys and removing collection members still works", needed: 0, got: 0
+    )
 
     private static let clocksDisagree = GyreError(
         .unavailable, "the request depends on the time, and the clocks of the nodes disagree; nothing was changed",
-        try: "set the clocks of the nodes, or start the nodes that are down",
-        command: "set the clocks that 'gyre status' names, or start the nodes that are down")
+        try: "synchronize the clocks of the nodes, or start the nodes that are down",
+        command: "correct the clocks that 'gyre status' reports, or start the nodes that are down")
 
     private static let longList = GyreError(
         .badRequest, "the list is larger than 32 MiB and is stored in segments",
         try: "read it with LRANGE from a Redis client")
 
     private static let corrupt = GyreError(
-        .corrupt, "every replica that answered holds a corrupt record", try: "ask for all replicas: reads: .all",
-        command: "ask for all replicas: --r all")
+        .corrupt, "every replica that responded has a corrupt copy of the key",
+        try: "read from all replicas with reads: .all",
+        command: "read from all replicas with --r all")
 
     private static let missingSegment = GyreError(
         .corrupt, "a segment of this list is missing",
@@ -101,12 +109,12 @@ extension GyreError {
         command: "run 'gyre repair' or restore a backup, or drop the lost elements with LTRIM")
 
     private static let exists = GyreError(
-        .exists, "a value is there already", try: "read it first, or put without ifAbsent:",
-        command: "read it first, or drop --if-absent")
+        .exists, "the key already has a value", try: "read the key first, or write without ifAbsent:",
+        command: "read the key first, or omit --if-absent")
 
     private static let lockBusy = GyreError(
-        .exists, "the key is locked by another request; nothing was changed", try: "send the request again")
+        .exists, "the key is locked by another request; nothing was changed", try: "retry the request")
 
     private static let conflict = GyreError(
-        .exists, "another request changed the key at the same time; nothing was changed", try: "read the key again")
+        .exists, "another request changed the key concurrently; nothing was changed", try: "read the key again")
 }

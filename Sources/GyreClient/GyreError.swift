@@ -108,17 +108,17 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
 
 /// What a client says without asking a node.
 extension GyreError {
-    static let closed = GyreError(.closed, "this client was closed", try: "make a new GyreClient")
+    static let closed = GyreError(.closed, "this client was closed", try: "create a new GyreClient")
 
     static let noTurn = GyreError(
-        .timeout, "the deadline passed while the call waited behind others; nothing was sent",
-        try: "give the call more time with timeout:, or make fewer calls at once",
-        command: "try again with a longer --timeout")
+        .timeout, "the call timed out while it was queued behind other calls; nothing was sent",
+        try: "pass a longer timeout:, or make fewer concurrent calls",
+        command: "use a longer --timeout")
 
     static func loginRefused(_ reason: String) -> GyreError {
         var error = GyreError(
-            .badRequest, reason, try: "look at ClientOptions.login, and whether the user is enabled",
-            command: "look at --user and its secret, and whether the user is enabled")
+            .badRequest, reason, try: "check ClientOptions.login, and that the user is enabled",
+            command: "check --user and its secret, and that the user is enabled")
         error.isDenied = true
         return error
     }
@@ -131,12 +131,12 @@ extension GyreError {
 
     static func crowded(at address: PeerAddress, _ count: Int) -> GyreError {
         GyreError(
-            .overloaded, "\(count) calls wait for \(address) already; nothing was sent",
-            try: "make fewer calls at once")
+            .overloaded, "the queue for \(address) is full (\(count) calls); nothing was sent",
+            try: "make fewer concurrent calls")
     }
 
     static func cancelled(mayHaveHappened: Bool) -> GyreError {
-        var error = GyreError(.closed, "the task that made this call was cancelled", mayHaveHappened: mayHaveHappened)
+        var error = GyreError(.closed, "the task that made this call was canceled", mayHaveHappened: mayHaveHappened)
         error.isCancelled = true
         return error
     }

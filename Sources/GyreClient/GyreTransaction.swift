@@ -31,8 +31,10 @@ extension GyreClient {
             if try await transaction.commit(withWrites: true) { return value }
         }
         throw GyreError(
-            .exists, "in every attempt others wrote a key that the transaction had read; nothing was changed",
-            try: "read fewer keys, or allow more attempts:")
+            .exists,
+            "every attempt of the transaction conflicted with a concurrent write to a key that it had "
+                + "read; nothing was changed",
+            try: "read fewer keys, or pass a higher value for attempts:")
     }
 
     /// Waits for a random time up to 4 ms, doubling to 256 ms, so that transactions in conflict do not come back together.
@@ -113,12 +115,15 @@ public final class GyreTransaction: Sendable {
     @discardableResult
     private func update(_ name: ObjectName, _ change: (inout Key) -> Void) throws(GyreError) -> Key {
         let result = self.keys.withLockedValue { keys -> Result<Key, GyreError> in
-            guard let count = keys?.count else { return .failure(GyreError(.badRequest, "the transaction has ended")) }
+            guard let count = keys?.count else {
+                return .failure(GyreError(.badRequest, "the transaction has already ended"))
+            }
             let known: Key? = keys?[name]
             guard known != nil || count < TransactionLimits.keysMax else {
                 return .failure(
                     GyreError(
-                        .tooLarge, "a transaction has at most \(count) keys", try: "split it", limit: UInt64(count)))
+                        .tooLarge, "a transaction can use at most \(count) keys",
+                        try: "split it into smaller transactions", limit: UInt64(count)))
             }
             var key = known ?? Key()
             change(&key)

@@ -41,18 +41,20 @@ extension GyreClient {
         _ bucket: ByteBuffer?, _ prefix: ByteBuffer, _ cursor: String?, _ limit: Int, _ timeout: Duration?
     ) async throws(GyreError) -> NamePage {
         guard (1...ListRequest.limitMax).contains(limit) else {
-            throw GyreError(.badRequest, "a page has 1 to \(ListRequest.limitMax) names, not \(limit)")
+            throw GyreError(.badRequest, "the page size must be 1 to \(ListRequest.limitMax), not \(limit)")
         }
         guard prefix.readableBytes <= ObjectName.keyBytesMax else {
-            throw GyreError(.badRequest, "a prefix has at most \(ObjectName.keyBytesMax) bytes")
+            throw GyreError(.badRequest, "a prefix must be at most \(ObjectName.keyBytesMax) bytes long")
         }
         if let bucket, !(1...ObjectName.bucketBytesMax).contains(bucket.readableBytes) {
-            throw GyreError(.badRequest, "a bucket has 1 to \(ObjectName.bucketBytesMax) bytes")
+            throw GyreError(.badRequest, "a bucket name must be 1 to \(ObjectName.bucketBytesMax) bytes long")
         }
         var position = ListPosition.start
         if let cursor {
             guard let number = UInt64(cursor), let from = ListPosition(rawValue: number) else {
-                throw GyreError(.badRequest, "not a cursor: \(cursor.prefix(40))", try: "use one that a page came with")
+                throw GyreError(
+                    .badRequest, "invalid cursor '\(cursor.prefix(40))'",
+                    try: "use a cursor returned by a previous listing")
             }
             position = from
         }

@@ -40,8 +40,8 @@ public struct NameSequence: AsyncSequence, Sendable {
                 while let bytes = self.page.popLast() {
                     guard let name = String(validating: bytes.readableBytesView, as: UTF8.self) else {
                         throw GyreError(
-                            .badRequest, "a name is not UTF-8: \(String(buffer: bytes))",
-                            try: "list pages, which have bytes")
+                            .badRequest, "a key or bucket name is not valid UTF-8: \(String(buffer: bytes))",
+                            try: "use keys(bucket:) or bucketNames(), which return names as bytes")
                     }
                     if !self.isDistinct || self.seen.insert(Array(name.utf8)).inserted { return name }
                 }

@@ -1,4 +1,3 @@
-import Glibc
 import GyreBase
 package import GyreMembership
 package import GyreMessages
@@ -132,7 +131,7 @@ package final class NodeConnection {
                     .connect(host: address.host, port: Int(address.port))
             }
         connecting.assumeIsolated()
-            .whenFailure { error in self.end("cannot connect to \(address.place): \(reason(of: error))") }
+            .whenFailure { error in self.end("cannot connect to \(address.place): \(ErrorText.text(of: error))") }
         // Not weak, nor below: one weak reference makes each count of the others slow for good.
         loop.assumeIsolated().scheduleTask(in: timeout) {
             if self.state == .opening { self.end(self.handshakeTimeoutReason) }
@@ -151,7 +150,7 @@ package final class NodeConnection {
     package func send(_ request: ClientRequest, deadline: NIODeadline, completion: @escaping Completion) {
         self.loop.assertInEventLoop()
         guard self.state != .closed else {
-            return self.later(completion, .notSent(reason: "the connection to \(self.address.place) has ended"))
+            return self.later(completion, .notSent(reason: "the connection to \(self.address.place) is closed"))
         }
         guard self.callsInFlight < Self.callsMax, self.out.readableBytes < Self.waitingBytesMax else {
             return self.later(completion, .overloaded)
@@ -162,7 +161,8 @@ package final class NodeConnection {
             guard self.state == .open else { return self.hold(request, deadline, completion) }
             guard self.format >= format else {
                 let text =
-                    "\(self.address.place) runs a version without \(feature): upgrade all nodes to \(format.firstRelease ?? "") or later"
+                    "\(self.address.place) runs a version that does not support \(feature): upgrade all nodes "
+                    + "to \(format.firstRelease ?? "") or later"
                 return self.later(completion, .unsupported(reason: text))
             }
         }
@@ -257,28 +257,34 @@ package final class NodeConnection {
         do {
             try FrameEncoder.encode(hello, into: &buffer)
         } catch {
-            return self.end("the client's or the cluster's name is too long")
+            return self.end("the client name or the cluster name is too long")
         }
         channel.writeAndFlush(buffer, promise: nil)
     }
 
     fileprivate func onBytes(_ bytes: ByteBuffer) {
+        if self.lastReceived == .distantPast, let reason = ErrorText.wrongServer(at: self.address.place, sending: bytes)
+        {
+            return self.end(reason)
+        }
         self.lastReceived = .now()
         self.decoder.append(bytes)
         do {
             while self.state != .closed, let frame = try self.decoder.next() { self.onFrame(frame) }
         } catch {
-            self.end("\(self.address.place) does not speak this protocol: \(error)")
+            self.end("\(self.address.place) does not speak the Gyre protocol: \(ErrorText.text(of: error))")
         }
     }
 
     fileprivate func onWritable() { self.flush() }
 
-    fileprivate func onEnd(_ reason: String) { self.end(reason) }
+    fileprivate func onEnd(_ reason: String) {
+        self.end(self.state == .opening ? "the handshake with \(self.address.place) failed: \(reason)" : reason)
+    }
 
     fileprivate func onError(_ error: any Error) {
-        guard let reason = self.encryption?.reason(error) else { return self.end("\(error)") }
-        self.refuse("no encrypted connection to \(self.address.place): \(reason)")
+        guard let reason = self.encryption?.reason(error) else { return self.onEnd(ErrorText.text(of: error)) }
+        self.refuse("cannot establish a TLS connection to \(self.address.place): \(reason)")
     }
 
     private func refuse(_ reason: String) {
@@ -288,14 +294,15 @@ package final class NodeConnection {
 
     private func onFrame(_ frame: Frame) {
         switch frame {
-        case .helloReply(.refused(let reason)): self.refuse("\(self.address.place) refused: \(reason)")
+        case .helloReply(.refused(let reason)): self.refuse("\(self.address.place) refused the connection: \(reason)")
         case .helloReply(let reply):
             guard let welcome = reply.accepted, welcome.region == nil else {
-                return self.end("\(self.address.place) sent what only a client or a peer may")
+                return self.end("\(self.address.place) sent a message that is not valid on a client connection")
             }
             let version = welcome.protocolVersion
             guard (1...WireLimits.protocolVersion).contains(version) else {
-                return self.end("\(self.address.place) answers with protocol version \(version)")
+                return self.end(
+                    "\(self.address.place) uses protocol version \(version), which this client does not support")
             }
             // This is not `wasRefused`: a node of another cluster does not show that the member at this address runs.
             if let objection = self.admission(welcome) { return self.end("\(self.address.place) \(objection)") }
@@ -305,7 +312,7 @@ package final class NodeConnection {
         case .response(Self.loginTag, let response): self.onLogin(response)
         case .response(WireLimits.goodbyeTag, .failed(.notMember)):
             // Nothing that it has not answered was taken.
-            self.end(.notSent(reason: "\(self.address.place) stops"))
+            self.end(.notSent(reason: "\(self.address.place) is shutting down"))
         case .response(let tag, let response):
             let place = Int(tag & 0xFFFF_FFFF)
             // An answer to a call that timed out finds its place empty, or taken by a later call with another tag.
@@ -315,7 +322,7 @@ package final class NodeConnection {
             self.freePlaces.append(place)
             completion(.success(response))
         case .hello, .request, .peer:
-            self.end("\(self.address.place) sent what only a client or a peer may")
+            self.end("\(self.address.place) sent a message that is not valid on a client connection")
         }
     }
 
@@ -326,7 +333,8 @@ package final class NodeConnection {
         guard let request = login.request,
             (try? FrameEncoder.encode(request, tag: Self.loginTag, timeoutMilliseconds: 0, into: &buffer)) != nil
         else {
-            return self.end(.loginRefused(reason: "no user can be called '\(login.user)', or the secret is too long"))
+            return self.end(
+                .loginRefused(reason: "'\(login.user)' is not a valid user name, or the secret is too long"))
         }
         self.state = .loggingIn
         self.channel?.writeAndFlush(buffer, promise: nil)
@@ -336,8 +344,8 @@ package final class NodeConnection {
         switch response {
         case .access: self.open()
         case .failed(.denied(let reason)): self.end(.loginRefused(reason: reason))
-        case .failed(.overloaded): self.end("\(self.address.place) checks too many passwords at the moment")
-        default: self.end("\(self.address.place) sent an unexpected answer to the login")
+        case .failed(.overloaded): self.end("\(self.address.place) is busy with too many authentication requests")
+        default: self.end("\(self.address.place) sent an unexpected response during authentication")
         }
     }
 
@@ -399,22 +407,10 @@ private final class Receiver: ChannelInboundHandler {
         if context.channel.isWritable { self.connection.onWritable() }
     }
 
-    func channelInactive(context: ChannelHandlerContext) { self.connection.onEnd("the node closed the connection") }
+    func channelInactive(context: ChannelHandlerContext) { self.connection.onEnd("the server closed the connection") }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         self.connection.onError(error)
         context.close(promise: nil)
-    }
-}
-
-/// What the system said, without the names of the types that carried it.
-private func reason(of error: any Error) -> String {
-    switch error {
-    case let error as NIOConnectionError:
-        if let first = error.connectionErrors.first { return reason(of: first.error) }
-        return "the name \(error.host) is not known"
-    case let error as IOError: return String(cString: strerror(error.errnoCode))
-    case ChannelError.connectTimeout: return "no answer in time"
-    default: return "\(error)"
     }
 }

@@ -36,9 +36,9 @@ public struct RepairID: Hashable, Sendable, CustomStringConvertible {
             let node = NodeID(hexadecimal: parts[0]), let number = UInt64(parts[1], radix: 16)
         else {
             throw GyreError(
-                .badRequest, "not the id of a repair: \(text.prefix(40))",
-                try: "use the text of an id that startRepair gave",
-                command: "use the id that 'gyre repair' printed")
+                .badRequest, "invalid repair ID '\(text.prefix(40))'",
+                try: "use the text of an ID returned by startRepair",
+                command: "use the ID that 'gyre repair' printed")
         }
         self.init(node: node, number: number)
     }

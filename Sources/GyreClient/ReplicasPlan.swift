@@ -70,7 +70,7 @@ extension GyreClient {
         guard state.next == nil else { throw GyreError(.badRequest, ReplicasChange.busy) }
         do throws(RingError) {
             return try ReplicasPlan(replicas: count, status, state, buckets)
-        } catch { throw GyreError(.badRequest, "the ring cannot be computed: \(error)") }
+        } catch { throw GyreError(.badRequest, "the ring cannot be computed: \(ErrorText.text(of: error))") }
     }
 
     /// Begins the change; it is on the disk of an owner when this returns.
@@ -113,7 +113,8 @@ extension ReplicasPlan {
             shares.append(share)
             if gains > 0, status.report(of: node)?.lacksRoom(for: share.bytesFetched) ?? false {
                 risks.append(
-                    "the disk of \(share.name) has no room for the new replicas; the change would wait until you free space there"
+                    "the disk of \(share.name) does not have enough free space for the new replicas, so the "
+                        + "change would wait until you free up space"
                 )
             }
         }
@@ -135,7 +136,7 @@ extension ReplicasPlan {
             return
                 "with R = \(after.reads) and W = \(after.writes) of \(after.replicas) replicas, a read could miss a write"
         }
-        var risks = [risk(before, after).map { "\($0): start the nodes without --reads and --writes first" }]
+        var risks = [risk(before, after).map { "\($0): first restart the nodes without --reads and --writes" }]
         let later = BucketReport(
             replicas: UInt8(after.replicas), reads: UInt8(after.reads), writes: UInt8(after.writes), buckets: [])
         for record in today.buckets where record.properties.reads != .standard || record.properties.writes != .standard
@@ -143,7 +144,7 @@ extension ReplicasPlan {
             let (old, new) = (Bucket(record, today), Bucket(record, later))
             risks.append(
                 risk(Numbers(old), Numbers(new)).map {
-                    "in bucket \(new.name), \($0): set its r and w to quorum first, with gyre bucket set"
+                    "in bucket \(new.name), \($0): first set r=quorum and w=quorum with 'gyre bucket set'"
                 })
         }
         return risks.compactMap { $0 }

@@ -56,12 +56,24 @@ package struct RingPlan: Sendable {
         package var bytes: UInt64
     }
 
+    /// The fraction of all stored replicas that one node owns before and after the change.
+    package struct Share: Sendable {
+        /// The node's name.
+        package let name: String
+        /// From 0 to 1.
+        package let before: Double
+        /// From 0 to 1.
+        package let after: Double
+    }
+
     /// What is planned.
     package let actions: [RingAction]
     /// The version of the ring that the plan starts from.
     package let version: UInt64
     /// Sorted by names.
     package let links: [Link]
+    /// Sorted by name.
+    package let shares: [Share]
     /// About as long as it takes when clients leave the nodes alone.
     package let seconds: Double
     /// Partitions that have fewer than N living owners until the change is over, and afterwards.
@@ -104,8 +116,8 @@ extension GyreClient {
             throw GyreError(
                 .badRequest, found.isEmpty ? "no node is named \(wanted)" : "several nodes are named \(wanted)",
                 try: found.isEmpty
-                    ? "'gyre status' shows names, 'gyre ring' NodeIDs, and either will do"
-                    : "say which by its NodeID: "
+                    ? "use a name from 'gyre status' or a node ID from 'gyre ring'"
+                    : "use one of these node IDs: "
                         + found.map { "\($0.node)\($0.liveness == .dead ? " (down)" : "") at \($0.address)" }
                         .joined(separator: ", "))
         }
@@ -168,7 +180,7 @@ extension GyreClient {
                 of: gone, base: try Ring(members: state.version > 0 ? state.base : founders ?? [], options: base),
                 next: try state.next.map { try Ring(members: $0, options: next) }, state: state, members: members,
                 isUp: { node in members.contains { $0.node == node && $0.liveness == .alive } })
-        } catch { throw GyreError(.badRequest, "the ring cannot be computed: \(error)") }
+        } catch { throw GyreError(.badRequest, "the ring cannot be computed: \(ErrorText.text(of: error))") }
     }
 
     @discardableResult
@@ -185,12 +197,12 @@ extension GyreClient {
         let status = try await self.gatherStatus()
         let ring = try await self.ringReport()
         guard let first = status.reports.first, ring.state.version > 0 else {
-            throw GyreError(.badRequest, "the cluster is still forming", try: "ask again in a moment")
+            throw GyreError(.badRequest, "the cluster is still forming", try: "retry in a moment")
         }
         guard ring.state.next == nil else {
             throw GyreError(
-                .badRequest, "the ring is changing already",
-                try: "'gyre status' says how far it is; plan again afterwards")
+                .badRequest, "another ring change is in progress",
+                try: "follow it with 'gyre status', and plan again when it is complete")
         }
         var changed: [(action: RingAction, record: MemberRecord)] = []
         for action in actions { changed.append((action, try await self.member(action.name))) }
@@ -203,7 +215,7 @@ extension GyreClient {
             return try RingPlanner(status: status, report: first, state: ring.state, changed: changed).plan
         } catch let error as GyreError {
             throw error
-        } catch { throw GyreError(.badRequest, "the ring cannot be computed: \(error)") }
+        } catch { throw GyreError(.badRequest, "the ring cannot be computed: \(ErrorText.text(of: error))") }
     }
 
     /// Carries out the plan with that hash, if the ring has not changed since.
@@ -212,12 +224,14 @@ extension GyreClient {
         let parts = hash.split(separator: "+")
         let actions = parts.dropLast().compactMap { RingAction(text: $0) }
         guard !actions.isEmpty, actions.count == parts.count - 1 else {
-            throw GyreError(.badRequest, "'\(hash)' is not a plan hash", try: "gyre plan prints one")
+            throw GyreError(
+                .badRequest, "'\(hash)' is not a plan hash", try: "use the hash from the last line of 'gyre plan'")
         }
         let plan = try await self.plan(actions)
         guard plan.hash == hash else {
             throw GyreError(
-                .badRequest, "the ring has changed since that plan", try: "plan again, and look at it again")
+                .badRequest, "the ring has changed since the plan was created",
+                try: "run 'gyre plan' again and review the new plan")
         }
         for action in actions { try await self.change(action) }
     }
@@ -251,9 +265,12 @@ private struct RingPlanner {
             let replicas = Int(self.report.replicas)
             let options = try RingOptions(partitionCount: Int(self.report.partitionCount), replicas: replicas)
             let owners = self.after
-            guard owners.count >= replicas else {
+            // A cluster with fewer than N nodes may grow one node at a time.
+            let onlyJoins = self.changed.allSatisfy { $0.action == .join($0.action.name) }
+            guard owners.count >= replicas || onlyJoins else {
+                let nodes = owners.count == 1 ? "1 node" : "\(owners.count) nodes"
                 throw GyreError(
-                    .badRequest, "only \(owners.count) nodes would remain, but every key needs \(replicas) replicas",
+                    .badRequest, "only \(nodes) would remain, but N=\(replicas) requires at least \(replicas)",
                     try: "start another node first")
             }
             let before = try Ring(members: self.state.base, options: options)
@@ -266,7 +283,7 @@ private struct RingPlanner {
             for index in 0..<options.partitionCount {
                 let old = before.owners(of: PartitionID(index: index))
                 let new = next.owners(of: PartitionID(index: index))
-                if old.contains(where: { gone.contains($0) }) { during += 1 }
+                if old.count(where: { !gone.contains($0) }) < replicas { during += 1 }
                 if new.count < replicas { below += 1 }
                 let used = Set(new.compactMap { node in owners.first { $0.node == node }?.zone })
                 if used.count < min(zones, new.count) { shared += 1 }
@@ -286,9 +303,20 @@ private struct RingPlanner {
             let seed = StableHash.xxh3(before.hash, seed: next.hash &+ self.state.version)
             let hash = actions.map(\.text).joined(separator: "+") + "+" + hexadecimal(seed)
             return RingPlan(
-                actions: actions, version: self.state.version, links: links, seconds: estimate.seconds,
-                belowDuring: during,
-                belowAfter: below, zonesShared: shared, owners: owners.count, replicas: replicas, hash: hash)
+                actions: actions, version: self.state.version, links: links, shares: self.shares(before, next),
+                seconds: estimate.seconds, belowDuring: during, belowAfter: below, zonesShared: shared,
+                owners: owners.count, replicas: replicas, hash: hash)
+        }
+    }
+
+    private func shares(_ before: Ring, _ after: Ring) -> [RingPlan.Share] {
+        func fraction(_ share: RingShare) -> Double { Double(share.owned) / Double(max(1, share.total)) }
+        let nodes = Set((before.members + after.members).map(\.node)).sorted {
+            (self.name($0), $0) < (self.name($1), $1)
+        }
+        return nodes.map { node in
+            RingPlan.Share(
+                name: self.name(node), before: fraction(before.share(of: node)), after: fraction(after.share(of: node)))
         }
     }
 

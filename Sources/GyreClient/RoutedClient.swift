@@ -108,7 +108,7 @@ package final class RoutedClient {
         } else if let line = self.linesByNode[node] {
             self.send(operation, over: line)
         } else {
-            self.fail(operation, self.nobody("no member is named \(node)"))
+            self.fail(operation, self.nobody("no node has the ID \(node)"))
         }
         return operation
     }
@@ -156,7 +156,7 @@ package final class RoutedClient {
             return self.fail(operation, error ?? GyreError(Failure.timeout))
         }
         guard operation.tried.count < Self.attemptsMax, let line = self.line(for: operation) else {
-            let error = error ?? self.nobody("no address is known")
+            let error = error ?? self.nobody("no node address is known")
             if self.survey?.isWorthRetrying == true { return self.startOver(operation, after: error) }
             return self.fail(operation, error)
         }
@@ -252,7 +252,8 @@ package final class RoutedClient {
         case .overloaded: operation.fail(.crowded(at: line.address, self.options.waitingMax))
         case .unencodable(.frameTooLong(_, let bytesMax)):
             operation.fail(GyreError(Failure.tooLarge(limit: UInt64(bytesMax))))
-        case .unencodable(let error): operation.fail(GyreError(Failure.badRequest("cannot be sent: \(error)")))
+        case .unencodable(let error):
+            operation.fail(GyreError(Failure.badRequest("the request cannot be encoded: \(ErrorText.text(of: error))")))
         }
     }
 
@@ -322,14 +323,16 @@ package final class RoutedClient {
 
     private func nobody(_ reason: String) -> GyreError {
         GyreError(
-            .noNodeReachable, reason, try: "check the addresses given to GyreClient, and whether the nodes run",
-            command: "check --node and whether the nodes run")
+            .noNodeReachable, reason,
+            try: "check that the nodes are running, and that GyreClient was given their --listen "
+                + "addresses (port 7400 by default)",
+            command: "check that the node is running, and that --node is its --listen address (port 7400 by default)")
     }
 
     private func lost(_ reason: String) -> GyreError {
         GyreError(
-            .connectionLost, "the connection was lost before the answer came: \(reason)",
-            try: "read the key before you write it again", mayHaveHappened: true
+            .connectionLost, "the connection was lost before the response arrived: \(reason)",
+            try: "a write may still take effect, so read the key before retrying it", mayHaveHappened: true
         )
     }
 
@@ -438,7 +441,7 @@ package final class RoutedClient {
         if let cluster = self.view.report?.cluster { options.cluster = cluster }
         return NodeLine(address: address, options: options, encryption: self.encryption, loop: self.loop) {
             [weak self] welcome in
-            guard let self else { return "answered after the client was closed" }
+            guard let self else { return "responded after the client was closed" }
             guard let objection = self.view.admit(welcome) else { return nil }
             if self.seeds.contains(address) { self.survey?.start(onReplaced: self.adopt) }
             return objection

@@ -87,8 +87,8 @@ extension GetResult {
     func value<Value: Decodable>(as type: Value.Type, merge: ((Value, Value) -> Value)?) throws(GyreError) -> Value? {
         guard merge != nil || self.siblings.count <= 1 else {
             var error = GyreError(
-                .badRequest, "the key has \(self.siblings.count) values after concurrent puts",
-                try: "say how to merge them with merge:, or look at the error's found")
+                .badRequest, "the key has \(self.siblings.count) siblings from concurrent writes",
+                try: "pass a merge: function, or read the siblings from GyreError.found")
             error.found = self
             throw error
         }
@@ -114,8 +114,8 @@ extension Sibling {
             return try JSONDecoder().decode(type, from: Data(bytes))
         } catch {
             throw GyreError(
-                .badRequest, "the value is no \(type): \(reason(of: error))",
-                try: "look at its contentType and its bytes")
+                .badRequest, "the value cannot be decoded as \(type): \(reason(of: error))",
+                try: "check its contentType and raw bytes")
         }
     }
 }
@@ -135,7 +135,7 @@ struct EncodedValue {
             do {
                 self.bytes = ByteBuffer(bytes: try JSONEncoder().encode(value))
             } catch {
-                throw GyreError(.badRequest, "the value cannot be written as JSON: \(reason(of: error))")
+                throw GyreError(.badRequest, "the value cannot be encoded as JSON: \(reason(of: error))")
             }
             self.contentType = "application/json"
         }
@@ -159,7 +159,7 @@ private func reason(of error: any Error) -> String {
         DecodingError.keyNotFound(_, let found), DecodingError.dataCorrupted(let found):
         context = (found.codingPath, found.debugDescription)
     case EncodingError.invalidValue(_, let found): context = (found.codingPath, found.debugDescription)
-    case is NotText: return "it is not UTF-8"
+    case is NotText: return "it is not valid UTF-8"
     default: return "\(error)"
     }
     let path = context.path.map(\.stringValue).joined(separator: ".")

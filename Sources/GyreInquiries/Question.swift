@@ -35,20 +35,23 @@ extension Question {
         switch response {
         case .inquired(let body): return try decoded(body)
         case .failed(let failure): throw failure
-        default: throw .badRequest("the node sent an unexpected answer")
+        default: throw .badRequest("the node sent an unexpected response")
         }
     }
 }
 
 private func encoded(_ value: some Encodable, bytesMax: Int) throws(Failure) -> ByteBuffer {
-    guard let data = try? JSONEncoder().encode(value) else { throw .badRequest("a number is not finite") }
+    guard let data = try? JSONEncoder().encode(value) else {
+        throw .badRequest("the message cannot be encoded because it contains a number that is not finite")
+    }
     guard data.count <= bytesMax else { throw .tooLarge(limit: UInt64(bytesMax)) }
     return ByteBuffer(bytes: data)
 }
 
 private func decoded<Value: Decodable>(_ body: ByteBuffer) throws(Failure) -> Value {
     guard let value = try? JSONDecoder().decode(Value.self, from: Data(body.readableBytesView)) else {
-        throw .badRequest("this version cannot read the \(Value.self) that it was sent")
+        throw .badRequest(
+            "the message cannot be decoded; check that the nodes and the gyre command run the same version")
     }
     return value
 }

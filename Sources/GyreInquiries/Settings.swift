@@ -65,7 +65,7 @@ package struct SettingsChange: Question {
         /// As it can be typed.
         package var description: String {
             switch self {
-            case .atStart: return "as at the start"
+            case .atStart: return "startup value"
             case .off: return "off"
             case .level(let word): return word
             case .percent(let percent): return "\(percent)%"

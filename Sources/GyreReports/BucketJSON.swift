@@ -5,7 +5,7 @@ extension Bucket {
     package var seconds: JSONText? {
         guard let time = self.timeToLive else { return nil }
         let (seconds, attoseconds) = time.components
-        return attoseconds == 0 ? .integer(seconds) : .number(Double(seconds) + Double(attoseconds) / 1e18)
+        return attoseconds == 0 ? .integer(seconds) : .number(time.roundedSeconds)
     }
 
     private var homeFields: [(String, JSONText)] {

@@ -13,8 +13,8 @@ extension StatusSummary {
     static func nodesCatchingUp(_ rows: [Row]) -> [String] {
         rows.filter { $0.isUp && $0.catchUpComparisons > 0 }.map { row in
             let count = row.catchUpComparisons
-            return "\(row.record.name) is catching up on writes that it missed "
-                + "(\(count) \(count == 1 ? "comparison" : "comparisons") left): wait before you stop another node"
+            return "\(row.record.name) is catching up on writes that it missed (\(countText(count, "comparison")) "
+                + "left): wait before you stop another node"
         }
     }
 }

@@ -14,7 +14,7 @@ package struct ChangeProgress: Sendable {
         let left = status.reports.map(Transfer.init).reduce(0) { $0 + $1.partitionsLeft }
         let owners = Set(status.reports.flatMap(\.members).filter { $0.ownedSlots > 0 }.map(\.record.node))
         let leaving = members.filter { $0.state == .leaving }
-        func names(_ records: [MemberRecord]) -> String { records.map(\.name).sorted().joined(separator: " ") }
+        func names(_ records: [MemberRecord]) -> String { records.map(\.name).sorted().joined(separator: ", ") }
         let isWished = members.contains { record in
             owners.contains(record.node)
                 ? record.state == .leaving || record.state == .removed
@@ -25,21 +25,21 @@ package struct ChangeProgress: Sendable {
         } else if ring.isChanging {
             let late = ring.waitsFor.map { node in members.first { $0.node == node }?.name ?? node.description }
             self.line =
-                (left > 0 ? "\(left) partitions to move" : "the ring is changing")
-                + (late.isEmpty ? "" : ", waits for \(late.joined(separator: " "))")
+                (left > 0 ? "\(countText(left, "partition")) to move" : "the ring is changing")
+                + (late.isEmpty ? "" : ", waiting for \(late.joined(separator: ", "))")
         } else if status.isRingChanging {
             self.line = "the ring is changing"
         } else if isWished {
             let dead = members.filter { owners.contains($0.node) && $0.state != .removed && $0.liveness == .dead }
-            self.line = "the change has not begun yet" + (dead.isEmpty ? "" : ", waits for \(names(dead))")
+            self.line = "the change has not started yet" + (dead.isEmpty ? "" : ", waiting for \(names(dead))")
         } else if left > 0 {
-            self.line = "\(left) partitions to hand over"
+            self.line = "\(countText(left, "partition")) to hand over"
         } else if case let silent = leaving.filter({ status.report(of: $0.node) == nil }), !silent.isEmpty {
-            self.line = "waits for an answer of \(names(silent))"
+            self.line = "waiting for a response from \(names(silent))"
         } else if !leaving.isEmpty {
-            self.line = "handed over; waiting for the other nodes to drop \(names(leaving)) from their ring"
+            self.line = "data handed over; waiting for the other nodes to drop \(names(leaving)) from their ring"
         } else {
-            self.line = "nothing moves"
+            self.line = "no ring change is in progress"
         }
     }
 }

@@ -14,8 +14,8 @@ extension StatusSummary {
                 let off = report.counters.first { $0.name == counter }?.value ?? 0
                 guard off > Self.clockDifferenceMax else { continue }
                 let seconds = Double(off / 100) / 10
-                return "the clock of \(row.record.name) is \(seconds) s \(word) the others': "
-                    + "set it, for instance with chronyc makestep"
+                return "the clock of \(row.record.name) is \(seconds) s \(word) the other nodes: correct it, for "
+                    + "example with 'chronyc makestep'"
             }
             return nil
         }
@@ -27,8 +27,9 @@ extension StatusSummary {
             let spread = row.clockDisputeMilliseconds
             guard spread > 0 else { return nil }
             return
-                "\(row.record.name) refuses requests that depend on the time, because the clocks that it reaches are "
-                + "\(spread / 1_000) s apart and no majority agrees: check the clock of each node, or start the nodes that are down"
+                "\(row.record.name) refuses requests that depend on the time, because the clocks of the nodes "
+                + "it can reach are \(spread / 1_000) s apart and no majority agrees: check the clock of each "
+                + "node, or start the nodes that are down"
         }
     }
 }

@@ -11,8 +11,8 @@ extension StatusSummary {
         let (subject, it) = count == 1 ? ("1 collection is", "it") : ("\(count) collections are", "them")
         let limit = byteText(UInt64(Collection.bytesMax))
         return [
-            "\(subject) near the limit of \(limit) (\(LargestKeysQuestion.nearLimitPercent) % or more); additions are refused at 100 %: "
-                + "gyre top names \(it); trim or split \(it)"
+            "\(subject) at \(LargestKeysQuestion.nearLimitPercent)% or more of the \(limit) size limit, at "
+                + "which additions are refused: find \(it) with 'gyre top', then trim or split \(it)"
         ]
     }
 }

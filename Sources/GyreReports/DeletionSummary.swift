@@ -22,9 +22,11 @@ struct DeletionSummary {
         var reasons = members.filter { $0.report == nil }.map {
             "\($0.record.name) is back\(Self.absence(of: $0, rows))"
         }
-        if members.contains(where: { $0.report != nil && !$0.isUp }) { reasons.append("all nodes reach each other") }
+        if members.contains(where: { $0.report != nil && !$0.isUp }) {
+            reasons.append("all nodes can reach each other")
+        }
         reasons += members.filter { $0.isUp && $0.record.format < .tombstoneGC }.map { "\($0.record.name) is upgraded" }
-        if isRingChanging { reasons.append("the ring has changed") }
+        if isRingChanging { reasons.append("the ring change is complete") }
         if members.contains(where: { $0.backlog.count > 0 }) { reasons.append("all hints are delivered") }
         self.reasons =
             reasons + regions.links.filter { !$0.fault.isEmpty }.map { "all nodes of region \($0.region) are back" }
@@ -46,8 +48,8 @@ struct DeletionSummary {
         guard self.tombstones > 0, !self.reasons.isEmpty else { return nil }
         let records =
             self.tombstones == 1
-            ? "1 deleted or expired record keeps its" : "\(self.tombstones) deleted or expired records keep their"
-        return "\(records) place on the disks until \(self.reasons.joined(separator: ", and "))"
+            ? "1 deleted or expired record" : "\(self.tombstones) deleted or expired records"
+        return "\(records) cannot be garbage-collected until \(self.reasons.joined(separator: ", and "))"
     }
 
     /// For programs.

@@ -8,15 +8,15 @@ extension StatusSummary {
         rows.compactMap { row in
             guard let room = row.room else { return nil }
             let disk = "the disk of \(row.record.name)"
-            let space = "\(byteText(room.freeBytes)) of \(byteText(room.sizeBytes)) left"
+            let space = "\(byteText(room.freeBytes)) of \(byteText(room.sizeBytes)) free"
             if room.refusesPuts(already: false) {
-                return "\(disk) is full (\(space)), and it refuses writes: make room or add a node"
+                return "\(disk) is full (\(space)), so the node refuses writes: free up space or add a node"
             }
             // A disk that was full takes writes again only when it has more room than the reserve.
             if room.refusesPuts(already: true) {
-                return "\(disk) is nearly full (\(space)), and it may refuse writes: make room or add a node"
+                return "\(disk) is nearly full (\(space)), so the node may refuse writes: free up space or add a node"
             }
-            return room.isScant ? "\(disk) has \(space): make room or add a node" : nil
+            return room.isScant ? "\(disk) has only \(space): free up space or add a node" : nil
         }
     }
 }

@@ -40,10 +40,12 @@ struct FormatSummary {
         guard !self.older.isEmpty else { return nil }
         var text = self.older.map { "\($0.name) still runs \($0.softwareVersion) (format \($0.format))" }
             .joined(separator: ", ")
-        if !self.late.isEmpty { text += ": new features wait for \(self.older.count == 1 ? "it" : "them")" }
-        guard let (version, format) = self.oldest else { return "\(text); there is no way back to an older version" }
-        text += "; you can go back to \(version)" + (format > .unversioned ? " (format \(format))" : "")
-        return self.isFinal ? "\(text), but there is no way back once the last node is upgraded" : text
+        if !self.late.isEmpty { text += ", so new features are not enabled yet" }
+        guard let (version, format) = self.oldest else {
+            return "\(text). A rollback to an older version is not possible"
+        }
+        text += ". You can roll back to \(version)" + (format > .unversioned ? " (format \(format))" : "")
+        return self.isFinal ? "\(text), but only until the last node is upgraded" : text
     }
 
     /// For programs, with or without an upgrade.

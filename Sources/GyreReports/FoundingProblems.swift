@@ -6,7 +6,7 @@ extension StatusSummary {
     static func foundingWaits(_ rows: [Row]) -> [String] {
         let waits = rows.compactMap { row in row.awaited.map { (name: row.record.name, awaited: $0) } }
         return Dictionary(grouping: waits, by: \.awaited).map { awaited, alike in
-            "\(LinkProblems.list(alike.map(\.name))) \(alike.count == 1 ? "waits" : "wait") for \(awaited)"
+            "\(LinkProblems.list(alike.map(\.name))) \(alike.count == 1 ? "is" : "are") waiting for \(awaited)"
         }.sorted()
     }
 }
@@ -16,8 +16,8 @@ extension StatusSummary.Row {
     fileprivate var awaited: String? {
         guard let wait = self.foundingWait else { return nil }
         if wait.seeds.isEmpty, let count = wait.foundersMin {
-            return "more nodes: when the only seed is a DNS name, at least \(count) nodes must found the cluster. "
-                + "Start them with the same --seed"
+            return "more nodes: when the only seed is a DNS name, at least \(count) nodes are needed to form the "
+                + "cluster. Start them with the same --seed"
         }
         let seeds = wait.seeds.compactMap { address -> String? in
             guard let fault = self.faults.first(where: { $0.address == address }) else { return address }
@@ -25,7 +25,8 @@ extension StatusSummary.Row {
         }
         guard !seeds.isEmpty else { return nil }
         return seeds.count == 1
-            ? "the seed \(seeds[0]) to found or join a cluster: start it, or correct --seed"
-            : "the seeds \(LinkProblems.list(seeds)) to found or join a cluster: start them, or correct --seed"
+            ? "the seed \(seeds[0]) in order to form or join a cluster: start it, or correct --seed"
+            : "the seeds \(LinkProblems.list(seeds)) in order to form or join a cluster: "
+                + "start them, or correct --seed"
     }
 }

@@ -45,7 +45,7 @@ extension GyreClient {
             let response = try await self.ask(member.node, .admin(question.request), until: deadline)
             return MemberAnswer(member: member, result: .success(try Asked.answer(in: response)))
         } catch {
-            let failure = error as? Failure ?? .badRequest("\(error)")
+            let failure = error as? Failure ?? .unexpectedResponse
             return MemberAnswer(member: member, result: .failure(error as? GyreError ?? GyreError(failure)))
         }
     }

@@ -61,7 +61,7 @@ package struct JobsSummary: Sendable {
         var what = "bucket \(String(decoding: subject.bucket, as: UTF8.self))"
         if !subject.prefix.isEmpty { what += ", prefix \(String(decoding: subject.prefix, as: UTF8.self))" }
         return Job(
-            "clear", "\(what): \(positions * 100 / ListPosition.count) % done",
+            "clear", "\(what): \(positions * 100 / ListPosition.count)% done",
             done: parts.reduce(0) { $0 &+ $1.deleted },
             unit: "keys", milliseconds: parts.map(\.milliseconds).max())
     }

@@ -31,7 +31,9 @@ package struct LargestKeys: Sendable {
                 warnings += [one.silence].compactMap { $0 }
                 continue
             }
-            if !answer.isComplete { warnings.append("\(one.member.name) may have larger keys that it has yet to find") }
+            if !answer.isComplete {
+                warnings.append("\(one.member.name) has not finished scanning and may have larger keys")
+            }
             if answer.hasSegments == true { hasSegments = true }
             for key in answer.keys {
                 var known = found[[key.bucket, key.key]] ?? key
@@ -46,7 +48,7 @@ package struct LargestKeys: Sendable {
                     bucket: bucket, key: key, type: "list", bytes: UInt64(bytes),
                     isNearLimit: bytes >= Collection.listBytesMax / 100 * LargestKeysQuestion.nearLimitPercent)
             }
-        } catch { warnings.append("lists above 32 MiB may be missing: \(error.message)") }
+        } catch { warnings.append("lists larger than 32 MiB may be missing: \(error.message)") }
         let keys = found.values.sorted {
             $0.bytes != $1.bytes
                 ? $0.bytes > $1.bytes : ($0.bucket + $0.key).lexicographicallyPrecedes($1.bucket + $1.key)

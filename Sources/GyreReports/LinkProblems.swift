@@ -20,15 +20,18 @@ struct LinkProblems {
         let name = row.record.name
         return row.faults.filter { $0.node == nil }.compactMap { fault in
             if fault.isRefusal, fault.foreignNode != nil {
-                return "\(name) ignores its seed \(fault.address) (\(fault.reason)): correct --seed, or, if \(name) "
-                    + "belongs in that seed's cluster, save its data and start it with an empty directory"
+                return "\(name) ignores its seed \(fault.address) (\(fault.reason)): correct --seed. "
+                    + "If \(name) should join that seed's cluster, back up its data and restart it "
+                    + "with an empty data directory"
             }
             if fault.isRefusal {
                 let advice = fault.kind == .certificate ? Self.certificateAdvice : "correct the settings of \(name)"
-                return "\(name) is refused by its seed \(fault.address) (\(fault.reason)): \(advice), or its --seed"
+                return "\(name) is refused by its seed \(fault.address) (\(fault.reason)): "
+                    + "\(advice), or check its --seed"
             }
             guard self.rows.count == 1, row.state == "joining", row.foundingWait == nil else { return nil }
-            return "\(name) cannot reach its seed \(fault.address) (\(fault.reason)): start that, or correct --seed"
+            return "\(name) cannot reach its seed \(fault.address) (\(fault.reason)): start "
+                + "the seed, or correct --seed"
         }
     }
 
@@ -36,10 +39,10 @@ struct LinkProblems {
     private func foreignNode(atAddressOf row: StatusSummary.Row) -> String? {
         let faults = self.rows.flatMap(\.faults).filter { $0.node == row.record.node.rawValue }
         guard let fault = faults.first(where: \.isAddressTaken) else { return nil }
-        return "another node answers at \(fault.address), the address of \(row.record.name) (\(fault.reason))"
+        return "a different node responds at \(fault.address), the address of \(row.record.name) (\(fault.reason))"
     }
 
-    private static let certificateAdvice = "compare the certificates and CA files with gyre certs show"
+    private static let certificateAdvice = "compare the certificates and CA files with 'gyre certs show'"
 
     /// Nodes that fail in the same way at the same members.
     private struct Group {
@@ -83,13 +86,13 @@ struct LinkProblems {
         let fact = "\(Self.list(group.sources)) cannot reach \(Self.list(group.targets)) (\(reasons))"
         if group.isCutOff {
             let (they, them) = group.targets.count == 1 ? ("it", "it") : ("they", "them")
-            return "\(fact): \(they) may be down, or serve clients behind a broken network. "
-                + "Run gyre status on the machine of \(group.targets[0]), or start \(them)"
+            return "\(fact): \(they) may be down, or still serving clients on the other side of a network "
+                + "partition. Run 'gyre status' on the machine of \(group.targets[0]), or start \(them)"
         }
         return switch group.faults[0].kind {
         case .certificate: "\(fact): \(Self.certificateAdvice)"
         case .refused: fact
-        case .silent, .absent: "\(fact): look at the network between them"
+        case .silent, .absent: "\(fact): check the network between them"
         }
     }
 

@@ -39,20 +39,22 @@ struct MemberProblems {
         case "joining":
             if row.foundingWait != nil { return nil }
             if self.rows.count == 1, row.faults.contains(where: \.isRefusal) { return nil }
-            if row.record.isHeld { return "\(name) waits to be let in: gyre join \(self.argument(for: row.record))" }
+            if row.record.isHeld {
+                return "\(name) is waiting to be admitted: run 'gyre join \(self.argument(for: row.record))'"
+            }
             if self.rows.contains(where: { $0.state == "down" && self.successor(of: $0)?.node == row.record.node }) {
                 return nil
             }
             let late = self.rows.filter { $0.isLost && $0.record.state.ownsRanges }.map(\.record.name)
             return late.isEmpty
-                ? "\(name) is joining" : "\(name) is joining, and waits for \(late.joined(separator: ", "))"
+                ? "\(name) is joining" : "\(name) is joining and is waiting for \(late.joined(separator: ", "))"
         default: return row.report == nil ? self.silent(row) : nil
         }
     }
 
     private func silent(_ row: StatusSummary.Row) -> String {
-        "\(row.record.name) does not answer\(row.silence.map { " (\($0))" } ?? ""): "
-            + "run gyre status on its machine, or with --node \(row.record.address)"
+        "\(row.record.name) does not respond\(row.silence.map { " (\($0))" } ?? ""): run 'gyre status' on its "
+            + "machine, or with --node \(row.record.address)"
     }
 
     /// The node that started with an empty disk under the name of a dead one, and waits for its place.
@@ -67,21 +69,23 @@ struct MemberProblems {
         if let successor = self.successor(of: row) {
             guard self.rows.count(where: { $0.isLost && $0.record.state.ownsRanges }) < self.replicas else {
                 return
-                    "\(name) is down and may have the last copy of some keys; then the new disk of that name does not take its "
-                    + "place. Start \(name) on its old disk, or gyre replace \(argument) --with \(successor.node)"
+                    "\(name) is down and may have the last copy of some keys, in which case the new node with "
+                    + "the same name does not replace it automatically. Start \(name) with its old disk, or run "
+                    + "'gyre replace \(argument) --with \(successor.node)'"
             }
             return
-                "\(name) is down, and a new disk of that name takes its place once it has been down for --replace-after; "
-                + "at once: gyre replace \(argument) --with \(successor.node)"
+                "\(name) is down, and the new node with the same name will replace it after "
+                + "the --replace-after delay. To replace it now, run 'gyre replace \(argument) "
+                + "--with \(successor.node)'"
         }
         guard row.mayBeRemoved else { return "\(name) is down: start it" }
-        guard row.record.state.ownsRanges else { return "\(name) is down: start it, or gyre remove \(argument)" }
+        guard row.record.state.ownsRanges else { return "\(name) is down: start it, or run 'gyre remove \(argument)'" }
         let left = self.rows.count { other in
             other.record.node != row.record.node
                 && (other.record.state == .normal || other.state == "joining" && !other.record.isHeld)
         }
         let first = left < self.replicas ? "start another node and then " : ""
-        return "\(name) is down: start it, or if it is gone for good \(first)gyre remove \(argument)"
+        return "\(name) is down: start it, or if it is permanently lost, \(first)run 'gyre remove \(argument)'"
     }
 
     /// Living nodes with one name.
@@ -92,7 +96,8 @@ struct MemberProblems {
             guard all.count > 1 else { return nil }
             let which = all.map { "\($0.record.node) at \($0.record.address)" }.joined(separator: ", ")
             return
-                "\(all.count == 2 ? "two" : "\(all.count)") nodes are named \(name) (\(which)): start one with another --name"
+                "\(all.count == 2 ? "two" : "\(all.count)") nodes are named \(name) (\(which)): restart "
+                + "one with a different --name"
         }
     }
 
@@ -102,10 +107,20 @@ struct MemberProblems {
         let isRefused = self.rows.contains { $0.faults.contains { $0.node == nil && $0.isRefusal } }
         let isFounding = self.rows.contains { $0.foundingWait != nil }
         guard owners < self.replicas, !isRefused, !isFounding else { return [] }
+        guard owners > 0 else { return [self.noOwners] }
         let seed = self.rows.first { $0.report != nil }?.record.address.description ?? "HOST:PORT"
         return [
-            "only \(owners) \(owners == 1 ? "node" : "nodes"), but \(self.replicas) replicas need \(self.replicas): "
-                + "gyre serve --name NAME --data DIR --seed \(seed) starts another"
+            "the cluster has only \(countText(owners, "node")), but N=\(self.replicas) requires \(self.replicas): "
+                + "add a node with 'gyre serve --name NAME --data DIR --seed \(seed)'"
         ]
+    }
+
+    /// More empty nodes do not help here. A node that has lost its store only joins a cluster, and never forms one.
+    private var noOwners: String {
+        guard !self.rows.isEmpty, self.rows.allSatisfy({ $0.record.replaces != nil }) else {
+            return "no node owns any partitions yet"
+        }
+        return "no node owns any partitions, because every known node has lost its store. Start a node that still has "
+            + "its data. If there is none, restart all nodes with empty data directories and restore a backup"
     }
 }

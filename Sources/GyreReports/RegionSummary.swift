@@ -43,59 +43,76 @@ package struct RegionSummary: Sendable {
         self.isRemovalAccepted = answers.allSatisfy { $0.hasLinksOff ?? false }
         guard let own = self.region else { return }
         let homes = self.removal == nil ? [own] + self.links.map(\.region) : []
-        let remedy = self.removal == nil ? "give it another with gyre bucket set" : "run gyre bucket set with home=none"
+        let remedy = self.removal == nil ? "home=\(own) --force" : "home=none"
         for bucket in (try? await client.buckets(timeout: timeout)) ?? [] {
             guard let home = bucket.home, !homes.contains(home) else { continue }
-            let name = bucket.name.debugDescription
             self.homeProblems.append(
-                "bucket \(name) takes no writes, as its home \(home) is no longer linked; \(remedy)"
-            )
+                "bucket \(bucket.name.debugDescription) refuses writes because its home region \(home) is no longer "
+                    + "linked: run 'gyre bucket set \(Self.argument(for: bucket.name)) \(remedy)'")
         }
+    }
+
+    /// The name of a bucket if it can be pasted into a shell as it is, and otherwise a placeholder.
+    private static func argument(for bucket: String) -> String {
+        let isPlain = bucket.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-._:/@".contains($0)) }
+        return isPlain && !bucket.hasPrefix("-") ? bucket : "BUCKET"
     }
 
     /// One line for people.
     package var text: String? {
-        self.region.map {
-            ([self.removal?.text(for: $0) ?? "region \($0)"]
-                + self.links.map { "\($0.region) is \($0.state), lag \($0.lagText)" }).joined(
-                    separator: "; ")
+        guard let region = self.region else { return nil }
+        var own = "region \(region)"
+        if let removal = self.removal {
+            // Until the operator accepts the removal, `problems` gives its cause.
+            own = self.isRemovalAccepted ? removal.text(for: region) : "region \(region) (not linked)"
         }
+        return ([own] + self.links.map { "\($0.region) is \($0.state), lag \($0.lagText)" }).joined(separator: "; ")
     }
 
     /// What an operator should look at.
     package var problems: [String] {
-        if self.isUnknown { return ["no node has answered about its region in time"] }
+        if self.isUnknown { return ["no node reported its region before the timeout"] }
         return self.removalProblems + self.links.flatMap(Self.problems) + self.homeProblems
     }
 
     private var removalProblems: [String] {
         guard let removal = self.removal, let region = self.region, !self.isRemovalAccepted else { return [] }
+        // The other regions still count a restored region as linked. For a copy, this step would remove the original.
+        let firstStep = removal == .putBack ? "First run 'gyre region remove \(region)' in another region. " : ""
         return [
-            "\(removal.text(for: region)); its writes reach no other region. To link it again, start it with empty data "
-                + "directories. To keep it as a separate cluster, restart its nodes with --region-links off"
+            "\(removal.text(for: region)). Its writes do not reach any other region. \(firstStep)"
+                + "To link it again, restart it with empty data directories and run 'gyre region add'. "
+                + "To keep it as a separate cluster, restart its nodes with --region-links off"
         ]
     }
 
     private static func problems(of link: LinkFigures) -> [String] {
         var problems: [String] = []
-        let waiting = "lag \(link.lagText), \(byteText(link.waitingBytes)) of the change log wait"
+        let waiting =
+            "the replication lag is \(link.lagText) with \(byteText(link.waitingBytes)) of the change log unsent"
         if !link.fault.isEmpty {
             var text =
-                "region \(link.region) is \(link.state) (\(link.fault)): \(waiting), and deleted keys keep their space"
+                "region \(link.region) is \(link.state) (\(link.fault)): \(waiting), and deleted keys "
+                + "cannot be garbage-collected"
             if let seconds = link.fullInSeconds, link.grownBytes >= 1 << 20 {
                 let (size, unit): (UInt64, String) =
                     seconds >= 172_800 ? (86_400, "d") : seconds >= 7_200 ? (3_600, "h") : (60, "m")
                 text +=
-                    ". A disk has filled by \(byteText(link.grownBytes)) since then, and is full in \(seconds / size)\(unit) at that rate"
+                    ". Disk usage on one node has grown by \(byteText(link.grownBytes)) since the failure, and "
+                    + "at that rate the disk will be full in \(seconds / size)\(unit)"
             }
-            problems.append(text + (link.connected == 0 ? ". If it is lost: gyre region remove \(link.region)" : ""))
+            if link.connected == 0 {
+                text += ". If the region is permanently lost, run 'gyre region remove \(link.region)'"
+            }
+            problems.append(text)
         } else if link.lagMilliseconds >= Self.lagTolerated {
             problems.append("region \(link.region) is behind: \(waiting)" + (link.note.isEmpty ? "" : ", \(link.note)"))
         }
         if link.clockAheadMilliseconds.magnitude > 1_000 {
-            let way = link.clockAheadMilliseconds > 0 ? "ahead" : "behind"
+            let way = link.clockAheadMilliseconds > 0 ? "ahead of" : "behind"
             problems.append(
-                "the clocks of region \(link.region) are \(link.clockAheadMilliseconds.magnitude / 1_000)s \(way)")
+                "the clocks of region \(link.region) are "
+                    + "\(link.clockAheadMilliseconds.magnitude / 1_000)s \(way) this region")
         }
         return problems
     }
@@ -115,7 +132,7 @@ extension LinkFigures {
 
     /// What the link is at work on besides the log; empty for nothing.
     package var note: String {
-        let parts = [("partitions to compare", self.uncompared), ("large keys paced", self.pacedKeys)]
+        let parts = [("partitions to compare", self.uncompared), ("large keys throttled", self.pacedKeys)]
         return parts.filter { $1 > 0 }.map { "\($0): \($1)" }.joined(separator: ", ")
     }
 

@@ -34,7 +34,7 @@ package struct RepairReceipt: Sendable {
     /// What could not be done, a sentence each.
     private var errors: [String] {
         var errors = self.progress.silent.map { "\($0) cannot be reached" }
-        if self.progress.failed > 0 { errors.append("\(self.progress.failed) comparisons could not be done") }
+        if self.progress.failed > 0 { errors.append("\(countText(self.progress.failed, "comparison")) failed") }
         return errors
     }
 
@@ -45,22 +45,19 @@ package struct RepairReceipt: Sendable {
         return self.isComplete ? "done" : "incomplete"
     }
 
-    private var seconds: Double {
-        let (seconds, attoseconds) = self.elapsed.components
-        return Double(seconds) + (Double(attoseconds) / 1e15).rounded() / 1e3
-    }
+    private var seconds: Double { self.elapsed.roundedSeconds }
 
     /// For people.
     package var lines: [String] {
         let counts = self.progress
         var last = self.state
-        if last == "incomplete" { last += ": start it again when all nodes answer" }
+        if last == "incomplete" { last += ": run the repair again when all nodes are reachable" }
         return [
             "repair      \(counts.id)",
-            "partitions  \(counts.compared) of \(self.planned) compared, \(counts.inSync) in sync",
+            "compared    \(counts.compared) of \(self.planned) replica pairs, \(counts.inSync) already in sync",
             "keys        \(counts.keysDiffering) differed, \(counts.keysRepaired) repaired",
             "sent        \(byteText(counts.bytesSent))" + (self.elapsed > .zero ? " in \(self.seconds) s" : ""),
-            "roots       \(hexadecimal(counts.rootsBefore)) before, \(self.rootsAfter ?? "-") after",
+            "root hash   \(hexadecimal(counts.rootsBefore)) before, \(self.rootsAfter ?? "-") after",
         ] + self.errors.map { "error       \($0)" } + [last]
     }
 

@@ -8,13 +8,35 @@ extension StatusReport {
         self.members.filter { $0.ownedSlots > 0 }.sorted { $0.record.name < $1.record.name }
     }
 
+    /// How many replicas each partition has: N, or fewer while the ring has fewer than N nodes.
+    package var replicasPerPartition: Int { min(Int(self.replicas), self.ringOwners.count) }
+
+    /// The fraction of all stored replicas that `node` owns. The shares of all nodes add up to 1.
+    package func share(of node: NodeID) -> Double {
+        let owned = self.members.first { $0.record.node == node }?.ownedSlots ?? 0
+        return Double(owned) / Double(max(1, Int(self.partitionCount) * self.replicasPerPartition))
+    }
+
+    /// The number of virtual nodes that `member` has on the ring.
+    package func virtualNodes(of member: MemberView) -> Int {
+        // Nodes do not report this number. It follows from the rule in `VirtualNodes`, which can never change, because
+        // all versions must compute the same placement.
+        let (perWeight, countMin, totalMax) = (192, 16, 1 << 18)
+        let onRing = self.members.filter { $0.ownedSlots > 0 || $0.record.state.ownsRanges }
+        let total = onRing.reduce(0) { $0 + Int($1.record.weight) * perWeight }
+        var scale = 0
+        while total >> scale > totalMax { scale += 1 }
+        return max(countMin, (Int(member.record.weight) * perWeight) >> scale)
+    }
+
     /// The document of `gyre ring --json`.
     package var ringJSON: JSONText {
-        let slots = Double(max(1, UInt64(self.partitionCount) * UInt64(self.replicas)))
         let nodes = self.ringOwners.map { member in
             JSONText.object([
                 ("name", .text(member.record.name)), ("node", .text(member.record.node.description)),
-                ("partitions", .unsigned(member.ownedSlots)), ("share", .number(Double(member.ownedSlots) / slots)),
+                ("partitions", .unsigned(member.ownedSlots)), ("share", .number(self.share(of: member.record.node))),
+                ("weight", .integer(Int64(member.record.weight))),
+                ("virtual_nodes", .integer(Int64(self.virtualNodes(of: member)))),
             ])
         }
         return .object([

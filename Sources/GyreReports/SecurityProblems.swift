@@ -12,7 +12,7 @@ extension StatusSummary {
             let name = row.record.name
             var problems: [String] = []
             if row.counter(StatusReport.certificateFailures) > 0 {
-                problems.append("the renewed certificate of \(name) cannot be used: its log says why")
+                problems.append("the renewed certificate of \(name) cannot be used: see that node's log for the reason")
             }
             let (end, now) = (row.counter(StatusReport.certificateEnd), row.counter(StatusReport.clusterClock))
             let (said, authorityEnd) = (
@@ -21,21 +21,24 @@ extension StatusSummary {
             let due = said > 0 ? said : end - min(end, Self.certificateLeft)
             guard end > 0, now > 0, due < now else { return problems }
             if authorityEnd > 0, now < end || authorityEnd == end {
-                return problems + ["the CA of \(name) \(Self.ending(authorityEnd, now)): gyre certs init --renew"]
+                return problems + [
+                    "the CA certificate of \(name) \(Self.ending(authorityEnd, now)): run 'gyre certs init --renew'"
+                ]
             }
             return problems + [
-                "the certificate of \(name) \(Self.ending(end, now)): gyre certs node \(name), and copy the files to it"
+                "the certificate of \(name) \(Self.ending(end, now)): run 'gyre certs node \(name)' and "
+                    + "copy the files to the node"
             ]
         }
     }
 
     private static func ending(_ end: UInt64, _ now: UInt64) -> String {
-        guard end > now else { return "has ended" }
+        guard end > now else { return "has expired" }
         for (unit, size) in [("day", UInt64(86_400_000)), ("hour", 3_600_000), ("minute", 60_000)] {
             let count = (end - now) / size
-            if count > 0 { return "ends in \(count) \(unit)\(count == 1 ? "" : "s")" }
+            if count > 0 { return "expires in \(countText(count, unit))" }
         }
-        return "ends within a minute"
+        return "expires within a minute"
     }
 
     /// Which nodes talk to everybody on the network, and what cures that; nil when none does. Many clusters are meant to be so, behind a
@@ -48,12 +51,14 @@ extension StatusSummary {
         let unfenced = rows.filter { $0.counter("scripts_without_seccomp") > 0 }.map(\.record.name).joined(
             separator: ", ")
         let parts = [
-            plain.isEmpty ? nil : "connections to \(plain) are not encrypted (gyre certs init)",
-            open.isEmpty ? nil : "whoever reaches \(open) may do everything (gyre user add, gyre auth on)",
-            unfenced.isEmpty ? nil : "scripts on \(unfenced) run without a seccomp filter (--scripts off)",
+            plain.isEmpty ? nil : "connections to \(plain) are not encrypted (see 'gyre certs init')",
+            open.isEmpty
+                ? nil : "any client that can reach \(open) has full access (see 'gyre user add' and 'gyre auth on')",
+            unfenced.isEmpty
+                ? nil : "scripts on \(unfenced) run without a seccomp filter (disable them with --scripts off)",
         ]
         let text = parts.compactMap { $0 }.joined(separator: "; ")
-        return text.isEmpty ? nil : "open: \(text)"
+        return text.isEmpty ? nil : "security: \(text)"
     }
 }
 

@@ -26,8 +26,10 @@ extension StatusSummary {
             }
         }
         guard !stale.isEmpty else { return nil }
-        let list = stale.map { "\($0.flags) of \($0.names.joined(separator: ", "))" }.joined(separator: " and ")
+        let verb = stale.count == 1 ? "no longer applies" : "no longer apply"
+        let list = stale.map { "\($0.flags) on \($0.names.joined(separator: ", "))" }.joined(separator: " and ")
         return
-            "N is \(replicas), so \(list) no longer \(stale.count == 1 ? "counts" : "count"): remove it from the settings"
+            "N is \(replicas), so \(list) \(verb): remove "
+            + "\(stale.count == 1 ? "it" : "them") from the configuration"
     }
 }

@@ -14,7 +14,7 @@ package struct StatusSummary: Sendable {
         package let record: MemberRecord
         /// joining, normal, leaving, down, unreachable or removed.
         package let state: String
-        /// Its part of the ring, 0 to 1.
+        /// Its fraction of all stored replicas, 0 to 1.
         package let share: Double
         /// What it says itself; nil when it did not answer.
         package let report: StatusReport?
@@ -95,9 +95,7 @@ package struct StatusSummary: Sendable {
         self.first = first
         self.clusterID = status.reports.lazy.compactMap(\.clusterID).first
         self.agreesOnRing = status.agreesOnRing
-        let slots = Double(first.map { UInt64($0.partitionCount) * UInt64($0.replicas) } ?? 1)
         self.rows = status.members.sorted { ($0.name, $0.node) < ($1.name, $1.node) }.map { record in
-            let owned = first?.members.first { $0.record.node == record.node }?.ownedSlots ?? 0
             let verdict = reach.verdict(record.node)
             let state =
                 switch verdict {
@@ -106,7 +104,7 @@ package struct StatusSummary: Sendable {
                 case .stopped, .down: "down"
                 }
             return Row(
-                record: record, state: state, share: Double(owned) / max(1, slots),
+                record: record, state: state, share: first?.share(of: record.node) ?? 0,
                 report: status.report(of: record.node), backlog: Backlog(of: record.node, in: status.reports),
                 catchUpComparisons: Self.catchUpComparisons(of: record.node, in: status.reports),
                 verdict: verdict, faults: reach.faults[record.node] ?? [],
@@ -138,13 +136,13 @@ package struct StatusSummary: Sendable {
         guard let change else { return status.isRingChanging ? ["the ring is changing"] : [] }
         guard change.isChanging else { return [] }
         let late = change.waitsFor.compactMap { node -> String? in
-            guard let row = rows.first(where: { $0.record.node == node }) else { return "\(node) answers" }
+            guard let row = rows.first(where: { $0.record.node == node }) else { return "\(node) responds" }
             if row.isUp { return nil }
-            guard row.mayBeRemoved else { return "all nodes reach \(row.record.name)" }
+            guard row.mayBeRemoved else { return "all nodes can reach \(row.record.name)" }
             let argument = MemberProblems(rows, replicas: 0).argument(for: row.record)
-            return "\(row.record.name) answers: start it, or gyre remove \(argument)"
+            return "\(row.record.name) responds: start it, or run 'gyre remove \(argument)'"
         }
-        return late.isEmpty ? ["the ring is changing"] : late.map { "the ring cannot change before \($0)" }
+        return late.isEmpty ? ["the ring is changing"] : late.map { "the ring cannot change until \($0)" }
     }
 
     private static func problems(_ rows: [Row], _ status: ClusterStatus) -> [String] {
@@ -154,10 +152,10 @@ package struct StatusSummary: Sendable {
         if rows.contains(where: \.isLost), rows.allSatisfy({ $0.isLost || ["joining", "removed"].contains($0.state) }) {
             let advice =
                 rows.contains { $0.state == "unreachable" }
-                ? " and reach each other"
+                ? " and able to reach each other"
                 : ". Start \(down.joined(separator: ", "))"
                     + (rows.allSatisfy { !$0.isLost || $0.mayBeRemoved }
-                        ? ", or run gyre remove for nodes that are gone" : "")
+                        ? ", or run 'gyre remove' for nodes that are permanently lost" : "")
             problems.append(
                 "the cluster has not formed yet and cannot serve requests: more than half of its nodes must be up\(advice)"
             )
@@ -166,7 +164,7 @@ package struct StatusSummary: Sendable {
             guard
                 row.report?.counters.contains(where: { $0.name == StatusReport.identityInUse && $0.value > 0 }) ?? false
             else { continue }
-            problems.append("another process uses the identity of \(row.record.name): stop it")
+            problems.append("another process is using the identity of \(row.record.name): stop that process")
         }
         problems += Self.openTransactions(rows)
         problems += Self.wrongClocks(rows)
@@ -196,8 +194,8 @@ package struct StatusSummary: Sendable {
         }
         return targets.filter { $0.backlog.count > 0 && !$0.isFine }.map { target in
             target.backlog.count == 1
-                ? "1 hint waits for \(target.name)"
-                : "\(target.backlog.count) hints wait for \(target.name)"
+                ? "1 hint is waiting for \(target.name)"
+                : "\(target.backlog.count) hints are waiting for \(target.name)"
         }
     }
 

@@ -21,11 +21,15 @@ extension StatusSummary {
         return deciders.keys.sorted().map { id -> String in
             let names = deciders[id, default: []].sorted()
             let seconds = ages[id, default: 0] / 1_000
-            let fact = "transaction \(id) has been open for \(seconds)s and waits for \(names.joined(separator: ", "))"
+            let fact =
+                "transaction \(id) has been open for \(seconds)s and is waiting for "
+                + "\(names.joined(separator: ", "))"
             let (them, name) = names.count == 1 ? ("it", names[0]) : ("them", "NAME")
-            guard removable.isSuperset(of: names) else { return "\(fact): it is decided when the nodes reach \(them)" }
-            return "\(fact): start \(them), "
-                + "or if gone for good gyre remove \(name) or gyre replace \(name) --with NEW, and the remaining nodes decide it"
+            guard removable.isSuperset(of: names) else {
+                return "\(fact): it will be resolved when the other nodes can reach \(them)"
+            }
+            return "\(fact): start \(them). If a node is permanently lost, run 'gyre remove \(name)' or 'gyre "
+                + "replace \(name) --with NEW', and the remaining nodes will resolve the transaction"
         }
     }
 
@@ -39,7 +43,7 @@ extension StatusSummary {
         var steps: [String] = []
         if !old.isEmpty { steps.append("upgrade " + old.map(\.record.name).joined(separator: ", ")) }
         if !down.isEmpty { steps.append("start " + down.map(\.record.name).joined(separator: ", ")) }
-        let advice = steps.isEmpty ? "the nodes are about to turn them on" : steps.joined(separator: " and ")
-        return "transactions over several keys are not atomic yet: \(advice)"
+        let advice = steps.isEmpty ? "the nodes are about to enable atomic commits" : steps.joined(separator: " and ")
+        return "multi-key transactions are not atomic yet: \(advice)"
     }
 }

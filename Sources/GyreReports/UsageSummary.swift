@@ -87,12 +87,14 @@ package struct UsageSummary: Sendable {
         var doubts: [String] = []
         if missing > 0 {
             doubts.append(
-                "\(missing) of \(partitionCount) partitions are left out: their owners are down, older than 0.7.0, or still counting"
+                "the figures omit \(missing) of \(partitionCount) partitions, whose owners are down, still "
+                    + "counting, or older than 0.7.0"
             )
         }
         if differing > 0 {
             doubts.append(
-                "the figures are approximate: the owners of \(differing) of \(partitionCount) partitions differ, as they do while keys come and go"
+                "the figures are approximate: the replicas of \(differing) of \(partitionCount) partitions "
+                    + "differ, which is normal while keys are being written or deleted"
             )
         }
         return UsageSummary(all, parts, status, doubts, isComplete: missing == 0)
@@ -114,7 +116,8 @@ package struct UsageSummary: Sendable {
         let shared = sums.removeValue(forKey: [])
         if shared != nil {
             doubts.append(
-                "a node names \(UsageQuestion.bucketsMax) buckets at most, so keys of a listed bucket may be counted among the others"
+                "each node reports at most \(UsageQuestion.bucketsMax) buckets, so some keys of a listed "
+                    + "bucket may be counted under (others)"
             )
         }
         let named = sums.values.sorted {
@@ -164,5 +167,5 @@ extension MemberAnswer {
     fileprivate var answer: Answer? { try? self.result.get() }
 
     /// Why the member is left out; nil if it is not.
-    var silence: String? { self.reason.map { "\(self.member.name) is left out: \($0)" } }
+    var silence: String? { self.reason.map { "\(self.member.name) is not included: \($0)" } }
 }

@@ -49,8 +49,9 @@ struct ChangeWaiter {
             guard clock.now - moved < patience else {
                 throw CommandFailure(
                     .quorumMissed,
-                    "no progress on '\(what)' for \(patience.components.seconds) s (\(last)). It continues in the background; check "
-                        + "with gyre status"
+                    "'\(what)' has made no progress for \(patience.components.seconds) "
+                        + "s\(last.isEmpty ? "" : " (\(last))"). It continues in the background. "
+                        + "Check it with 'gyre status'."
                 )
             }
             try await Task.sleep(for: Self.pollInterval)
@@ -75,23 +76,26 @@ struct JoinCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "join",
         abstract:
-            "List joining nodes, or let a node that was started with --hold join.",
+            "List joining nodes, or admit a node that was started with --hold.",
         discussion: """
-            A node joins by itself: start it with 'gyre serve --name NAME --data DIR --seed HOST:PORT'. With --hold it \
-            waits until 'gyre join NAME' or 'gyre replace OLD --with NAME'. One that waits for the place of a node that \
-            is gone meanwhile gets a place of its own by 'gyre join NAME'.
+            A new node normally joins automatically when you start it with 'gyre serve --name NAME --data DIR \
+            --seed HOST:PORT'. A node started with --hold waits until you run 'gyre join NAME' or 'gyre \
+            replace OLD --with NAME'.
+
+            If a node is waiting to replace another node that has since been removed, 'gyre join NAME' adds \
+            it as a new member instead.
             """)
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "A node that waits.") var name: String?
-    @Flag(help: "Wait until it owns its share.") var wait = false
+    @Argument(help: "Name or node ID of the waiting node. Omit it to list the joining nodes.") var name: String?
+    @Flag(help: "Wait until the node has received its share of the data.") var wait = false
 
     func run() async throws {
         try await self.cluster.withClient { client in
             if let name = self.name {
                 if try await Self.hasJoined(name, client) {
                     return announce(
-                        "\(name) has joined already", json: self.cluster.json,
+                        "\(name) has already joined", json: self.cluster.json,
                         [("node", .text(name)), ("done", .bool(true))])
                 }
                 try await client.change(.join(name))
@@ -101,7 +105,7 @@ struct JoinCommand: AsyncParsableCommand {
                     }
                 }
                 return announce(
-                    self.wait ? "\(name) has joined" : "\(name) joins", json: self.cluster.json,
+                    self.wait ? "\(name) has joined" : "\(name) is joining", json: self.cluster.json,
                     [("node", .text(name)), ("done", .bool(self.wait))])
             }
             let status = try await client.gatherStatus()
@@ -113,11 +117,11 @@ struct JoinCommand: AsyncParsableCommand {
                 joining.isEmpty ? "no node is joining" : "joining: \(joining.joined(separator: " "))")
             for record in status.members where record.state == .joining && record.isHeld {
                 StandardStreams.writeLine(
-                    "\(record.name) was started with --hold; let it in with: gyre join \(record.node)")
+                    "\(record.name) was started with --hold; admit it with: gyre join \(record.node)")
             }
             let seed = status.members.first { $0.state == .normal && $0.liveness != .dead }?.address.description
             StandardStreams.writeLine(
-                "a node joins by itself: gyre serve --name NAME --data DIR --seed \(seed ?? "HOST:PORT")")
+                "to add a node, run: gyre serve --name NAME --data DIR --seed \(seed ?? "HOST:PORT")")
         }
     }
 
@@ -134,12 +138,12 @@ struct JoinCommand: AsyncParsableCommand {
 /// Lets a node hand over all it has and stop.
 struct LeaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "leave", abstract: "Let a node hand over all its data; then its process ends.")
+        commandName: "leave", abstract: "Decommission a running node: move its data to other nodes and stop it.")
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "The node's name or NodeID.") var name: String
-    @Flag(help: "Wait until it is gone, and say how far it is.") var wait = false
-    @Flag(help: "Even when fewer nodes are left than replicas are wanted.") var force = false
+    @Argument(help: "Name or node ID of the node.") var name: String
+    @Flag(help: "Show progress and wait until the node has left.") var wait = false
+    @Flag(help: "Proceed even if fewer than N nodes would remain (N is the number of replicas).") var force = false
 
     func run() async throws {
         try await self.cluster.withClient { client in
@@ -152,7 +156,7 @@ struct LeaveCommand: AsyncParsableCommand {
                 }
             }
             announce(
-                self.wait ? "\(self.name) has left" : "\(self.name) leaves; watch it with: gyre status",
+                self.wait ? "\(self.name) has left" : "\(self.name) is leaving; follow the progress with: gyre status",
                 json: self.cluster.json, [("node", .text(self.name)), ("done", .bool(self.wait))])
         }
     }
@@ -162,17 +166,23 @@ struct LeaveCommand: AsyncParsableCommand {
 struct RemoveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove",
-        abstract: "Remove a dead node for good; its replicas are rebuilt from the others.",
+        abstract: "Permanently remove a dead node and rebuild its replicas on other nodes.",
         discussion: """
-            What only its disk had is lost; if that is the last copy of whole partitions, the command says how many and \
-            needs --force. A node that is alive hands over first: gyre leave. A node that was removed cannot come back; \
-            start it with a new data directory.
+            Data that exists only on the removed node is lost. If the node has the last copy of entire partitions, \
+            the command reports how many and requires --force.
+
+            For a node that is still running, use 'gyre leave', which moves its data first. A removed node cannot \
+            rejoin with its old data. To use the machine again, start it with an empty data directory.
             """)
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "The node's name or NodeID.") var name: String
-    @Flag(help: "Wait until its replicas are restored.") var wait = false
-    @Flag(help: "Even when it is alive, has the last copy of keys, or fewer nodes are left than replicas are wanted.")
+    @Argument(help: "Name or node ID of the node.") var name: String
+    @Flag(help: "Wait until the node's replicas have been rebuilt on other nodes.") var wait = false
+    @Flag(
+        help: """
+            Proceed even if the node is running, it has the last copy of some keys, or fewer \
+            than N nodes would remain.
+            """)
     var force = false
 
     func run() async throws {
@@ -188,7 +198,7 @@ struct RemoveCommand: AsyncParsableCommand {
                 }
             }
             announce(
-                "\(self.name) is removed" + (self.wait && lost == nil ? ", and its replicas are restored" : ""),
+                "\(self.name) was removed" + (self.wait && lost == nil ? ", and its replicas have been rebuilt" : ""),
                 lost: lost, json: self.cluster.json, [("node", .text(self.name)), ("done", .bool(self.wait))])
         }
     }
@@ -198,17 +208,20 @@ struct RemoveCommand: AsyncParsableCommand {
 struct ReplaceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replace",
-        abstract: "Let a new node take the place of another; nothing else moves.",
+        abstract: "Replace a node with a new one that takes over the same partitions.",
         discussion: """
-            Start the new node with --hold, so that it does not join by itself. A node that is dead is banned and its \
-            data comes from the others; one that is alive hands over and stops.
+            Start the new node with --hold, so that it does not join automatically. No data \
+            moves between the other nodes.
+
+            If the old node is dead, it is removed permanently and the new node copies the data from the other \
+            replicas. If the old node is running, it hands over its data and stops.
             """)
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "The node to be replaced: name or NodeID.") var old: String
-    @Option(name: .customLong("with"), help: "The new node: name or NodeID.") var new: String
-    @Flag(help: "Wait until it is done.") var wait = false
-    @Flag(help: "Even when the old node is dead and has the last copy of keys.") var force = false
+    @Argument(help: "Name or node ID of the node to replace.") var old: String
+    @Option(name: .customLong("with"), help: "Name or node ID of the new node.") var new: String
+    @Flag(help: "Wait until the replacement is complete.") var wait = false
+    @Flag(help: "Proceed even if the old node is dead and has the last copy of some keys.") var force = false
 
     func run() async throws {
         try await self.cluster.withClient { client in
@@ -223,7 +236,7 @@ struct ReplaceCommand: AsyncParsableCommand {
             }
             announce(
                 self.wait
-                    ? "\(self.new) has taken the place of \(self.old)" : "\(self.new) takes the place of \(self.old)",
+                    ? "\(self.new) has replaced \(self.old)" : "\(self.new) is replacing \(self.old)",
                 lost: lost, json: self.cluster.json,
                 [("old", .text(self.old)), ("new", .text(self.new)), ("done", .bool(self.wait))])
         }

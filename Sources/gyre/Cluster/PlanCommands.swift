@@ -6,21 +6,34 @@ import GyreReports
 struct PlanCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "plan",
-        abstract: "Show what a change of the members would move and put at risk; 'gyre commit' carries it out.",
-        discussion: "For example: gyre plan leave n3, or gyre plan leave n3 leave n4, or gyre plan replicas 3.")
+        abstract: "Preview a membership change: the data that would move, and the risks.",
+        discussion: """
+            This command changes nothing. It prints the command that applies the plan. Examples:
+
+              gyre plan leave n3
+              gyre plan leave n3 leave n4
+              gyre plan replicas 3
+            """)
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "Pairs of join, leave or remove and a node's name; none shows the change that goes on.")
+    @Argument(
+        help: """
+            One or more of 'join NAME', 'leave NAME' and 'remove NAME', or 'replicas N'. Omit them to show the \
+            progress of the current change.
+            """)
     var words: [String] = []
 
     private func actions() throws -> [RingAction] {
         guard self.words.count.isMultiple(of: 2) else {
-            throw CommandFailure(.usage, "a plan is pairs of join, leave or remove and a node's name")
+            throw CommandFailure(.usage, "each action needs a node name, for example: gyre plan leave n3")
         }
         return try stride(from: 0, to: self.words.count, by: 2).map { index in
             let text = "\(self.words[index]).\(self.words[index + 1])"
             guard let action = RingAction(text: text[...]) else {
-                throw CommandFailure(.usage, "'\(self.words[index])' must be join, leave or remove")
+                throw CommandFailure(
+                    .usage,
+                    "invalid action '\(self.words[index]) \(self.words[index + 1])': expected join, leave or "
+                        + "remove, followed by a node name")
             }
             return action
         }
@@ -48,20 +61,32 @@ struct PlanCommand: AsyncParsableCommand {
             .init("FROM"), .init("TO"), .init("PARTITIONS", isNumber: true), .init("BYTES", isNumber: true),
         ])
         for link in plan.links { table.add([link.from, link.to, String(link.partitions), byteText(link.bytes)]) }
-        return table.lines + [
-            "\(byteText(plan.bytes)) move, about \(Int(plan.seconds.rounded(.up))) s",
-            "\(plan.belowDuring) partitions below \(plan.replicas) replicas until then, \(plan.belowAfter) afterwards",
-            "\(plan.zonesShared) partitions with two replicas in one zone afterwards",
-            "carry it out with: gyre commit \(plan.hash)",
+        var shares = TextTable([
+            .init("NODE"), .init("SHARE NOW", isNumber: true), .init("SHARE AFTER", isNumber: true),
+        ])
+        for share in plan.shares { shares.add([share.name, percentText(share.before), percentText(share.after)]) }
+        let summary = [
+            "\(byteText(plan.bytes)) to move, in about \(Int(plan.seconds.rounded(.up))) s",
+            "partitions with fewer than \(countText(plan.replicas, "replica")): "
+                + "\(plan.belowDuring) during the change, \(plan.belowAfter) after it",
+            "partitions with two replicas in the same zone after the change: \(plan.zonesShared)",
+            "to apply this plan, run: gyre commit \(plan.hash)",
         ]
+        return table.lines + [""] + shares.lines + [shareLegend, ""] + summary
     }
 
     private static func json(_ plan: RingPlan) -> JSONText {
-        .object([
+        let shares = plan.shares.map { share in
+            JSONText.object([
+                ("name", .text(share.name)), ("share", .number(share.before)), ("share_after", .number(share.after)),
+            ])
+        }
+        return .object([
             ("hash", .text(plan.hash)), ("version", .unsigned(plan.version)), ("bytes", .unsigned(plan.bytes)),
-            ("partitions", .integer(Int64(plan.partitions))), ("seconds", .number(plan.seconds)),
+            ("partitions", .integer(Int64(plan.partitions))),
+            ("seconds", .number(Duration.seconds(plan.seconds).roundedSeconds)),
             ("below_n_during", .integer(Int64(plan.belowDuring))), ("below_n_after", .integer(Int64(plan.belowAfter))),
-            ("zones_shared_after", .integer(Int64(plan.zonesShared))),
+            ("zones_shared_after", .integer(Int64(plan.zonesShared))), ("nodes", .list(shares)),
             (
                 "links",
                 .list(
@@ -79,10 +104,10 @@ struct PlanCommand: AsyncParsableCommand {
 /// Carries out a plan.
 struct CommitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "commit", abstract: "Carry out a plan, if the ring has not changed since it was made.")
+        commandName: "commit", abstract: "Apply a plan from 'gyre plan', unless the ring has changed since.")
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "What 'gyre plan' printed last.") var hash: String
+    @Argument(help: "The plan hash from the last line of 'gyre plan'.") var hash: String
 
     func run() async throws {
         try await self.cluster.withClient { client in
@@ -90,7 +115,7 @@ struct CommitCommand: AsyncParsableCommand {
             StandardStreams.writeLine(
                 self.cluster.json
                     ? JSONText.object([("hash", .text(self.hash)), ("done", .bool(false))]).line
-                    : "under way; watch it with: gyre status")
+                    : "the change has started; follow the progress with: gyre status")
         }
     }
 }

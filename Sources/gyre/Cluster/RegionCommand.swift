@@ -7,62 +7,77 @@ import GyreReports
 /// Links clusters as regions.
 struct RegionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "region", abstract: "Link this cluster with those of other regions, and show their lag.",
+        commandName: "region", abstract: "Link clusters in different regions and show their replication lag.",
         subcommands: [Add.self, List.self, Wait.self, Remove.self])
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "add", abstract: "Link another region; once, at either end.",
+            commandName: "add", abstract: "Link another region to this one.",
             discussion:
-                "Both clusters need --region, and the same --cluster and --partitions. Their keys, users and bucket properties are merged. The command first compares the two clusters, which needs all nodes of both."
+                """
+                Run this command once, in either region. Both clusters must run with --region and with the same \
+                --cluster and --partitions. Their keys, users and bucket properties are merged.
+
+                The command first compares the two clusters, so all nodes of both must be up.
+                """
         )
 
         @OptionGroup var cluster: ClusterOptions
-        @Argument(help: "The other region.") var region: String
-        @Argument(help: "HOST:PORT of one of its nodes, or of several.") var address: [String]
-        @Flag(help: "Link the clusters even if both hold the same keys or have different properties for a bucket.")
+        @Argument(help: "Name of the other region.") var region: String
+        @Argument(help: "HOST:PORT of one or more nodes in that region.") var address: [String]
+        @Flag(
+            help: """
+                Link the clusters even if they contain some of the same keys or have \
+                different properties for a bucket.
+                """)
         var merge = false
-        @Option(name: .customLong("for"), help: "How long the comparison may take.") var most = TimeText(seconds: 3_600)
+        @Option(name: .customLong("for"), help: "Timeout for comparing the two clusters, such as 30s or 10m.")
+        var most = TimeText(seconds: 3_600)
 
         func run() async throws {
             let seeds = try self.address.words.map { text in
                 guard let seed = PeerAddress(typed: text, port: 7_400) else {
-                    throw ValidationError("not HOST:PORT: \(text)")
+                    throw ValidationError("invalid address '\(text)': expected HOST:PORT")
                 }
                 return seed.description
             }
-            guard !seeds.isEmpty else { throw ValidationError("give HOST:PORT of a node of the other region") }
+            guard !seeds.isEmpty else { throw ValidationError("specify the HOST:PORT of a node in the other region") }
             try await RegionCommand.change(
                 RegionChange(region: self.region, seeds: seeds, isForced: self.merge), self.cluster,
                 limit: self.most.duration,
-                "is linked; 'gyre region wait' ends when both have all keys")
+                "is linked; to wait until both regions have all keys, run: gyre region wait")
         }
     }
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "remove", abstract: "Unlink a region from all others, for good.",
+            commandName: "remove", abstract: "Permanently unlink a region from all other regions.",
             discussion:
-                "What it has not sent stays there. It goes on as a cluster by itself, and can come back only empty.")
+                """
+                Writes that the region has not yet replicated never reach the other regions. The \
+                region continues as a separate cluster. It can be linked again only after it is \
+                restarted with empty data directories.
+                """)
 
         @OptionGroup var cluster: ClusterOptions
-        @Argument(help: "The other region.") var region: String
-        @Flag(help: "Remove a running region even if it has writes that it has not sent.") var force = false
+        @Argument(help: "Name of the other region.") var region: String
+        @Flag(help: "Remove a running region even if it has writes that are not yet replicated.") var force = false
 
         func run() async throws {
             try await RegionCommand.change(
                 RegionChange(region: self.region, seeds: [], isForced: self.force), self.cluster, limit: .zero,
-                "is removed")
+                "was removed")
         }
     }
 
     struct Wait: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "wait", abstract: "Wait until every region has all that any region has acknowledged until now."
+            commandName: "wait", abstract: "Wait until all writes acknowledged so far have reached every region."
         )
 
         @OptionGroup var cluster: ClusterOptions
-        @Option(name: .customLong("for"), help: "How long to wait at most.") var most = TimeText(seconds: 3_600)
+        @Option(name: .customLong("for"), help: "Maximum time to wait, such as 30s or 10m.") var most = TimeText(
+            seconds: 3_600)
 
         func run() async throws {
             try await self.cluster.withClient { client in
@@ -79,7 +94,7 @@ struct RegionCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "Show how far each other region is behind this one.")
+            commandName: "list", abstract: "Show the link state and replication lag of each other region.")
 
         @OptionGroup var cluster: ClusterOptions
 
@@ -89,7 +104,7 @@ struct RegionCommand: AsyncParsableCommand {
                 if self.cluster.json { return StandardStreams.writeLine(JSONText.object(summary.fields).line) }
                 guard let region = summary.region else {
                     return StandardStreams.writeLine(
-                        "this cluster has no region; start its nodes with --region NAME (0.10.0 or later)")
+                        "this cluster is not part of a region; to make it one, start its nodes with --region NAME")
                 }
                 var table = TextTable(
                     [.init("REGION"), .init("STATE")]
@@ -111,7 +126,7 @@ struct RegionCommand: AsyncParsableCommand {
         let summary = await RegionSummary(
             try await client.gatherStatus(timeout: client.options.timeout), client, timeout: client.options.timeout)
         guard !summary.isUnknown else {
-            throw GyreError(.timeout, "no node has answered about its region in time", try: "a longer --timeout")
+            throw GyreError(.timeout, "no node reported its region before the timeout", try: "a longer --timeout")
         }
         return summary
     }

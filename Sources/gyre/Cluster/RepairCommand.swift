@@ -6,11 +6,13 @@ import GyreReports
 struct RepairCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "repair",
-        abstract: "Compare replicas now, and make equal what differs.",
+        abstract: "Compare replicas now and repair any differences.",
         discussion: """
-            Without --wait it prints the id of the repair, which --watch and --cancel take, from any terminal. The repair \
-            is coordinated by the node that was asked and goes on without this command. With --wait or --watch the exit \
-            code is 2 when something could not be compared.
+            The nodes compare the Merkle trees of their partitions and exchange the keys that differ. The node that \
+            receives the request coordinates the repair, which continues after this command exits.
+
+            Without --wait, the command prints a repair ID that you can pass to --watch or --cancel from any \
+            terminal. With --wait or --watch, the exit code is 2 if some replicas could not be compared.
             """
     )
 
@@ -21,17 +23,17 @@ struct RepairCommand: AsyncParsableCommand {
     private static let pollInterval = Duration.milliseconds(200)
 
     @OptionGroup var cluster: ClusterOptions
-    @Option(help: "Only keys of this bucket.") var bucket: String?
-    @Option(help: "Only this partition, from 0.") var partition: UInt32?
-    @Option(help: "Only comparisons that this node takes part in: its name or its NodeID.") var nodeName: String?
-    @Flag(help: "Compare and count, but change nothing.") var dryRun = false
-    @Flag(help: "Show how far it has come until it is over, then a receipt.") var wait = false
-    @Option(help: "Show how far the repair with this id has come until it is over.") var watch: String?
-    @Option(help: "Stop the repair with this id; what it repaired stays repaired.") var cancel: String?
+    @Option(help: "Repair only the keys in this bucket.") var bucket: String?
+    @Option(help: "Repair only this partition (numbered from 0).") var partition: UInt32?
+    @Option(help: "Run only the comparisons that involve this node (name or node ID).") var nodeName: String?
+    @Flag(help: "Count the differences without repairing them.") var dryRun = false
+    @Flag(help: "Show progress until the repair finishes, then print a summary.") var wait = false
+    @Option(help: "Show the progress of the repair with this ID until it finishes.") var watch: String?
+    @Option(help: "Stop the repair with this ID. Keys that are already repaired stay repaired.") var cancel: String?
 
     func validate() throws {
         guard self.watch == nil || self.cancel == nil else {
-            throw ValidationError("--watch and --cancel exclude each other")
+            throw ValidationError("--watch and --cancel cannot be used together")
         }
         guard let option = self.watch != nil ? "--watch" : self.cancel != nil ? "--cancel" : nil else { return }
         let others: [(String, Bool)] = [
@@ -39,7 +41,7 @@ struct RepairCommand: AsyncParsableCommand {
             ("--node-name", self.nodeName != nil), ("--dry-run", self.dryRun), ("--wait", self.wait),
         ]
         if let other = others.first(where: \.1) {
-            throw ValidationError("\(option) is about a repair that was started before and excludes \(other.0)")
+            throw ValidationError("\(option) refers to an existing repair and cannot be used with \(other.0)")
         }
     }
 
@@ -57,8 +59,8 @@ struct RepairCommand: AsyncParsableCommand {
             if self.wait { return try await self.follow(started, client) }
             if self.cluster.json { return self.print(RepairReceipt(started)) }
             StandardStreams.writeLine("repair \(started.id)")
-            StandardStreams.writeLine("watch it with: gyre repair --watch \(started.id)")
-            StandardStreams.writeLine("stop it with:  gyre repair --cancel \(started.id)")
+            StandardStreams.writeLine("to follow it, run: gyre repair --watch \(started.id)")
+            StandardStreams.writeLine("to stop it, run:   gyre repair --cancel \(started.id)")
         }
     }
 
@@ -100,8 +102,8 @@ struct RepairCommand: AsyncParsableCommand {
                     // It knew the repair a moment ago.
                     throw CommandFailure(
                         .quorumMissed,
-                        "the node that coordinated the repair was restarted and has lost track of it. What was "
-                            + "repaired stays repaired; start it again: gyre repair")
+                        "the repair was interrupted because its coordinator restarted. Keys that are already "
+                            + "repaired stay repaired. Run 'gyre repair' again.")
                 default: throw error
                 }
             }
@@ -110,8 +112,9 @@ struct RepairCommand: AsyncParsableCommand {
                 meter.end()
                 throw CommandFailure(
                     .quorumMissed,
-                    "no progress on the repair for \(Self.stallMax.components.seconds) s: a node that takes part may have been "
-                        + "restarted. What was repaired stays repaired; start it again: gyre repair")
+                    "the repair has made no progress for \(Self.stallMax.components.seconds) s, "
+                        + "possibly because a node restarted. Keys that are already repaired stay "
+                        + "repaired. Run 'gyre repair' again.")
             }
         }
         meter.end()

@@ -1,4 +1,5 @@
 import GyreClient
+import GyreReports
 
 /// How far a repair has come, on standard error: a bar that is drawn anew on a terminal, a line a second elsewhere.
 struct RepairMeter {
@@ -20,7 +21,8 @@ struct RepairMeter {
         self.lastLine = start
         guard !isQuiet, !first.isOver else { return }
         StandardStreams.writeError(
-            "repair \(first.id); it goes on when this command ends, 'gyre repair --cancel \(first.id)' stops it")
+            "repair \(first.id) is running and continues if you interrupt this command. To stop it, run: gyre "
+                + "repair --cancel \(first.id)")
     }
 
     /// Shows `progress`, unless the last line is too young.
@@ -55,7 +57,7 @@ struct RepairMeter {
         if rate > 0, progress.planned > done {
             text += " \(UInt64((Double(progress.planned - done) / rate).rounded(.up)))s left"
         }
-        return text + ", \(progress.keysDiffering) keys differ"
+        return text + ", \(countText(progress.keysDiffering, "key differs", "keys differ"))"
     }
 
     private static func bar(_ progress: RepairProgress) -> String {

@@ -5,26 +5,36 @@ import GyreMembership
 import GyreMessages
 import GyreReports
 
+/// Printed below the tables that have a SHARE column.
+let shareLegend = "SHARE is the node's percentage of all replicas stored in the cluster."
+
 /// Shows who owns what.
 struct RingCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ring",
-        abstract: "Show the owners of the ring, or of one key."
+        abstract: "Show the consistent-hash ring, or the replicas of one key.",
+        discussion: """
+            A key is hashed to a token, which is a position on the ring. The ring is divided into equal partitions, \
+            and each node has many virtual nodes on it, in proportion to its weight. A partition is stored on the \
+            first N distinct nodes that follow it clockwise, with adjustments for zones and an even load.
+
+            With a KEY, the command shows the key's token, its partition, and its replicas in order of preference.
+            """
     )
 
     @OptionGroup var cluster: ClusterOptions
-    @Option(help: "The bucket.") var bucket = "default"
-    @Argument(help: "A key: shows its token, its partition and its preference list.") var key: KeyText?
+    @Option(help: "Bucket that contains the key.") var bucket = "default"
+    @Argument(help: "Key to locate. Omit it to show the whole ring.") var key: KeyText?
 
     func run() async throws {
         try await self.cluster.withClient { client in
             guard case .status(let report) = try await client.call(.admin(.status)) else {
-                throw CommandFailure(.quorumMissed, "the node sent an unexpected answer")
+                throw CommandFailure(.quorumMissed, "the node sent an unexpected response")
             }
             guard let key = self.key else { return self.printRing(report) }
             let name = try objectName(self.bucket, key)
             guard case .location(let location) = try await client.call(.admin(.locate(name))) else {
-                throw CommandFailure(.quorumMissed, "the node sent an unexpected answer")
+                throw CommandFailure(.quorumMissed, "the node sent an unexpected response")
             }
             self.printLocation(location, of: key, report)
         }
@@ -32,22 +42,23 @@ struct RingCommand: AsyncParsableCommand {
 
     private func printRing(_ report: StatusReport) {
         if self.cluster.json { return StandardStreams.writeLine(report.ringJSON.line) }
-        let owners = report.ringOwners
-        let slots = UInt64(report.partitionCount) * UInt64(report.replicas)
+        let replicas = report.replicasPerPartition
+        let shortfall = replicas < Int(report.replicas) ? " (N=\(report.replicas), but there are too few nodes)" : ""
         StandardStreams.writeLine(
-            "\(report.partitionCount) partitions, \(report.replicas) replicas, epoch \(report.ringEpoch),"
-                + " hash \(hexadecimal(report.ringHash))")
-        var table = TextTable([
-            .init("NAME"), .init("NODE"), .init("PARTITIONS", isNumber: true), .init("SHARE", isNumber: true),
-        ])
-        for member in owners {
-            let share = Double(member.ownedSlots) / Double(max(1, slots))
+            "\(report.partitionCount) partitions, \(countText(replicas, "replica")) of each\(shortfall), "
+                + "epoch \(report.ringEpoch), hash \(hexadecimal(report.ringHash))")
+        var table = TextTable(
+            [.init("NAME"), .init("NODE")]
+                + ["WEIGHT", "VIRTUAL NODES", "PARTITIONS", "SHARE"].map { .init($0, isNumber: true) })
+        for member in report.ringOwners {
+            let record = member.record
             table.add([
-                member.record.name, member.record.node.description, String(member.ownedSlots),
-                "\((share * 1_000).rounded() / 10)%",
+                record.name, record.node.description, String(record.weight), String(report.virtualNodes(of: member)),
+                String(member.ownedSlots), percentText(report.share(of: record.node)),
             ])
         }
         for line in table.lines { StandardStreams.writeLine(line) }
+        StandardStreams.writeLine(shareLegend)
     }
 
     private func printLocation(_ location: LocationReport, of key: KeyText, _ report: StatusReport) {
@@ -55,10 +66,14 @@ struct RingCommand: AsyncParsableCommand {
             return StandardStreams.writeLine(location.json(bucket: self.bucket, key: key.field, report).line)
         }
         let owners = location.namedOwners(report)
-        StandardStreams.writeLine("token      \(location.token)")
-        StandardStreams.writeLine("partition  \(location.partition)")
+        let bucket = TerminalText.bucket(Array(self.bucket.utf8))
+        StandardStreams.writeLine("token      \(location.token)  (hash of key '\(key.word)' in bucket '\(bucket)')")
+        StandardStreams.writeLine(
+            "partition  \(location.partition)  (contains the token; the ring has "
+                + "\(report.partitionCount) equal partitions)"
+        )
         for (index, owner) in owners.enumerated() {
-            StandardStreams.writeLine("primary \(index + 1)  \(owner.name)  \(owner.node)")
+            StandardStreams.writeLine("replica \(index + 1)  \(owner.name)  \(owner.node)")
         }
     }
 }

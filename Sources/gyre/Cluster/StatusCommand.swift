@@ -9,27 +9,43 @@ import GyreReports
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show the nodes of the cluster; the last line says healthy, or what is wrong.",
+        abstract: "Show the nodes of the cluster and any problems.",
         discussion: """
-            A terminal that is too narrow for all columns gets the most important ones. With --check the exit code is 0 when \
-            the cluster is healthy, 1 when somebody should look at it, and 69 when no node answers.
+            The last line is 'healthy' or describes the problems. A narrow terminal shows only \
+            the most important columns.
+
+            SHARE is the node's percentage of all replicas stored in the cluster. HINTS is the number of writes that \
+            other nodes are holding for the node, and LAG is the age of the oldest one. TRANSFERS is the number of \
+            partitions that the node still has to receive or hand over.
+
+            With --check, the exit code is 0 if the cluster is healthy, 1 if it needs attention, \
+            and 69 if no node responds.
             """
     )
 
     @OptionGroup var cluster: ClusterOptions
-    @Flag(help: "Show members that were removed, too; --json always does.") var all = false
-    @Flag(help: "Print one line, and tell by the exit code whether the cluster is healthy.") var check = false
-    @Flag(help: "Show it again and again until ^C; with --json one line each time.") var watch = false
-    @Option(help: "With --watch: the time between two looks, at least 100ms.") var interval = TimeText(seconds: 1)
+    @Flag(help: "Also show removed nodes. --json always includes them.") var all = false
+    @Flag(help: "Print one line and report the cluster's health in the exit code.") var check = false
+    @Flag(help: "Refresh until you press Ctrl-C. With --json, print one line per refresh.") var watch = false
+    @Flag(help: "Show Bloom filter statistics instead: lookups and SSTable reads avoided on each node.")
+    var bloom = false
+    @Option(help: "Refresh interval for --watch, at least 100ms.") var interval = TimeText(seconds: 1)
 
     func validate() throws {
-        guard self.interval.milliseconds >= 100 else { throw ValidationError("--interval is at least 100ms") }
-        guard !(self.check && self.watch) else { throw ValidationError("--check and --watch exclude each other") }
+        guard self.interval.milliseconds >= 100 else { throw ValidationError("--interval must be at least 100ms") }
+        guard !(self.check && self.watch) else { throw ValidationError("--check and --watch cannot be used together") }
+        guard !(self.bloom && (self.check || self.all)) else {
+            throw ValidationError("--bloom cannot be used with --check or --all")
+        }
     }
 
     func run() async throws {
         try await self.cluster.withClient(adoptsNewCluster: self.watch) { client in
             if self.watch { return try await self.keepWatching(client) }
+            if self.bloom {
+                for line in try await self.bloomLines(client) { StandardStreams.writeLine(line) }
+                return
+            }
             let summary = try await self.look(client)
             if self.cluster.json {
                 StandardStreams.writeLine(summary.json.line)
@@ -48,12 +64,19 @@ struct StatusCommand: AsyncParsableCommand {
         } catch {
             // For whoever checks, a node that hangs is as silent as one that is gone.
             guard self.check, error.exitCode == .quorumMissed else { throw error }
-            throw GyreError(.noNodeReachable, "no node answers: \(error.message)", try: error.hint)
+            throw GyreError(
+                .noNodeReachable, "no node responds: \(error.message)", try: error.hint, command: error.commandHint)
         }
+    }
+
+    private func bloomLines(_ client: GyreClient) async throws -> [String] {
+        let summary = BloomSummary(try await client.gatherStatus(timeout: self.cluster.timeout.duration))
+        return self.cluster.json ? [summary.json.line] : summary.lines
     }
 
     private func keepWatching(_ client: GyreClient) async throws {
         try await keepShowing(every: self.interval.duration, json: self.cluster.json) {
+            if self.bloom { return try await self.bloomLines(client) }
             let summary = try await self.look(client)
             return self.cluster.json ? [summary.json.line] : summary.lines(all: self.all)
         }

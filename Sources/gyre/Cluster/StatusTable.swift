@@ -44,7 +44,7 @@ extension StatusSummary {
             .init("NAME") { row, _ in row.record.name }, .init("STATE") { row, _ in row.state },
             .init("ADDRESS") { row, _ in row.record.address.description },
             .init("ZONE", nothing: "-") { row, _ in row.record.zone.isEmpty ? "-" : row.record.zone },
-            .init("SHARE", isNumber: true) { row, _ in "\((row.share * 1_000).rounded() / 10)%" },
+            .init("SHARE", isNumber: true) { row, _ in percentText(row.share) },
             .init("KEYS", isNumber: true) { row, _ in row.report.map { String($0.keys) } ?? "-" },
             .init("DISK", isNumber: true) { row, isShort in Self.size(row.report?.diskBytes, isShort) },
             .init("FREE", isNumber: true) { row, isShort in Self.size(row.room?.freeBytes, isShort) },
@@ -89,7 +89,7 @@ extension StatusSummary {
         }
         let moves = rows.compactMap { row -> String? in
             guard let transfer = row.transfer, transfer.bytesPerSecond > 0 else { return nil }
-            return "\(row.record.name) has transfers: \(Self.text(of: transfer, false))"
+            return "partitions left to transfer on \(row.record.name): \(Self.text(of: transfer, false))"
         }
         return lines + moves + last
     }

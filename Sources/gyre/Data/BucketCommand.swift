@@ -6,7 +6,7 @@ import GyreReports
 struct BucketCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bucket",
-        abstract: "Show and change the properties of buckets, and clear them.",
+        abstract: "Show or change bucket properties, or clear a bucket.",
         subcommands: [List.self, Show.self, Set.self, Clear.self]
     )
 
@@ -14,15 +14,16 @@ struct BucketCommand: AsyncParsableCommand {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list",
-            abstract: "List the buckets that have properties of their own.",
+            abstract: "List the buckets whose properties have been set.",
             discussion: """
-                A bucket exists as soon as it is named, so that others may hold keys as well: --all finds them. It looks at \
-                every key of the cluster, so each part of its answer may take ten times as long as --timeout says.
+                Buckets are created implicitly, so a bucket can contain keys without appearing in this list. Use \
+                --all to include those buckets. --all scans every key in the cluster, and each page of the scan may \
+                take up to ten times --timeout.
                 """
         )
 
         @OptionGroup var cluster: ClusterOptions
-        @Flag(help: "Also list every bucket that has keys, and say which do.") var all = false
+        @Flag(help: "Also list every bucket that contains keys, and add a KEYS column.") var all = false
 
         func run() async throws {
             try await self.cluster.withClient { client in
@@ -55,11 +56,11 @@ struct BucketCommand: AsyncParsableCommand {
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "show",
-            abstract: "Show the properties of a bucket, its own and the cluster's."
+            abstract: "Show the properties of a bucket, including those that use the default."
         )
 
         @OptionGroup var cluster: ClusterOptions
-        @Argument(help: "The bucket.") var bucket: String
+        @Argument(help: "Name of the bucket.") var bucket: String
 
         func run() async throws {
             try await self.cluster.withClient { client in
@@ -72,26 +73,44 @@ struct BucketCommand: AsyncParsableCommand {
     struct Set: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set",
-            abstract: "Set properties of a bucket; all nodes learn of them and keep them.",
+            abstract: "Set properties of a bucket for the whole cluster.",
             discussion: """
-                r, w, pr, pw: a number, one, quorum, all, or default for the cluster's. conflicts: siblings, or lww to show \
-                one merged value. ttl: how long values live whose put does not say, such as 30s or 7d, or none. \
-                sloppy: on or off. n: only the cluster's. home: the one region that writes it, or none; a move waits for the \
-                writes of the old home. Of two changes of one bucket at the same time one is lost.
+                Properties:
+
+                r, w: replicas that must respond to a read or acknowledge a write. Use a number, \
+                one, quorum, all or default.
+
+                pr, pw: how many of those must be primary replicas rather than fallback nodes. The values \
+                are the same as for r and w.
+
+                conflicts: 'siblings' returns all concurrent values, and 'lww' (last write wins) \
+                returns one merged value.
+
+                ttl: TTL for values that are written without one, such as 30s or 7d, or none.
+
+                sloppy: whether fallback nodes may stand in for unreachable replicas (on or off).
+
+                n: the number of replicas, which must equal the cluster's N. Change it with 'gyre replicas'.
+
+                home: the only region that may write to the bucket, or none. Moving the home waits until the writes \
+                of the old home region have been replicated.
+
+                If the same bucket is changed twice concurrently, one of the changes is lost.
                 """
         )
 
         @OptionGroup var cluster: ClusterOptions
-        @Argument(help: "The bucket.") var bucket: String
-        @Argument(help: ArgumentHelp("What to set, such as r=1 ttl=7d.", valueName: "property=value"))
+        @Argument(help: "Name of the bucket.") var bucket: String
+        @Argument(help: ArgumentHelp("Properties to set, such as r=1 ttl=7d.", valueName: "property=value"))
         var assignments: [String]
-        @Flag(help: "Move the home at once, without the last writes of the old one.") var force = false
+        @Flag(help: "Move the home region immediately, without waiting for the old one's last writes.") var force =
+            false
 
         private var others: [String] { self.assignments.filter { !$0.hasPrefix("home=") } }
 
         func validate() throws {
             guard self.others.isEmpty || self.others.count == self.assignments.count else {
-                throw ValidationError("home is set by itself, since a move takes its time")
+                throw ValidationError("home cannot be combined with other properties; set it in a separate command")
             }
             for assignment in self.others { _ = try BucketProperty(assignment: assignment) }
         }
@@ -115,17 +134,19 @@ struct BucketCommand: AsyncParsableCommand {
     struct Clear: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "clear",
-            abstract: "Delete all keys of a bucket.",
+            abstract: "Delete all keys in a bucket.",
             discussion: """
-                Everything goes that is there when the command begins; keys that are put meanwhile stay, and so do the \
-                properties of the bucket. With conflicts=lww, what is added to an old counter or collection may go with it. \
-                The nodes do the work, and it goes on when one of them dies. A clear that failed or \
-                was interrupted is started again, and does the rest.
+                Deletes every key that exists when the command starts. Keys written after that are kept, and so are \
+                the bucket's properties. With conflicts=lww, a concurrent update to an existing counter or collection \
+                may be deleted together with it.
+
+                The deletion runs on the nodes and continues if one of them fails. If the command fails or is \
+                interrupted, run it again to delete the remaining keys.
                 """
         )
 
         @OptionGroup var cluster: ClusterOptions
-        @Argument(help: "The bucket.") var bucket: String
+        @Argument(help: "Name of the bucket.") var bucket: String
 
         func run() async throws {
             try await self.cluster.withClient { client in
@@ -139,21 +160,23 @@ extension BucketProperty {
     /// Reads `NAME=VALUE`.
     fileprivate init(assignment: String) throws {
         guard let sign = assignment.firstIndex(of: "=") else {
-            throw ValidationError("not PROPERTY=VALUE: \(assignment)")
+            throw ValidationError("expected PROPERTY=VALUE, but got '\(assignment)'")
         }
         let name = String(assignment[..<sign])
         let value = String(assignment[assignment.index(after: sign)...])
-        func refuse(_ forms: String) -> ValidationError { ValidationError("\(name)=\(value): give \(forms)") }
+        func refuse(_ forms: String) -> ValidationError {
+            ValidationError("invalid value in \(name)=\(value): expected \(forms)")
+        }
         func count() throws -> ReplicaCount {
             if value == "default" { return .standard }
             guard let count = ReplicaCountText(argument: value)?.count else {
-                throw refuse("a number from 1 on, one, quorum, all or default")
+                throw refuse("a positive number, one, quorum, all or default")
             }
             return count
         }
         switch name {
         case "n":
-            guard let replicas = Int(value), replicas > 0 else { throw refuse("a number from 1 on") }
+            guard let replicas = Int(value), replicas > 0 else { throw refuse("a positive number") }
             self = .replicas(replicas)
         case "r": self = .reads(try count())
         case "w": self = .writes(try count())
@@ -170,7 +193,9 @@ extension BucketProperty {
             if value == "none" || value == "default" {
                 self = .timeToLive(nil)
             } else {
-                guard let time = TimeText(argument: value) else { throw refuse("a time such as 30s or 7d, or none") }
+                guard let time = TimeText(argument: value) else {
+                    throw refuse("a duration such as 30s or 7d, or none")
+                }
                 self = .timeToLive(time.duration)
             }
         case "sloppy":
@@ -182,7 +207,8 @@ extension BucketProperty {
             }
         default:
             throw ValidationError(
-                "no bucket property is called \(name); there are n, r, w, pr, pw, conflicts, ttl, sloppy, home")
+                "unknown bucket property '\(name)'; the properties are n, r, w, pr, pw, "
+                    + "conflicts, ttl, sloppy and home")
         }
     }
 }

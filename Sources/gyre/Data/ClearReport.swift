@@ -10,10 +10,9 @@ func clearBucket(_ client: GyreClient, _ bucket: String, prefix: String? = nil, 
     let start = ContinuousClock.now
     let deleted = try await client.clear(bucket: bucket, prefix: ByteBuffer(string: prefix ?? "")) { meter.show($0) }
     meter.end()
-    let (whole, attoseconds) = (ContinuousClock.now - start).components
-    let seconds = Double(whole * 1_000 + attoseconds / 1_000_000_000_000_000) / 1_000
+    let seconds = (ContinuousClock.now - start).roundedSeconds
     guard json else {
-        return StandardStreams.writeLine("deleted \(deleted) \(deleted == 1 ? "key" : "keys") in \(seconds) s")
+        return StandardStreams.writeLine("deleted \(countText(deleted, "key")) in \(seconds) s")
     }
     StandardStreams.writeLine(
         JSONText.object([
@@ -41,7 +40,7 @@ private final class ClearMeter: Sendable {
             if let last, now - last < Self.interval { return }
             last = now
             StandardStreams.writeErrorText(
-                "\r\(progress.deleted) keys deleted, \(Int(progress.share * 100)) % of the bucket done\u{1B}[K")
+                "\r\(countText(progress.deleted, "key")) deleted, \(Int(progress.share * 100))% done\u{1B}[K")
         }
     }
 

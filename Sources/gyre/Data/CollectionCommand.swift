@@ -7,43 +7,47 @@ import NIOCore
 struct CollectionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "collection",
-        abstract: "Show a set, hash, sorted set or list, or change members.",
+        abstract: "Show or modify a set, hash, sorted set or list.",
         discussion: """
-            One member a line; in a hash and a sorted set a tab and the value or score behind it. Many may change it at the same \
-            time, also where they cannot reach each other: every change is in it afterwards.
+            Prints one member per line. For a hash or a sorted set, the member is followed by a \
+            tab and its value or score.
+
+            Collections are CRDTs: clients can modify one concurrently, even during a network partition, and \
+            their changes are merged.
             """
     )
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var target: KeyOptions
     @OptionGroup var quorums: QuorumOptions
-    @Option(parsing: .unconditionalSingleValue, help: "Add this member to a set; may be repeated.") var add: [String] =
+    @Option(parsing: .unconditionalSingleValue, help: "Add a member to a set. Can be repeated.") var add: [String] =
         []
     @Option(
-        parsing: .unconditionalSingleValue, help: "Give a field of a hash a value, as FIELD=VALUE; may be repeated.")
+        parsing: .unconditionalSingleValue, help: "Set a field of a hash, as FIELD=VALUE. Can be repeated.")
     var put: [String] = []
     @Option(
-        parsing: .unconditionalSingleValue, help: "Remove this member or field, or all such elements; may be repeated.")
+        parsing: .unconditionalSingleValue,
+        help: "Remove a member, a hash field, or all matching list elements. Can be repeated.")
     var remove: [String] = []
     @Option(
         parsing: .unconditionalSingleValue,
-        help: "Give a member of a sorted set a score, as MEMBER=SCORE; may be repeated.")
+        help: "Set the score of a sorted set member, as MEMBER=SCORE. Can be repeated.")
     var score: [String] = []
-    @Option(parsing: .unconditionalSingleValue, help: "Add this element at the end of a list; may be repeated.")
+    @Option(parsing: .unconditionalSingleValue, help: "Add an element to the end of a list. Can be repeated.")
     var append: [String] = []
-    @Option(parsing: .unconditionalSingleValue, help: "Add this element at the front of a list; may be repeated.")
+    @Option(parsing: .unconditionalSingleValue, help: "Add an element to the front of a list. Can be repeated.")
     var prepend: [String] = []
 
     func run() async throws {
         var changes = self.remove.map { MemberChange.remove($0) } + self.add.map { MemberChange.add($0) }
         for field in self.put {
             let parts = field.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            guard parts.count == 2 else { throw ValidationError("--put takes FIELD=VALUE, not '\(field)'") }
+            guard parts.count == 2 else { throw ValidationError("--put expects FIELD=VALUE, but got '\(field)'") }
             changes.append(.put(String(parts[0]), String(parts[1])))
         }
         for member in self.score {
             guard let mark = member.lastIndex(of: "="), let score = Double(member[mark...].dropFirst()) else {
-                throw ValidationError("--score takes MEMBER=NUMBER, not '\(member)'")
+                throw ValidationError("--score expects MEMBER=NUMBER, but got '\(member)'")
             }
             changes.append(.score(String(member[..<mark]), score))
         }
@@ -51,7 +55,7 @@ struct CollectionCommand: AsyncParsableCommand {
         try await self.cluster.withClient { [changes] client in
             guard let found = try await self.apply(changes, client) else {
                 StandardStreams.writeError(
-                    "gyre: no value under '\(self.target.key.word)' in bucket '\(self.target.bucket)'")
+                    "gyre: key '\(self.target.key.word)' not found in bucket '\(self.target.bucket)'")
                 throw ExitCode.notFound
             }
             if self.cluster.json { return self.printJSON(found) }

@@ -8,8 +8,15 @@ import GyreReports
 struct ExplainCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "explain",
-        abstract: "Show a key on every node that has something to do with it.",
-        discussion: "The last line says in sync, or what differs and what to do about it."
+        abstract: "Show the state of a key on each of its replicas.",
+        discussion: """
+            Also lists fallback nodes that hold hints for the key. The last line is 'in sync', or describes the \
+            difference and how to repair it.
+
+            DIGEST is a hash of the key's version information, and LEAF SUM is the hash of the Merkle tree leaf \
+            that contains the key. Below the table, 'dots' identifies the write that created each sibling as \
+            NODE:COUNTER, and 'vector clock' shows which writes the replica has seen.
+            """
     )
 
     @OptionGroup var cluster: ClusterOptions
@@ -35,7 +42,8 @@ struct ExplainCommand: AsyncParsableCommand {
         ])
         for node in explanation.nodes {
             table.add([
-                node.name, node.role.rawValue, Self.word(node, explanation.isInSync), String(node.siblings.count),
+                node.name, node.role == .primary ? "primary" : "fallback", Self.word(node, explanation.isInSync),
+                String(node.siblings.count),
                 String(node.bytes), String(node.hintsWaiting), node.digest.map(hexadecimal) ?? "-",
                 node.leafSum.map(hexadecimal) ?? "-",
             ])
@@ -57,7 +65,8 @@ struct ExplainCommand: AsyncParsableCommand {
         let kind = Collection.Kind.allCases.first { kind in
             node.siblings.allSatisfy { $0.contentType == "\(kind.contentType)" }
         }
-        return node.siblings.isEmpty ? "tombstone" : kind.map { "record (\($0))" } ?? "record"
+        return node.siblings.isEmpty
+            ? "tombstone" : kind.map { "record (\(StoredCollection.Kind($0).rawValue))" } ?? "record"
     }
 
     /// Dots and context of each distinct record, with the names of those who hold it.
@@ -78,7 +87,7 @@ struct ExplainCommand: AsyncParsableCommand {
             }
             let dots = node.siblings.map { named($0.dot) }.joined(separator: " ")
             let seen = vector.entries.map { named($0.description) }.joined(separator: " ")
-            holders.append((digest, [node.name], "dots \(dots.isEmpty ? "-" : dots)   seen \(seen)"))
+            holders.append((digest, [node.name], "dots \(dots.isEmpty ? "-" : dots)   vector clock \(seen)"))
         }
         return holders.map { "\($0.names.joined(separator: ", ")): \($0.cause)" }
     }
@@ -94,19 +103,25 @@ struct ExplainCommand: AsyncParsableCommand {
             findings.append("\(node.name) cannot be reached: see 'gyre status'")
         }
         for node in primaries where node.isCorrupt {
-            findings.append("the record on \(node.name) is corrupt: a get with --r all rewrites it from the others")
+            findings.append(
+                "the record on \(node.name) is corrupt: run 'gyre get' with --r all to restore "
+                    + "it from the other replicas")
         }
         for node in explanation.nodes where node.hintsWaiting > 0 {
             findings.append(
-                "\(node.hintsWaiting == 1 ? "1 node keeps a hint" : "\(node.hintsWaiting) nodes keep hints")"
-                    + " for \(node.name): handed over once it can be reached")
+                "\(countText(node.hintsWaiting, "node holds a hint", "nodes hold hints")) for \(node.name), to "
+                    + "be delivered when \(node.name) is reachable")
         }
         if !behind.isEmpty {
             let verb = behind.count == 1 ? "is" : "are"
             findings.append(
-                "\(behind.joined(separator: ", ")) \(verb) behind: a get with --r all, or \(again), repairs it")
+                "\(behind.joined(separator: ", ")) \(verb) behind: run \(again), or 'gyre get' with --r all")
         }
-        if findings.isEmpty { findings.append("the records differ under equal dots: keep the data and report it") }
+        if findings.isEmpty {
+            findings.append(
+                "the replicas differ although they have the same versions, which is a bug: keep the data "
+                    + "directories and report it")
+        }
         return findings.joined(separator: "; ")
     }
 }

@@ -6,28 +6,38 @@ import GyreClient
 struct GetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "get",
-        abstract: "Read a value.",
+        abstract: "Read the value of a key.",
         discussion: """
-            One value is printed as it is; a terminal gets control characters as \\u001b, and is told what a value is that is \
-            no text. --raw prints the bytes wherever they go. Several concurrent ones are printed with numbers, and with the context that a \
-            put needs to supersede them all. A set, hash, sorted set or list is printed as by 'gyre collection'.
+            A single value is printed as it is. On a terminal, control characters are escaped (as in \\u001b) and \
+            binary values are summarized. Use --raw to get the exact bytes.
+
+            If concurrent writes have left several values (siblings), they are numbered and followed by a causal \
+            context. Pass that context to 'gyre put --context' to replace them all.
+
+            A set, hash, sorted set or list is printed as in 'gyre collection'.
             """
     )
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var target: KeyOptions
-    @Option(help: "R: a number, one, quorum or all.") var r: ReplicaCountText?
-    @Option(help: "PR: how many of R must be primaries.") var pr: ReplicaCountText?
-    @Flag(help: "All of R must be primaries; fallbacks do not count.") var strict = false
-    @Flag(help: "Print the bytes of the value and nothing else; exit code 3 when there are siblings.") var raw = false
-    @Flag(help: "Print what is known about the value instead of the value.") var head = false
+    @Option(
+        name: [.customLong("r"), .customLong("reads")],
+        help: ArgumentHelp(
+            "Read quorum (R), the number of replicas that must respond: a number, one, quorum or all. "
+                + "Default: the bucket's setting.", valueName: "count"))
+    var r: ReplicaCountText?
+    @Option(help: "How many of the R replicas must be primaries rather than fallback nodes (PR).") var pr:
+        ReplicaCountText?
+    @Flag(help: "Use a strict quorum: fallback nodes do not count toward R.") var strict = false
+    @Flag(help: "Print only the bytes of the value. Exits with code 3 if there are siblings.") var raw = false
+    @Flag(help: "Print the value's metadata and causal context instead of the value.") var head = false
 
     func validate() throws {
         guard !(self.raw && (self.head || self.cluster.json)) else {
-            throw ValidationError("--raw excludes --head and --json")
+            throw ValidationError("--raw cannot be used with --head or --json")
         }
         guard !(self.strict && self.pr != nil) else {
-            throw ValidationError("--strict and --pr exclude each other")
+            throw ValidationError("--strict and --pr cannot be used together")
         }
     }
 

@@ -6,17 +6,17 @@ import GyreReports
 struct IncrementCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "incr",
-        abstract: "Add to a number, and print the sum.",
+        abstract: "Increment a counter and print its new value.",
         discussion: """
-            A key that is not there begins at 0. Many may add at the same time, also where they cannot reach each other: \
-            every increment is in the sum once.
+            A key that does not exist starts at 0. Counters are CRDTs: clients can increment one concurrently, even \
+            during a network partition, and every increment is counted exactly once.
             """
     )
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var target: KeyOptions
     @OptionGroup var quorums: QuorumOptions
-    @Option(name: .long, parsing: .unconditional, help: "How much; may be negative.") var by: Int64 = 1
+    @Option(name: .long, parsing: .unconditional, help: "Amount to add. Can be negative.") var by: Int64 = 1
 
     func run() async throws {
         try await self.cluster.withClient { client in

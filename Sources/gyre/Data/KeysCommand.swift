@@ -7,13 +7,17 @@ import NIOCore
 struct KeysCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "keys",
-        abstract: "List the keys of a bucket.",
+        abstract: "List the keys in a bucket.",
         discussion: """
-            Keys come in no order that means anything. Without --limit a pipe or file gets all keys; a terminal and --json get \
-            1,000. What follows is shown by the same command with \
-            the --cursor it names, on any node and at any time. A key that does not fit on a line is printed as one word \
-            with --encoded-key=, which all commands take in the place of a key. A listing asks as many replicas of every key as a read \
-            does, so each page may take ten times as long as --timeout says.
+            Keys are not sorted. Without --limit, the command prints all keys to a pipe or file, and 1,000 keys to a \
+            terminal or with --json. If more keys remain, it prints a cursor. Pass that to --cursor to continue. A \
+            cursor works on any node and does not expire.
+
+            A key that cannot be printed as a plain line is shown as --encoded-key=..., which every command \
+            accepts in place of a key.
+
+            A listing queries as many replicas of each key as a read does, so each page may take \
+            up to ten times --timeout.
             """
     )
 
@@ -21,10 +25,10 @@ struct KeysCommand: AsyncParsableCommand {
     private static let pageMax = 1_000
 
     @OptionGroup var cluster: ClusterOptions
-    @Option(help: "The bucket.") var bucket = "default"
-    @Option(help: "Only keys that begin with this.") var prefix = ""
-    @Option(help: "About how many keys to print, at most.") var limit: Int?
-    @Option(help: "Where to go on, as an earlier listing said.") var cursor: String?
+    @Option(help: "Bucket to list.") var bucket = "default"
+    @Option(help: "List only keys that start with this prefix.") var prefix = ""
+    @Option(help: "Approximate maximum number of keys to print.") var limit: Int?
+    @Option(help: "Cursor returned by a previous listing.") var cursor: String?
 
     func validate() throws {
         guard self.limit ?? 1 > 0 else { throw ValidationError("--limit must be at least 1") }
@@ -55,7 +59,7 @@ struct KeysCommand: AsyncParsableCommand {
                         ("cursor", cursor.map(JSONText.text) ?? .null),
                     ]).line)
             }
-            if let cursor { StandardStreams.writeError("gyre: more keys follow; go on with --cursor \(cursor)") }
+            if let cursor { StandardStreams.writeError("gyre: there are more keys; continue with --cursor \(cursor)") }
         }
     }
 }

@@ -7,48 +7,56 @@ import NIOCore
 struct PutCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "put",
-        abstract: "Store a value.",
+        abstract: "Write a value to a key.",
         discussion: """
-            Without --context the key's context is read at quorum first, and the put supersedes what that read saw: puts \
-            one after another leave one value. With --context it supersedes what that context covers; with --blind \
-            nothing, so that it adds a sibling.
+            By default, the command first reads the key from a quorum and then replaces the versions that it saw, so \
+            consecutive puts leave a single value. With --context, it replaces only the versions that the causal \
+            context covers. With --blind, it replaces nothing and adds a sibling.
 
-            The word behind KEY is stored as it is, whatever it begins with. Where options are given, one that is an option of \
-            put stays that; for any key and value, write the options first and then -- KEY VALUE.
+            The argument after KEY is stored literally, even if it starts with a dash. The exception is a command \
+            line with other options, where an option name of this command is treated as an option. To pass any key \
+            and value safely, put the options first, followed by -- KEY VALUE.
             """
     )
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var target: KeyOptions
-    @Argument(help: "The value; - reads standard input.") var value: String?
+    @Argument(help: "Value to store, or - to read it from standard input.") var value: String?
     @Option(help: "Read the value from a file.") var file: String?
     @OptionGroup var quorums: QuorumOptions
-    @Option(help: "PW: how many of W must be primaries.") var pw: ReplicaCountText?
-    @Flag(help: "All of W must be primaries; fallbacks do not count.") var strict = false
+    @Option(help: "How many of the W replicas must be primaries rather than fallback nodes (PW).") var pw:
+        ReplicaCountText?
+    @Flag(help: "Use a strict quorum: fallback nodes do not count toward W.") var strict = false
     // One context in 64 begins with a dash and is no flag for it.
-    @Option(parsing: .unconditional, help: "The context that a get of this key printed.") var context: String?
-    @Flag(help: "Supersede nothing; adds a sibling.") var blind = false
-    @Option(help: "The content type, kept with the value.") var contentType = ""
-    @Option(help: "How long the value lives, such as 30s or 7d.") var ttl: TimeText?
-    @Flag(help: "Only if there is no value. Of several clients one wins, unless a partition keeps them apart.")
+    @Option(parsing: .unconditional, help: "Causal context returned by a previous get of this key.") var context:
+        String?
+    @Flag(help: "Add the value as a sibling instead of replacing existing values.") var blind = false
+    @Option(help: "Content type to store with the value.") var contentType = ""
+    @Option(help: "Time to live, such as 30s or 7d.") var ttl: TimeText?
+    @Flag(
+        help: """
+            Write only if the key has no value. Only one of several concurrent clients succeeds, except \
+            during a network partition.
+            """)
     var ifAbsent = false
 
     func validate() throws {
         guard !(self.value.map(KeyText.isMarked) ?? false) else {
-            throw ValidationError("there are two keys; put -- before a value that begins with a dash")
+            throw ValidationError("more than one key was given; if the value starts with a dash, put -- before it")
         }
         guard (self.value == nil) != (self.file == nil) else {
             throw ValidationError(
-                "give either a VALUE (- for standard input) or --file; put -- before a value that begins with a dash")
+                "specify either a VALUE (- for standard input) or --file; if the value starts "
+                    + "with a dash, put -- before it")
         }
         guard !(self.blind && self.context != nil) else {
-            throw ValidationError("--blind and --context exclude each other")
+            throw ValidationError("--blind and --context cannot be used together")
         }
         guard self.quorums.r == nil || !self.blind && self.context == nil else {
-            throw ValidationError("--r has no effect with --blind or --context, which do not read the key")
+            throw ValidationError("--r has no effect with --blind or --context, because the key is not read first")
         }
         guard !(self.strict && self.pw != nil) else {
-            throw ValidationError("--strict and --pw exclude each other")
+            throw ValidationError("--strict and --pw cannot be used together")
         }
     }
 
@@ -74,7 +82,7 @@ struct PutCommand: AsyncParsableCommand {
         }
         if value.hasPrefix("--file=") {
             StandardStreams.writeError(
-                "gyre: the words '--file=' are stored as they are; to read a file, say --file PATH")
+                "gyre: the argument starting with '--file=' is stored as the value; to read a file, use --file PATH")
         }
         return ByteBuffer(string: value)
     }
@@ -84,42 +92,47 @@ struct PutCommand: AsyncParsableCommand {
 struct DeleteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete",
-        abstract: "Remove a value, or all with --prefix.",
+        abstract: "Delete a key, or all keys with a given prefix.",
         discussion: """
-            Without --context it removes what a quorum read saw; a concurrent put survives. With --prefix in the place of a \
-            key, everything goes that is there when the command begins, and keys that are put meanwhile stay; if it fails, \
-            start it again. 'gyre bucket clear' deletes all keys of a bucket.
+            By default, the command first reads the key from a quorum and deletes the versions that it saw. A \
+            concurrent put is not deleted.
+
+            With --prefix, it deletes every matching key that exists when the command starts. Keys written after that \
+            are kept. If the command fails, run it again. To delete all keys in a bucket, use 'gyre bucket clear'.
             """
     )
 
     @OptionGroup var cluster: ClusterOptions
-    @Option(help: "The bucket.") var bucket = "default"
-    @Argument(help: "The key, as it is or as 'gyre keys' prints it.") var key: KeyText?
-    @Option(help: "Delete all keys that begin with this.") var prefix: String?
+    @Option(help: "Bucket that contains the key.") var bucket = "default"
+    @Argument(help: "Key to delete, either literally or as printed by 'gyre keys'.") var key: KeyText?
+    @Option(help: "Delete all keys that start with this prefix.") var prefix: String?
     @OptionGroup var quorums: QuorumOptions
-    @Option(help: "PW: how many of W must be primaries.") var pw: ReplicaCountText?
-    @Flag(help: "All of W must be primaries; fallbacks do not count.") var strict = false
+    @Option(help: "How many of the W replicas must be primaries rather than fallback nodes (PW).") var pw:
+        ReplicaCountText?
+    @Flag(help: "Use a strict quorum: fallback nodes do not count toward W.") var strict = false
     // One context in 64 begins with a dash and is no flag for it.
-    @Option(parsing: .unconditional, help: "The context that a get of this key printed.") var context: String?
+    @Option(parsing: .unconditional, help: "Causal context returned by a previous get of this key.") var context:
+        String?
 
     func validate() throws {
         guard !(self.strict && self.pw != nil) else {
-            throw ValidationError("--strict and --pw exclude each other")
+            throw ValidationError("--strict and --pw cannot be used together")
         }
         guard self.quorums.r == nil || self.context == nil else {
-            throw ValidationError("--r has no effect with --context, which does not read the key")
+            throw ValidationError("--r has no effect with --context, because the key is not read first")
         }
         guard let prefix = self.prefix else {
-            guard self.key != nil else { throw ValidationError("give a KEY, or --prefix") }
+            guard self.key != nil else { throw ValidationError("specify a KEY or --prefix") }
             return
         }
-        guard self.key == nil else { throw ValidationError("--prefix takes the place of a KEY") }
+        guard self.key == nil else { throw ValidationError("specify either a KEY or --prefix, not both") }
         guard !prefix.isEmpty else {
             throw ValidationError(
-                "--prefix is empty; 'gyre bucket clear \(self.bucket)' deletes all keys of the bucket")
+                "--prefix must not be empty; to delete all keys in the bucket, run: gyre "
+                    + "bucket clear \(self.bucket)")
         }
         guard self.context == nil, self.quorums.r == nil, self.quorums.w == nil, self.pw == nil, !self.strict else {
-            throw ValidationError("--prefix excludes --context, --r, --w, --pw and --strict")
+            throw ValidationError("--prefix cannot be used with --context, --r, --w, --pw or --strict")
         }
     }
 

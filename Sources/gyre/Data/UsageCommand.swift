@@ -6,11 +6,14 @@ import GyreReports
 struct UsageCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "usage",
-        abstract: "Show keys and bytes of each bucket, the largest first.",
+        abstract: "Show the number of keys and the size of each bucket, largest first.",
         discussion: """
-            SIZE is one copy of names and records, STORED all copies together. DISK is what a node's files take: that includes \
-            hints, deleted keys and room that has not been given back yet. Redis database 0 is the bucket 'redis', database 1 \
-            'redis:1'. 'gyre top' shows the largest keys.
+            SIZE is the size of one copy of the keys and their records. STORED is the total for all replicas. \
+            EXPIRING is the number of keys with a TTL. DISK is the size of a node's files, including hints, deleted \
+            keys and space that has not been reclaimed yet.
+
+            Redis database 0 is the bucket 'redis', and database 1 is 'redis:1'. To find the \
+            largest keys, use 'gyre top'.
             """
     )
 

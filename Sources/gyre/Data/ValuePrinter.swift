@@ -27,7 +27,7 @@ struct ValuePrinter {
                     JSONText.object([("error", .text("notFound")), ("context", .text(result.context.text))]).line)
             }
             StandardStreams.writeError(
-                "gyre: no value under '\(self.key.word)' in bucket '\(self.bucket)'")
+                "gyre: key '\(self.key.word)' not found in bucket '\(self.bucket)'")
             throw ExitCode.notFound
         }
         if self.json { return self.printJSON(result, collection) }
@@ -38,13 +38,15 @@ struct ValuePrinter {
 
     private func printValues(_ result: GetResult) throws {
         guard result.siblings.count > 1 else {
-            self.printValue(result.siblings[0], "save them by the same command with --raw >FILE")
+            self.printValue(result.siblings[0], "to save the value, repeat the command with --raw >FILE")
             if !self.raw { StandardStreams.writeLine("") }
             return
         }
         guard !self.raw else {
             throw CommandFailure(
-                .siblings, "there are \(result.siblings.count) siblings; see them without --raw and put with --context")
+                .siblings,
+                "the key has \(result.siblings.count) siblings, but --raw can print only one value. Omit "
+                    + "--raw to see them, and replace them with 'gyre put --context'.")
         }
         for (index, sibling) in result.siblings.enumerated() {
             StandardStreams.write("\(index + 1)) ".utf8)
@@ -59,16 +61,16 @@ struct ValuePrinter {
     }
 
     /// The bytes of a value. A terminal gets text without what it would act on, and of another value what it is and how to get it.
-    private func printValue(_ sibling: Sibling, _ way: String = "see all siblings by the same command with --json") {
+    private func printValue(_ sibling: Sibling, _ way: String = "to see all siblings, repeat the command with --json") {
         let bytes = sibling.value.readableBytesView
         guard StandardStreams.isTerminal, !self.raw else { return StandardStreams.write(bytes) }
         if !bytes.contains(0), let text = String(validating: bytes, as: UTF8.self) {
             return StandardStreams.write(TerminalText.escaped(text, keeping: ["\n", "\t"]).utf8)
         }
-        let type = sibling.contentType.isEmpty ? "" : " of \(sibling.contentType)"
+        let type = sibling.contentType.isEmpty ? "" : " (\(sibling.contentType))"
         let first = bytes.prefix(8).map { String(UInt16($0) + 0x100, radix: 16).dropFirst() }.joined(separator: " ")
         StandardStreams.writeLine(
-            "\(bytes.count) bytes\(type) that are no text: \(first)\(bytes.count > 8 ? " …" : "")")
+            "\(countText(bytes.count, "byte")) of binary data\(type): \(first)\(bytes.count > 8 ? " …" : "")")
         StandardStreams.write(way.utf8)
     }
 

@@ -9,17 +9,21 @@ import NIOCore
 struct WatchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "watch",
-        abstract: "Print the keys that change, with their present state, until ^C.",
+        abstract: "Follow the change feed: print each key that changes, with its current value.",
         discussion: """
-            Each change comes at least once. With --json each event is one line, with the whole value and a token to go on from; \
-            otherwise a token is printed every few seconds. After 'list anew' changes are lost to this reader, and it has to list the \
-            keys again.
+            The command runs until you press Ctrl-C. Each change is delivered at least once.
+
+            A feed token is printed every few seconds. Pass it to --from to resume from that point. With --json, each \
+            event is one line that includes the full value and a feed token.
+
+            A 'list anew' event means that some changes are no longer available. List the keys again to catch up.
             """)
 
     @OptionGroup var cluster: ClusterOptions
-    @Option(help: "Only this bucket; Redis database 0 is redis. Default: all.") var bucket: String?
-    @Option(help: "Only keys that begin with this.") var prefix = ""
-    @Option(help: "The token of the last event that was dealt with. Default: from now on.") var from: String?
+    @Option(help: "Show only this bucket. Redis database 0 is the bucket 'redis'. Default: all buckets.") var bucket:
+        String?
+    @Option(help: "Show only keys that start with this prefix.") var prefix = ""
+    @Option(help: "Feed token of the last event that you processed. Default: start from now.") var from: String?
 
     func run() async throws {
         try await self.cluster.withClient { client in
@@ -38,9 +42,10 @@ struct WatchCommand: AsyncParsableCommand {
     private static func line(_ event: FeedEvent) -> String {
         switch event.kind {
         case .position(let nodes):
-            return "token    \(event.token)" + (nodes.isEmpty ? "" : "  waits for \(nodes.joined(separator: ", "))")
+            return "token    \(event.token)" + (nodes.isEmpty ? "" : "  waiting for \(nodes.joined(separator: ", "))")
         case .listAnew:
-            return "list anew: the change log no longer has all changes since the token, or that is of another cluster"
+            return "list anew: the change log no longer has all changes since this feed token, or the token is from "
+                + "another cluster; list the keys again"
         case .changed(let change):
             let words = [
                 event.word, TerminalText.bucket(Array(change.name.bucket.readableBytesView)), KeyText(change.key).word,
@@ -50,9 +55,9 @@ struct WatchCommand: AsyncParsableCommand {
     }
 
     private static func values(_ change: KeyChange) -> [String] {
-        if change.isLongList { return ["(a long list)"] }
+        if change.isLongList { return ["(list larger than 32 MiB)"] }
         if let members = change.collection {
-            return ["(\(members.kind.rawValue) of \(members.all.count))"]
+            return ["(\(members.kind.rawValue) with \(countText(members.all.count, "member")))"]
         }
         return change.state.siblings.map(\.value).map { value in
             let text = value.readableBytes <= 200 ? String(validating: value.readableBytesView, as: UTF8.self) : nil

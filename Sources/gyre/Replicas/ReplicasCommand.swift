@@ -9,23 +9,26 @@ import GyreReports
 struct ReplicasCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replicas",
-        abstract: "Change N, the number of replicas of every key, while the cluster runs.",
+        abstract: "Show or change N, the number of replicas of each key.",
         discussion: """
-            It prints a plan first and asks whether to carry it out; 'gyre plan replicas N' only prints it. Reads and writes \
-            go on during the change. From then on the cluster's N counts, whatever --replicas a node is started with, and \
-            versions before 0.7.0 cannot open the data directories.
+            The command prints a plan and asks for confirmation. To see only the plan, use 'gyre plan replicas N'. \
+            The cluster keeps serving reads and writes during the change.
+
+            Once N has been changed, the cluster's N overrides the --replicas setting of every node, and versions \
+            before 0.7.0 cannot open the data directories.
             """)
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "The new N, 1 to 7; without it, the N of today is shown.") var count: String?
-    @Flag(help: "Carry the plan out without asking.") var yes = false
-    @Flag(help: "Wait until it is done, and say how far it is.") var wait = false
-    @Flag(help: "Even when the plan names a risk.") var force = false
+    @Argument(help: "The new N, from 1 to 7. Omit it to show the current N.") var count: String?
+    @Flag(help: "Apply the plan without asking for confirmation.") var yes = false
+    @Flag(help: "Show progress and wait until the change is complete.") var wait = false
+    @Flag(help: "Proceed even if the plan reports a risk.") var force = false
 
     private static func count(_ words: ArraySlice<String>) throws -> Int {
         guard words.count == 1, let count = words.first.flatMap({ Int($0) }), ReplicasChange.counts.contains(count)
         else {
-            throw CommandFailure(.usage, "replicas takes one number from 1 to \(ReplicasChange.counts.upperBound)")
+            throw CommandFailure(
+                .usage, "the number of replicas must be a single number from 1 to \(ReplicasChange.counts.upperBound)")
         }
         return count
     }
@@ -35,9 +38,10 @@ struct ReplicasCommand: AsyncParsableCommand {
         let count = try Self.count(words)
         let plan = try await client.plan(replicas: count)
         if json { return StandardStreams.writeLine(plan.json.line) }
-        guard plan.before.replicas != count else { return StandardStreams.writeLine("N is \(count) already") }
+        guard plan.before.replicas != count else { return StandardStreams.writeLine("N is already \(count)") }
         for line in plan.lines { StandardStreams.writeLine(line) }
-        StandardStreams.writeLine("carry it out with: gyre replicas \(count)\(plan.risks.isEmpty ? "" : " --force")")
+        StandardStreams.writeLine(
+            "to apply this plan, run: gyre replicas \(count)\(plan.risks.isEmpty ? "" : " --force")")
     }
 
     func run() async throws {
@@ -52,12 +56,13 @@ struct ReplicasCommand: AsyncParsableCommand {
             if self.wait { try await self.awaitEnd(count, client) }
             let (today, _) = try await client.replicas()
             guard !self.wait || today == count else {
-                throw CommandFailure(.quorumMissed, "N is \(today): somebody else has changed it at the same time")
+                throw CommandFailure(
+                    .quorumMissed, "N is \(today) instead of \(count), because another client changed it concurrently")
             }
             let isDone = self.wait || plan == nil && today == count
             guard self.cluster.json else {
                 return StandardStreams.writeLine(
-                    isDone ? "N is \(count)" : "N changes to \(count); watch it with: gyre status")
+                    isDone ? "N is \(count)" : "N is changing to \(count); follow the progress with: gyre status")
             }
             let fields: [(String, JSONText)] = [
                 ("replicas", .integer(Int64(count))), ("done", .bool(isDone)), ("plan", plan?.json ?? .null),
@@ -73,17 +78,18 @@ struct ReplicasCommand: AsyncParsableCommand {
         ]
         StandardStreams.writeLine(
             self.cluster.json
-                ? JSONText.object(fields).line : "N is \(today)" + (coming == today ? "" : ", and changes to \(coming)")
+                ? JSONText.object(fields).line
+                : "N is \(today)" + (coming == today ? "" : " and is changing to \(coming)")
         )
     }
 
     private func confirm(_ plan: ReplicasPlan) throws {
         if let risk = plan.risks.first, !self.force {
-            throw CommandFailure(.usage, "nothing was changed: \(risk). To do it anyway, add --force")
+            throw CommandFailure(.usage, "nothing was changed: \(risk). To proceed anyway, add --force.")
         }
         if self.yes { return }
         guard isatty(STDIN_FILENO) == 1, !self.cluster.json else {
-            throw CommandFailure(.usage, "nothing was changed; to carry the plan out, add --yes")
+            throw CommandFailure(.usage, "nothing was changed; to apply the plan, add --yes")
         }
         StandardStreams.writeErrorText("Change N to \(plan.after.replicas)? [y/N] ")
         guard ["y", "yes"].contains(readLine()?.lowercased()) else {
@@ -106,7 +112,7 @@ struct ReplicasCommand: AsyncParsableCommand {
 extension ReplicasPlan {
     fileprivate var lines: [String] {
         var table = TextTable(
-            [.init("NODE")] + ["PARTITIONS", "AFTERWARDS", "FETCHES", "FREES"].map { .init($0, isNumber: true) })
+            [.init("NODE")] + ["PARTITIONS", "AFTER", "TO FETCH", "TO FREE"].map { .init($0, isNumber: true) })
         for share in self.shares {
             table.add([
                 share.name, String(share.before), String(share.after), byteText(share.bytesFetched),
@@ -116,14 +122,14 @@ extension ReplicasPlan {
         let (before, after) = (self.before, self.after)
         let spare = after.replicas - max(after.reads, after.writes)
         return table.lines + [
-            "\(byteText(self.bytes)) move, about \(Int(self.seconds.rounded(.up))) s",
+            "\(byteText(self.bytes)) to move, in about \(Int(self.seconds.rounded(.up))) s",
             "N from \(before.replicas) to \(after.replicas), R from \(before.reads) to \(after.reads), "
                 + "W from \(before.writes) to \(after.writes)",
             after.replicas == 1
-                ? "afterwards every key is on one disk only, and is lost with it"
+                ? "after the change, each key is stored on only one disk and is lost if that disk fails"
                 : spare == 0
-                    ? "afterwards R and W need all \(after.replicas) owners of a key, or fallbacks"
-                    : "afterwards \(spare) of the \(after.replicas) owners of a key may be down",
+                    ? "after the change, R or W requires all \(after.replicas) replicas of a key (or fallback nodes)"
+                    : "after the change, \(spare) of the \(after.replicas) replicas of a key can be down",
         ] + self.risks.map { "risk: \($0)" }
     }
 
@@ -143,7 +149,7 @@ extension ReplicasPlan {
         }
         return .object([
             ("before", json(self.before)), ("after", json(self.after)), ("bytes", .unsigned(self.bytes)),
-            ("seconds", .number(self.seconds)), ("nodes", .list(nodes)),
+            ("seconds", .number(Duration.seconds(self.seconds).roundedSeconds)), ("nodes", .list(nodes)),
             ("risks", .list(self.risks.map(JSONText.text))),
         ])
     }
