@@ -115,7 +115,7 @@ extension TableRow {
             throw TableError("value is missing")
         }
         guard (1...ObjectName.keyBytesMax).contains(key.readableBytes) else {
-            throw TableError("\(Unsupported.key), but this one has \(key.readableBytes)")
+            throw TableError("\(Unsupported.key), but this one has \(key.readableBytes) bytes")
         }
         self.init(key: key, value: value, metadata: try Self.metadata(fields))
         guard self.metadata.isEmpty || type == "string" else {

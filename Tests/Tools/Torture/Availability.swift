@@ -194,8 +194,8 @@ struct Availability {
             let what = "gyre \(words.joined(separator: " "))"
             try demand(plain.code == 2, "\(what) ended with \(plain.code): \(plain.error)")
             try demand(
-                plain.error.contains("unavailable") && plain.error.contains("needed 2")
-                    && plain.error.contains("reached 1"), "\(what) said: \(plain.error)")
+                plain.error.contains("unavailable") && plain.error.contains("2 required")
+                    && plain.error.contains("1 reached"), "\(what) said: \(plain.error)")
             // A process must be started as well.
             try demand(plain.took <= Self.slowest + .milliseconds(300), "\(what) took \(plain.took)")
             let json = try await self.cluster.gyre(all + ["--json"])

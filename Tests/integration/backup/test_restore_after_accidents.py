@@ -302,7 +302,7 @@ def test_users_are_backed_up_for_administrators_and_restored(cluster):
     result = vault.run("backup", home / "reader", "--json", **login["reader"])
     assert result.json()["keys"] == len(keys)
     assert "does not include users" in result.stderr and not list(home.glob("reader/*/users"))
-    assert "needs read on *" in vault.run("backup", home / "refused", code=64, **login["shop"]).stderr
+    assert "needs read permission on all buckets" in vault.run("backup", home / "refused", code=64, **login["shop"]).stderr
     assert vault.report("backup", store, **login["ops"])["users"] == 5
     receipt = vault.report("backup", home / "socket", node=1, admin=True)
     assert (receipt["users"], receipt["keys"], receipt["silent"]) == (5, 4, [])

@@ -86,7 +86,7 @@ def test_restore_names_a_bucket_with_another_home_region_and_restores_the_rest(c
     text = eu.run("restore", store, code=1).stdout
     assert "done" not in text.split()
     assert text.count("failed") == 1 and "30 keys of bucket jobs" in text
-    assert "its home is region us" in text
+    assert "its home region is us" in text
     assert eu.missing(keys) == 0
     for words in ["restore", store], ["import", export, "--bucket=jobs"]:
         report = eu.report(*words, code=1)

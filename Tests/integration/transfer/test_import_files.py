@@ -15,8 +15,8 @@ def test_the_base_of_an_append_only_file_is_refused(gyre, ours, redis_server):
     (base,) = [*theirs.dump.parent.glob("*/*.base.rdb"), *theirs.dump.parent.glob("appendonly.aof")]
     before = base.read_bytes()
     theirs.do("SET late 1")
-    assert "lacks all later writes" in gyre("import", base, code=74)
-    assert "lacks all later writes" in gyre("import", "-", input=before, code=74)
+    assert "does not contain later writes" in gyre("import", base, code=74)
+    assert "does not contain later writes" in gyre("import", "-", input=before, code=74)
     assert ours("DBSIZE") == 0
 
 
@@ -26,7 +26,7 @@ def test_a_streamed_snapshot_is_read(gyre, ours, redis_server):
     # redis-cli 7.0 reports a failure after it has written everything, because it cannot truncate a pipe.
     piped = subprocess.run(["redis-cli", "-p", str(theirs.port), "--rdb", "-"], capture_output=True, check=False).stdout
     assert piped[-49] == 0xFF, piped
-    assert "bytes follow" in gyre("import", "-", input=piped + b"0", code=74)
+    assert "more data after the end" in gyre("import", "-", input=piped + b"0", code=74)
     assert "compared: 2 equal" in gyre("import", "-", input=piped)
     assert "copied: 2 equal" in gyre("import", "-", input=gzip.compress(piped))
     assert_same(theirs, ours)

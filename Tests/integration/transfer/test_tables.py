@@ -83,7 +83,12 @@ def test_nothing_is_replaced_without_overwrite(nodes, tmp_path):
 
 def test_a_wrong_last_line_writes_nothing(nodes):
     good = "key,value\n" + "".join(f"k{number},v\n" for number in range(1_000))
-    for last, cause in ('x,"cut', "truncated"), ("x," + "v" * (8 << 20) + "v", "too large"), ("k" * 4097 + ",v", "4096"), ("k0,v", "line 2"):
+    for last, cause in (
+        ('x,"cut', "truncated"),
+        ("x," + "v" * (8 << 20) + "v", "too large"),
+        ("k" * 4097 + ",v", "4096"),
+        ("k0,v", "line 2"),
+    ):
         said = load(nodes, "untouched", good + last, code=74)
         assert "line 1002: " in said and cause in said, said
     assert not exported(nodes, "untouched")

@@ -84,7 +84,7 @@ def test_what_does_not_fit_is_named_before_anything_is_written(gyre, ours, redis
     theirs.do(*others, "SELECT 19", "SET beyond 1", "SELECT 0")
     for way in ([], ["--scan"]):
         said = gyre("import", theirs.url, *way, code=64)
-        assert f"cannot store {5 + len(others)} of" in said and "'wide' in database 0 (too large" in said, said
+        assert f"cannot store {5 + len(others)} of" in said and "'wide' in database 0 (the value is too large" in said, said
     assert is_error(ours("RESTORE", "wide", 0, theirs("DUMP", "wide")), "TOOLARGE")
     assert ours("DBSIZE") == 0
     gyre("import", theirs.url, "--skip-unsupported")
@@ -103,10 +103,10 @@ def test_damaged_input_writes_nothing(gyre, ours, redis_server):
     theirs.do("SAVE")
     whole = theirs.dump.read_bytes()
     files = {
-        "no RDB file": b"hello",
-        "cut off": whole[:-20],
+        "not an RDB file": b"hello",
+        "truncated": whole[:-20],
         "checksum": whole.replace(b"visitors", b"visiters"),
-        "follow": whole + b"*",
+        "more data after the end": whole + b"*",
     }
     for cause, file in files.items():
         assert cause in gyre("import", "-", input=file, code=74)
