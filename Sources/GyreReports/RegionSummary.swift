@@ -43,7 +43,7 @@ package struct RegionSummary: Sendable {
         self.isRemovalAccepted = answers.allSatisfy { $0.hasLinksOff ?? false }
         guard let own = self.region else { return }
         let homes = self.removal == nil ? [own] + self.links.map(\.region) : []
-        let remedy = self.removal == nil ? "home=\(own) --force" : "home=none"
+        let remedy = self.removal == nil ? "home=\(own)" : "home=none"
         for bucket in (try? await client.buckets(timeout: timeout)) ?? [] {
             guard let home = bucket.home, !homes.contains(home) else { continue }
             self.homeProblems.append(

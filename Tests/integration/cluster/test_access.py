@@ -343,9 +343,9 @@ def test_long_lists_stay_with_their_users(node, tmp_path):
 
 def test_no_client_publishes_sentinel_events(node):
     ops = node.client("ops")
-    assert is_error(ops("PUBLISH", "+reboot", "master gyre 127.0.0.1 1"), "ERR only Gyre")
-    assert "only Gyre" in ops("EVAL", "return redis.call('PUBLISH', '+sdown', 'x')", 0)
-    assert "only Gyre" in str(ops.multi(["PUBLISH", "+slave", "x"]))
+    assert is_error(ops("PUBLISH", "+reboot", "master gyre 127.0.0.1 1"), "ERR clients cannot publish")
+    assert "clients cannot publish" in ops("EVAL", "return redis.call('PUBLISH', '+sdown', 'x')", 0)
+    assert "clients cannot publish" in str(ops.multi(["PUBLISH", "+slave", "x"]))
 
 
 def test_a_slow_login_may_take_until_the_timeout_of_the_command(node):

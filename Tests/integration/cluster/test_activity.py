@@ -94,9 +94,9 @@ def repeating(work):
 
 def test_an_idle_cluster_reports_no_activity(cluster):
     nodes = cluster(3, **OPTIONS)
-    assert nodes[0].gyre("jobs").stdout == "nothing is running\nno backup is known\n"
+    assert nodes[0].gyre("jobs").stdout == "no jobs are running\nno backup has been recorded\n"
     assert nodes[0].json("jobs") == {"jobs": [], "last_backup": None, "missing": []}
-    assert "no key was asked for" in nodes[0].gyre("top").stdout
+    assert "no keys were requested" in nodes[0].gyre("top").stdout
     for words in (["--count=0"], ["--count=101"], ["--interval=1ms"]):
         nodes[0].gyre("top", *words, code=64)
 
@@ -233,17 +233,17 @@ def test_the_last_backup_is_known_after_restarts(nodes, tmp_path):
     nodes.start()
     after = nodes[0].json("jobs")["last_backup"]
     assert (after["path"], after["keys"]) == (last["path"], last["keys"]) and abs(after["ended_ms"] - last["ended_ms"]) < 5_000, after
-    assert nodes[0].gyre("jobs").stdout.splitlines()[1].startswith("the last backup ended ")
+    assert nodes[0].gyre("jobs").stdout.splitlines()[1].startswith("the last backup finished ")
 
 
 def test_a_dead_node_is_named_and_has_hints_kept(nodes):
     nodes[2].kill()
     for admin in (False, True):
         for command in ("top", "clients", "jobs"):
-            assert nodes[0].json(command, admin=admin)["missing"] == [{"node": "n3", "reason": "it does not answer; gyre status says why"}]
-            assert nodes[0].gyre(command, admin=admin).stdout.count("n3 is not included: it does not answer; gyre status says why\n") == 1
+            assert nodes[0].json(command, admin=admin)["missing"] == [{"node": "n3", "reason": "it does not respond (see 'gyre status')"}]
+            assert nodes[0].gyre(command, admin=admin).stdout.count("n3 is not included: it does not respond (see 'gyre status')\n") == 1
     nodes[0].gyre("put", "missed", "1")
-    assert wait_for_job(nodes[0], "hints", lambda job: job["what"] == "keeps writes for n3 until it is back")["total"] == 1
+    assert wait_for_job(nodes[0], "hints", lambda job: job["what"] == "storing writes for n3 until it is back")["total"] == 1
     nodes.start()
     until(lambda: not jobs(nodes[0], "hints"), "the hint is delivered")
 
@@ -273,7 +273,7 @@ def test_a_transfer_is_shown_until_everything_has_moved(nodes):
 
     with repeating(join_and_leave):
         job = wait_for_job(nodes[0], "transfer", lambda job: job["unit"] == "partitions")
-    assert job["what"] in ("fetches its new share of the ring", "hands over what it no longer owns") and 0 < job["total"] <= 64, job
+    assert job["what"] in ("fetching its new partitions", "handing over partitions that it no longer owns") and 0 < job["total"] <= 64, job
     until(lambda: not nodes[0].json("jobs")["jobs"], "everything has moved")
 
 

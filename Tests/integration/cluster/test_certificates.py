@@ -64,7 +64,7 @@ def test_dropping_a_ca_closes_the_connections_that_it_certified(cluster):
     until(lambda: old.works() == (False, False), "the connections of the old CA end", 5)
     assert new.works() == (True, True)
     # The other node has kept its certificate.
-    ended = [line for line in node.log().splitlines() if "trusted no more" in line]
+    ended = [line for line in node.log().splitlines() if "no longer trusted" in line]
     assert len(ended) >= 3 and any("peer" in line for line in ended), ended
 
 

@@ -63,7 +63,7 @@ def test_clusters_stay_apart_when_their_addresses_are_swapped(cluster):
     shop[2].ports, staging[2].ports = staging[2].ports, shop[2].ports
     staging[2].start()
 
-    taken = f"another node answers at {staging[2].address}, the address of shop3"
+    taken = f"a different node responds at {staging[2].address}, the address of shop3"
     until(lambda: problem(shop[0], taken) or len(member_names(shop[0])) > 3, "shop has met the node of staging")
     reported = problem(shop[0], taken)
     shop[2].start()
@@ -96,7 +96,7 @@ def test_status_shows_the_cluster_id_and_a_join_raises_no_alarm(cluster):
     second = nodes.add(start=False, seed=f"127.0.0.1:{cluster.port()}")
     nodes[0].restart(seed=f"localhost:{second.ports['listen']}")
     second.start()
-    until(lambda: "it has no cluster ID" in nodes[0].log(), "the first node has dialled the second")
+    until(lambda: "the peer has no cluster ID" in nodes[0].log(), "the first node has dialled the second")
     assert nodes[0].is_healthy(1)
     second.restart(seed=nodes[0].address)
     nodes.wait_until_healthy()
@@ -110,7 +110,7 @@ def test_status_shows_the_cluster_id_and_a_join_raises_no_alarm(cluster):
 def test_node_with_a_mistyped_seed_waits_and_names_it(cluster, replicas, host, reason):
     seed = f"{host}:{cluster.port()}"
     (node,) = cluster(1, replicas=replicas, partitions=16, seed=seed, wait=False)
-    waits = f"node waits for seeds.*{seed}|{seed}.*node waits for seeds"
+    waits = f"waiting for seeds.*{seed}|{seed}.*waiting for seeds"
     until(lambda: re.search(waits, node.log()) or status(node)["nodes"][0]["state"] == "normal", "the node has tried its seed")
     assert "notMember" in node.gyre("put", "cart", "apples", "--blind", "--w=one", "--timeout=2s", code=None).output
     assert node.client()("SET", "cart", "apples").startswith("NOTMEMBER")
@@ -118,7 +118,7 @@ def test_node_with_a_mistyped_seed_waits_and_names_it(cluster, replicas, host, r
     report = status(node)
     assert (report["healthy"], report["cluster_id"], report["nodes"][0]["state"]) == (False, None, "joining")
     (text,) = report["problems"]
-    assert text.startswith(f"n1 waits for the seed {seed}")
+    assert text.startswith(f"n1 is waiting for the seed {seed}")
     assert reason in text
 
 
@@ -185,7 +185,7 @@ def test_first_of_three_seeds_serves_alone_with_one_replica(cluster):
 def test_two_of_three_seeds_found_a_cluster(cluster):
     first, second, third = with_shared_seeds(cluster, 3)
     third.start()
-    until(lambda: problem(third, "n3 waits for the seeds", first.address, second.address), "status names both seeds")
+    until(lambda: problem(third, "n3 is waiting for the seeds", first.address, second.address), "status names both seeds")
     second.start()
     assert served(lambda: third.client()("SET", "cart", "apples")) == "OK"
     assert served(lambda: second.client()("GET", "cart")) == "apples"
@@ -219,7 +219,7 @@ def test_wiped_node_without_seeds_stays_apart_after_it_took_a_write(cluster):
     wiped.gyre("put", "stray", "value", "--blind", "--w=one")
     nodes.start(wait=False)
 
-    taken = f"another node answers at {wiped.address}, the address of n3"
+    taken = f"a different node responds at {wiped.address}, the address of n3"
     until(lambda: problem(nodes[0], taken) or len(member_names(wiped)) > 1, "the cluster has met the wiped node")
     assert member_names(wiped) == ["n3"]
     assert problem(nodes[0], taken, cluster_id(nodes[0]), cluster_id(wiped))

@@ -161,7 +161,9 @@ def test_an_operation_needs_read_and_write_permission_and_is_audited_as_both(clu
         node.add_user(user, f"{permissions}:shop")
     node.require_login()
     for user, missing in (("reader", "write"), ("writer", "read")):
-        assert f"{user} needs {missing} on" in node.gyre("collection", "--bucket=shop", "s", "--add=a", user=user, code=None).stderr
+        assert (
+            f"{user} needs {missing} permission on" in node.gyre("collection", "--bucket=shop", "s", "--add=a", user=user, code=None).stderr
+        )
     assert node.gyre("collection", "--bucket=shop", "s", "--add=b", user="both").stdout == "b\n"
     node.stop()
     events = [json.loads(line) for line in log.read_text().splitlines()]

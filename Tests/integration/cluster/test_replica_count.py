@@ -113,7 +113,7 @@ def test_one_node_grows_to_three_replicas(cluster):
     nodes = cluster(1, partitions=256)
     first = nodes[0]
     fill(first)
-    assert "3 replicas need 3 nodes, and 1 has joined" in first.gyre("replicas", 3, "--yes", code=64).output
+    assert "3 replicas need 3 nodes, but only 1 has joined" in first.gyre("replicas", 3, "--yes", code=64).output
     restart(first, nodes, reads=1, writes=1)
     # New nodes take the N of the cluster.
     nodes.add(replicas=None, wait=False)
@@ -132,7 +132,7 @@ def test_one_node_grows_to_three_replicas(cluster):
     restart(first, nodes, replicas=1)
     restart(nodes[1], nodes)
     nodes.add(replicas=2)
-    assert "N is 3, so --replicas 1 of n1 and --replicas 2 of n4 no longer count" in first.gyre("status").output
+    assert "N is 3, so --replicas 1 on n1 and --replicas 2 on n4 no longer apply" in first.gyre("status").output
 
 
 @pytest.mark.parametrize(
@@ -154,7 +154,7 @@ def test_replicas_fall_and_rise_while_nodes_are_killed(cluster, changes):
                 if node.name in victims:
                     node.kill()
             if nodes[1].is_running:
-                interrupted += "changes to" in nodes[1].gyre("replicas").output
+                interrupted += "is changing to" in nodes[1].gyre("replicas").output
             nodes.start(wait=False)
             first.gyre("replicas", replicas, "--wait")
             nodes.wait_until_healthy()

@@ -166,13 +166,13 @@ def test_existing_data_is_copied_when_regions_are_linked(linked):
 def test_a_link_to_a_wrong_address_is_refused(cluster):
     (eu,) = cluster(1, region="eu", partitions=64)
     (us,) = cluster(1, region="us", partitions=64)
-    assert "it is in region us" in admin(eu, "region", "add", "ap", us.address, code=64)
+    assert "the remote node is in region us" in admin(eu, "region", "add", "ap", us.address, code=64)
     assert "connection refused" in admin(eu, "region", "add", "us", f"127.0.0.1:{cluster.port()}", code=64)
 
 
 def test_a_seed_of_another_region_is_refused(cluster, linked):
     (stray,) = cluster(1, prefix="stray", region="us", partitions=64, replicas=None, seed=linked.eu[0].address, wait=False)
-    until(lambda: "you are in region us" in admin(stray, "status"), "the node reports why it is alone")
+    until(lambda: "the connecting node is in region us" in admin(stray, "status"), "the node reports why it is alone")
     assert len(linked.eu[0].json("status")["nodes"]) == len(linked.eu)
 
 
@@ -196,7 +196,7 @@ def test_a_home_moves_under_load(linked):
     catch_up(eu)
     assert is_error(us[0].client().pipeline([["SELECT", 1], ["LPUSH", "q", 1]])[1], "READONLY")
     assert is_error(us[0].client()("FLUSHALL"), "READONLY") and us[0].client()("EXISTS", "own") == 1
-    assert "its home is region eu" in admin(us[1], "put", "--bucket=redis:1", "k", "v", code=64)
+    assert "its home region is eu" in admin(us[1], "put", "--bucket=redis:1", "k", "v", code=64)
     with writers(eu + us, lambda client, _: client.pipeline([["SELECT", 1], ["INCR", "ticket"]])[1]) as results:
         for node, name in (eu[0], "us"), (eu[1], "eu"), (us[0], "us"):
             assert node.json("bucket", "set", "redis:1", f"home={name}", admin=True)["home"] == name
@@ -213,7 +213,7 @@ def test_a_cut_with_a_new_node_and_a_lost_disk(linked):
         run_all(eu[0], (["SET", f"k{n}", f"{turn:0100}"] for turn in range(10) for n in range(tenth)))
         run_all(us[0], (["DEL", f"k{n}"] for n in range(tenth, 2 * tenth)))
         until(lambda: link(eu[0])["state"] == "down", "the cut is noticed")
-        assert "of the change log wait" in admin(eu[0], "status", "--check", code=1)
+        assert "of the change log unsent" in admin(eu[0], "status", "--check", code=1)
         assert link(eu[0])["lag_s"] > 1 and link(eu[0])["waiting_bytes"] > linked.keys * 8
         linked.network.add(eu)
         # The disk that had the deletes in its log.
@@ -362,13 +362,14 @@ def test_a_removed_region_stays_out(cluster, keys):
     us = linked.us
     admin(us[0], "bucket", "set", "jobs", "home=eu")
     admin(us[0], "region", "remove", "eu")
-    until(lambda: '"jobs" takes no writes' in admin(us[0], "status"), "the status names the bucket without a home")
+    until(lambda: '"jobs" refuses writes' in admin(us[0], "status"), "the status names the bucket without a home")
+    assert "run 'gyre bucket set jobs home=us'" in admin(us[0], "status")
     (empty,) = linked.network.region("eu", 1, replicas=1)
-    assert "has its home in eu" in admin(us[0], "region", "add", "eu", remote_address(empty), code=64)
+    assert "has the removed region eu as its home" in admin(us[0], "region", "add", "eu", remote_address(empty), code=64)
     admin(us[0], "bucket", "set", "jobs", "home=us")
     until(lambda: eu[2].json("region", "list")["regions"] == [], "eu knows that it was removed")
     for node, other, name in (us[1], eu[0], "eu"), (eu[1], us[0], "us"):
-        assert "only empty" in admin(node, "region", "add", name, remote_address(other), code=64)
+        assert "with empty data directories" in admin(node, "region", "add", name, remote_address(other), code=64)
         assert node.client()("DEL", "own") == 1
     us.wait_until_healthy()
     admin(us[0], "region", "add", "eu", remote_address(empty))

@@ -2,7 +2,7 @@
 
 from harness import is_error, until
 
-MISMATCH = "auth is off in region us, but region eu runs with --auth on"
+MISMATCH = "the authentication mode is 'off' in region us, but region eu runs with --auth on"
 
 
 def region(cluster, name, **options):

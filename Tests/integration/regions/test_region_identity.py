@@ -70,6 +70,8 @@ def start_copy(cluster, original, data, **options):
 def assert_reports_removal(node, cause, text):
     status = node.gyre("status", "--check", admin=True, code=1).stdout
     assert text in status and not status.startswith("healthy")
+    assert ("First run 'gyre region remove " in status) == (cause == "put_back")
+    assert node.gyre("status", admin=True).stdout.count(text) == 1
     assert node.json("status", admin=True, code=None)["region_removed"] == cause
 
 
@@ -203,7 +205,7 @@ def test_a_region_that_was_put_back_does_not_link_through_a_new_node(cluster):
     admin(eu, "region", "wait")
     wait_for_collection(eu)
     us[0].restart(data=old)
-    until(lambda: "put back from a copy" in admin(eu, "status", code=None), "eu has refused the link")
+    until(lambda: "restored from an older copy" in admin(eu, "status", code=None), "eu has refused the link")
 
     new = us.add(wait=False)
     until(lambda: served(lambda: new.client()("DBSIZE")) == 100, "the new node serves the old keys")
@@ -212,7 +214,7 @@ def test_a_region_that_was_put_back_does_not_link_through_a_new_node(cluster):
     # The new node keeps the mark on its own disk.
     us[0].stop()
     new.restart()
-    assert_reports_removal(new, "put_back", "it was put back from a copy of its disks")
+    assert_reports_removal(new, "put_back", "its disks were restored from an older copy")
     assert connected(eu) == [0]
 
 
@@ -232,7 +234,7 @@ def test_a_removed_region_that_comes_back_grants_no_locks_of_its_former_home(clu
     assert lock(eu) == "OK"
     us.start()
     reply = served(lambda: lock(us))
-    assert is_error(reply, "READONLY") and "the removed region us" in str(reply)
+    assert is_error(reply, "READONLY") and "its home region, us, was removed" in str(reply)
     assert_reports_removal(us, "removed", "region us was removed")
     assert us.client()("SET", "local", "v") == "OK"
     assert "home=none" in admin(us, "bucket", "set", "redis:1", "home=us", code=64)
@@ -246,7 +248,7 @@ def test_a_running_region_with_unsent_writes_is_removed_only_with_force(cluster)
     link(eu, us)
     cluster.spawn(us.binary, "bench", f"--node={us.address}", "--workload=a", "--clients=1", "--rate=40", "--keys=10", "--duration=600s")
     until(lambda: regions(us)["regions"][0]["sent_bytes"] > 0, "us is writing")
-    assert "writes that it has not sent" in admin(eu, "region", "remove", "us", code=64)
+    assert "writes that are not yet replicated" in admin(eu, "region", "remove", "us", code=64)
     assert connected(eu) == [1]
     admin(eu, "region", "remove", "us", "--force")
     assert connected(eu) == []

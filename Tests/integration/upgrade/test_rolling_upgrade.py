@@ -70,8 +70,8 @@ class Upgrade:
         old_nodes = self.old_nodes
         is_mixed = 0 < len(old_nodes) < len(self.nodes)
         status = self.status().stdout
-        assert ("go back" in status) == is_mixed, status
-        assert ("no way back" in status) == (is_mixed and not self.is_reversible), status
+        assert ("can roll back" in status) == is_mixed, status
+        assert ("only until the last node is upgraded" in status) == (is_mixed and not self.is_reversible), status
         assert self.formats()["waits_for"] == (old_nodes if is_mixed else [])
         if len(old_nodes) < len(self.nodes):
             warns = is_mixed and not self.old_is_atomic
