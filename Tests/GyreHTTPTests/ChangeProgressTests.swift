@@ -31,14 +31,14 @@ import Testing
 
     @Test(
         arguments: [
-            (.leaving, 768, true, [:], "the change has not begun yet"),
-            (.removed, 768, false, [:], "the change has not begun yet"),
-            (.joining, 0, true, [:], "the change has not begun yet"),
+            (.leaving, 768, true, [:], "the change has not started yet"),
+            (.removed, 768, false, [:], "the change has not started yet"),
+            (.joining, 0, true, [:], "the change has not started yet"),
             (.leaving, 0, true, [StatusReport.ringChanging: 1], "the ring is changing"),
             (.leaving, 0, true, ["transfer_partitions_foreign": 9], "9 partitions to hand over"),
-            (.leaving, 0, false, [:], "waits for an answer of n4"),
-            (.leaving, 0, true, [:], "handed over; waiting for the other nodes to drop n4 from their ring"),
-            (.normal, 768, true, [:], "nothing moves"),
+            (.leaving, 0, false, [:], "waiting for a response from n4"),
+            (.leaving, 0, true, [:], "data handed over; waiting for the other nodes to drop n4 from their ring"),
+            (.normal, 768, true, [:], "no ring change is in progress"),
         ] as [(MemberState, UInt64, Bool, [String: UInt64], String)])
     func handedOverIsSaidOnlyWhenItIs(
         state: MemberState, slots: UInt64, answers: Bool, counters: [String: UInt64], line: String

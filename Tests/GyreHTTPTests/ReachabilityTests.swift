@@ -51,8 +51,8 @@ import Testing
         #expect(summary.rows.allSatisfy { $0.state == "normal" })
         #expect(
             summary.problems == [
-                "n3, n4 cannot reach n1, n2 (no answer): look at the network between them",
-                "n1, n2 cannot reach n3, n4 (no answer): look at the network between them",
+                "n3, n4 cannot reach n1, n2 (no answer): check the network between them",
+                "n1, n2 cannot reach n3, n4 (no answer): check the network between them",
             ])
         #expect(summary.json.line.contains(#""cannot_reach":[{"name":"n3","address":"10.0.0.3:7400","reason":"no "#))
     }
@@ -60,8 +60,9 @@ import Testing
     @Test func oneSideOfAPartitionSaysThatItMayBeOne() {
         #expect(
             self.summary("aabb", dead: [1: [3, 4], 2: [3, 4]]).problems == [
-                "n1, n2 cannot reach n3, n4 (no answer): they may be down, or serve clients behind a broken network. "
-                    + "Run gyre status on the machine of n3, or start them"
+                "n1, n2 cannot reach n3, n4 (no answer): they may be down, "
+                    + "or still serving clients on the other side of a network partition. "
+                    + "Run 'gyre status' on the machine of n3, or start them"
             ])
     }
 
@@ -94,6 +95,6 @@ import Testing
         let silence = ClusterStatus.Silence(reason: "its words", isRefusal: true)
         let summary = self.summary("---", dead: [1: [3], 2: [3]], silences: [NodeID(rawValue: 3): silence])
         #expect(summary.rows[2].state == "unreachable")
-        #expect(summary.problems.last?.hasPrefix("n3 does not answer (its words): ") == true)
+        #expect(summary.problems.last?.hasPrefix("n3 does not respond (its words): ") == true)
     }
 }

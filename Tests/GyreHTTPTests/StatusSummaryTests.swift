@@ -38,8 +38,8 @@ import Testing
             return StatusSummary(ClusterStatus(reports: reports)).problems.filter { $0.contains("formed") }
         }
         let words = "the cluster has not formed yet and cannot serve requests: more than half of its nodes must be up"
-        #expect(problems(.joining) == [words + " and reach each other"])
-        #expect(problems(.removed) == [words + ". Start n4, or run gyre remove for nodes that are gone"])
+        #expect(problems(.joining) == [words + " and able to reach each other"])
+        #expect(problems(.removed) == [words + ". Start n4, or run 'gyre remove' for nodes that are permanently lost"])
     }
 
     @Test(
@@ -59,8 +59,8 @@ import Testing
 
     @Test(
         arguments: [
-            (StatusReport.clockBehind, 30_049, ["the clock of n1 is 30.0 s behind the others'"]),
-            (StatusReport.clockAhead, 1_500, ["the clock of n1 is 1.5 s ahead of the others'"]),
+            (StatusReport.clockBehind, 30_049, ["the clock of n1 is 30.0 s behind the other nodes"]),
+            (StatusReport.clockAhead, 1_500, ["the clock of n1 is 1.5 s ahead of the other nodes"]),
             (StatusReport.clockAhead, 1_000, []),
         ] as [(String, UInt64, [String])])
     func aNodeWhoseClockIsWrongIsNamed(counter: String, milliseconds: UInt64, problems: [String]) {
@@ -71,16 +71,18 @@ import Testing
             partitionCount: 64, replicas: 1, ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0,
             counters: [StatusReport.Counter(name: counter, value: milliseconds)])
         let shown = StatusSummary(ClusterStatus(reports: [report])).problems
-        #expect(shown == problems.map { $0 + ": set it, for instance with chronyc makestep" })
+        #expect(shown == problems.map { $0 + ": correct it, for example with 'chronyc makestep'" })
     }
 
     /// Minutes from now until the certificate ends, until a renewal is due, and until the CA ends that it is due for.
     @Test(
         arguments: [
-            (1_400, 1_040, nil, nil), (330, -30, nil, "the certificate of n1 ends in 5 hours"),
-            (1, -9, nil, "the certificate of n1 ends in 1 minute"), (-1, -9, nil, "the certificate of n1 has ended"),
-            (1_400, -9, 15_000, "the CA of n1 ends in 10 days"), (-1, -9, 15_000, "the certificate of n1 has ended"),
-            (15_000, nil, nil, "the certificate of n1 ends in 10 days"), (21_000, nil, nil, nil),
+            (1_400, 1_040, nil, nil), (330, -30, nil, "the certificate of n1 expires in 5 hours"),
+            (1, -9, nil, "the certificate of n1 expires in 1 minute"),
+            (-1, -9, nil, "the certificate of n1 has expired"),
+            (1_400, -9, 15_000, "the CA certificate of n1 expires in 10 days"),
+            (-1, -9, 15_000, "the certificate of n1 has expired"),
+            (15_000, nil, nil, "the certificate of n1 expires in 10 days"), (21_000, nil, nil, nil),
         ] as [(Int, Int?, Int?, String?)])
     func aCertificateIsNamedWhenItsRenewalIsDue(end: Int, due: Int?, authority: Int?, problem: String?) {
         let record = MemberRecord(
@@ -122,7 +124,7 @@ import Testing
         }
         #expect(
             text(tombstones: 1_656, .dead)
-                == "1656 deleted or expired records keep their place on the disks until n2 is back (unreachable for 5m)"
+                == "1656 deleted or expired records cannot be garbage-collected until n2 is back (unreachable for 5m)"
         )
         #expect(text(tombstones: 0, .dead) == nil)
     }
@@ -134,17 +136,17 @@ import Testing
             ([("0.3.0", 9, 7), ("0.3.0", 9, 7)], nil),
             (
                 [("0.3.0", 9, 1), ("0.1.0", 2, 1)],
-                "n2 still runs 0.1.0 (format 2): new features wait for it; you can go back to 0.1.0"
+                "n2 still runs 0.1.0 (format 2), so new features are not enabled yet. You can roll back to 0.1.0"
             ),
             (
                 [("0.1.0", 7, 5), ("0.1.0", 8, 7), ("0.3.0", 9, 7)],
-                "n1 still runs 0.1.0 (format 7), n2 still runs 0.1.0 (format 8): new features wait for them; "
-                    + "you can go back to 0.1.0 (format 7)"
+                "n1 still runs 0.1.0 (format 7), n2 still runs 0.1.0 (format 8), so new features are not enabled yet. "
+                    + "You can roll back to 0.1.0 (format 7)"
             ),
-            ([("0.10.0", 9, 1), ("0.9.0", 9, 1)], "n2 still runs 0.9.0 (format 9); you can go back to 0.1.0"),
+            ([("0.10.0", 9, 1), ("0.9.0", 9, 1)], "n2 still runs 0.9.0 (format 9). You can roll back to 0.1.0"),
             (
                 [("9.1.0", 900, 900), ("9.0.0", 900, 900)],
-                "n2 still runs 9.0.0 (format 900); there is no way back to an older version"
+                "n2 still runs 9.0.0 (format 900). A rollback to an older version is not possible"
             ),
             ([], nil),
         ] as [([(String, UInt16, UInt16)], String?)])

@@ -34,24 +34,24 @@ import Testing
     @Test func anOpenTransactionIsOneProblemWithAllItsDeciders() {
         let prefix = StatusReport.transactionWaits + "00000000000000ab_"
         let summary = self.summary(["\(prefix)\(NodeID(rawValue: 2))": 5_100, "\(prefix)\(NodeID(rawValue: 3))": 5_100])
-        let text = "transaction 00000000000000ab has been open for 5s and waits for "
-        #expect(summary.problems == [text + "n2, n3: it is decided when the nodes reach them"])
+        let text = "transaction 00000000000000ab has been open for 5s and is waiting for "
+        #expect(summary.problems == [text + "n2, n3: it will be resolved when the other nodes can reach them"])
         #expect(
             self.summary(["\(prefix)\(NodeID(rawValue: 3))": 5_100], isDown: true).problems.last
-                == text + "n3: start it, or if gone for good gyre remove n3 or gyre replace n3 --with NEW, "
-                + "and the remaining nodes decide it")
+                == text + "n3: start it. If a node is permanently lost, run 'gyre remove n3' or "
+                + "'gyre replace n3 --with NEW', and the remaining nodes will resolve the transaction")
         #expect(self.summary([StatusReport.transactionsOpen: 4]).problems.isEmpty)
     }
 
     @Test func scriptsWithoutAFilterAreNamed() {
-        let text = "open: scripts on n1, n2, n3 run without a seccomp filter (--scripts off)"
+        let text = "security: scripts on n1, n2, n3 run without a seccomp filter (disable them with --scripts off)"
         #expect(self.summary(["scripts_without_seccomp": 1]).openness == text)
         #expect(self.summary(["scripts_without_seccomp": 0]).openness == nil)
     }
 
     @Test func theWayBackStaysWhenTheLastNodeComesToRules() {
         let text = self.summary([:], format: .merging, others: .rules).versions
-        #expect(text?.contains("you can go back") == true && text?.contains("no way back") == false)
+        #expect(text?.contains("You can roll back") == true && text?.contains("only until") == false)
     }
 
     @Test(
@@ -59,16 +59,16 @@ import Testing
         arguments: FormatVersion.table.dropFirst().dropLast())
     func warnsBeforeTheLastNode(old: FormatVersion.Row) throws {
         let text = try #require(self.summary([:], format: old.format, others: .newest).versions)
-        let warns = text.hasSuffix(", but there is no way back once the last node is upgraded")
+        let warns = text.hasSuffix(", but only until the last node is upgraded")
         #expect(warns == (old.format < .clusterIdentity), "\(text)")
     }
 
     @Test func aNoteNamesTheNodesThatAtomicTransactionsWaitFor() {
-        let words = "transactions over several keys are not atomic yet: "
+        let words = "multi-key transactions are not atomic yet: "
         let mixed = self.summary([StatusReport.transactionsOff: 1], format: .subscriptionCounts)
         #expect(mixed.transactions == words + "upgrade n3")
         #expect(mixed.problems.isEmpty)
-        #expect(mixed.versions?.hasSuffix(", but there is no way back once the last node is upgraded") == true)
+        #expect(mixed.versions?.hasSuffix(", but only until the last node is upgraded") == true)
         #expect(self.summary([StatusReport.transactionsOff: 1], isDown: true).transactions == words + "start n3")
         #expect(self.summary([StatusReport.transactionsOff: 0]).transactions == nil)
     }

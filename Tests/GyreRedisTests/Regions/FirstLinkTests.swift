@@ -96,6 +96,7 @@ struct FirstLinkTests {
         let regions = try LinkedRegions(nodes: [1, 1], format: .keyOperations)
         try regions.clusters[upgraded].restart(format: .newest)
         try regions.wait(.seconds(1))
-        #expect(try regions.add(1).refusal?.contains("upgrade the other") == true)
+        let advice = "upgrade region " + (upgraded == 0 ? "us" : "eu")
+        #expect(try regions.add(1).refusal?.contains(advice) == true)
     }
 }

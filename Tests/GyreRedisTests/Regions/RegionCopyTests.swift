@@ -37,7 +37,7 @@ struct RegionCopyTests {
         regions.stallConnections(for: .seconds(60))
         regions.cut(nil)
         try regions.wait(.seconds(3))
-        #expect(regions.links(of: 1).first?.fault.contains("another process of this node") == true)
+        #expect(regions.links(of: 1).first?.fault.contains("another process that has this node's identity") == true)
         try regions.settle()
         #expect(regions.removals(in: 1) == [nil])
     }
@@ -68,7 +68,7 @@ struct RegionCopyTests {
         regions.clusters[1].isolate([0])
         try regions.wait(.seconds(6))
         #expect(regions.removals(in: 1) == [nil, nil, nil])
-        #expect(regions.links(of: 1).first?.fault.contains("has not met another node") == true)
+        #expect(regions.links(of: 1).first?.fault.contains("has not reached any other node") == true)
         #expect(regions.links(of: 0).map(\.connected) == [2])
     }
 
@@ -84,7 +84,7 @@ struct RegionCopyTests {
         try regions.start(1)
         try regions.wait(.seconds(5))
         #expect(regions.removals(in: 1) == [nil, nil, nil])
-        #expect(regions.links(of: 0).first?.fault.contains("restart that node without its store") == true)
+        #expect(regions.links(of: 0).first?.fault.contains("move that node's store directory away") == true)
     }
 
     @Test func aCopyWithLinksOffNeverLinksEvenWhileItsOriginalIsDown() throws {

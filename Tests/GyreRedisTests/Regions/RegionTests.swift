@@ -23,7 +23,7 @@ struct RegionTests {
             try regions.wait(.seconds(2))
             let link = try #require(regions.links(of: 0).first)
             #expect(link.connected == (putBack ? 0 : 3))
-            #expect(link.fault.contains("was put back from a copy") == putBack, "\(link.fault)")
+            #expect(link.fault.contains("restored from an older copy") == putBack, "\(link.fault)")
             #expect(try regions.ask(["GET a", "GET b"], in: 0) == (putBack ? "$1 1 $-1" : "$1 1 $1 2"))
             try regions.clusters[0].restart()
         }

@@ -31,7 +31,7 @@ struct RegionRemovalTests {
         let regions = try LinkedRegions.linked([1, 1])
         try regions.clusters[0].setDiskRoom(DiskRoom(freeBytes: 0, sizeBytes: 1 << 30), of: 0)
         try regions.ask(["SET a 1"], in: 1)
-        #expect(try self.remove(from: regions)?.contains("writes that it has not sent") == true)
+        #expect(try self.remove(from: regions)?.contains("writes that are not yet replicated") == true)
         #expect(regions.links(of: 0).map(\.region) == ["us"])
         #expect(try self.remove(from: regions, isForced: true) == nil)
         #expect(regions.links(of: 0) == [])
@@ -47,7 +47,7 @@ struct RegionRemovalTests {
     @Test func aRegionThatRunsOnlyInPartNeedsForce() throws {
         let regions = try LinkedRegions.linked([1, 3])
         try regions.clusters[1].kill(2)
-        #expect(try self.remove(from: regions)?.contains("not all of its nodes") == true)
+        #expect(try self.remove(from: regions)?.contains("some of its nodes have not reported") == true)
         try regions.stop(1)
         #expect(try self.remove(from: regions) == nil)
     }

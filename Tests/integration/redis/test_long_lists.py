@@ -107,7 +107,7 @@ def check_backup_and_export(cluster, nodes, jobs, order):
     export = cluster.directory / "out.rdb"
     with turning(nodes):
         for _ in range(2):
-            assert "lacks" not in gyre(nodes[0], "backup", backup).output
+            assert "is missing" not in gyre(nodes[0], "backup", backup).output
         gyre(nodes[0], "export", export)
 
     redis = cluster.redis("--sanitize-dump-payload", "yes", start=False)

@@ -64,7 +64,7 @@ def test_counts_are_exact_while_nodes_join_crash_and_leave(cluster):
     fill(client, range(1000, 1100))
     assert size(nodes[1]) == 598
     summary = usage(nodes[0])
-    assert keys_of(summary)["redis"] == 598 and summary["warnings"][0].startswith("n4 is left out: it does not answer"), summary
+    assert keys_of(summary)["redis"] == 598 and summary["warnings"][0].startswith("n4 is not included: it does not respond"), summary
     nodes[3].start()
     assert size(nodes[3]) == 598
     nodes.wait_until_healthy()
@@ -118,7 +118,7 @@ def test_status_reports_a_collection_near_its_limit(cluster):
             assert client("HSET", "jobs", number, "j" * 65_536) == 1
 
     def is_named():
-        return "1 collection is near the limit of 32.0 MiB" in run(node, "status", code=None).stdout
+        return "1 collection is at 80% or more of the 32.0 MiB size limit" in run(node, "status", code=None).stdout
 
     push(27)
     until(is_named, "status names it")
