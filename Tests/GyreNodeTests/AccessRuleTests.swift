@@ -120,7 +120,7 @@ private func grant(_ text: String) throws -> Grant { try #require(Grant(text: te
             #expect(try table(.audit).decision(for: user, need) == .allowedButWouldBeDenied(reason))
         }
         let decision = try table(.on).decision(for: ada, .bucket([.list, .admin], ByteBuffer(string: "a b")))
-        #expect(decision == .denied("ada needs list,admin on a%20b"))
+        #expect(decision == .denied("user ada needs list,admin permission on bucket a%20b"))
     }
 
     @Test func aWiderGrantIsNotSilentlyKept() throws {

@@ -83,7 +83,7 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
 
     @Test func aMemberThatKnowsNoUsersHoldsUpTheFirst() throws {
         let cluster = try TestCluster(count: 3, old: 2)
-        #expect(isBadRequest(try cluster.change(0, "ada", .enable, isNew: true), "n3 runs an older program"))
+        #expect(isBadRequest(try cluster.change(0, "ada", .enable, isNew: true), "n3 runs an older version"))
         #expect(isBadRequest(cluster.access(0, .setMode(.audit)), "upgrade all nodes"))
         #expect(cluster.nodes.allSatisfy { $0.diskFormat == .first })
         #expect(cluster.accessHashes == [AccessTable().hash])
@@ -97,7 +97,7 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
         cluster.advance(.seconds(30))
         #expect(cluster.nodes.allSatisfy { $0.diskFormat == .merging })
         let answer = try cluster.change(0, "ada", .setRules(rules, was: UserRules()))
-        #expect(isBadRequest(answer, "would ignore rules") == (format < .rules))
+        #expect(isBadRequest(answer, "would ignore ACL rules") == (format < .rules))
         for node in cluster.nodes {
             #expect(node.diskFormat == format)
             #expect(try node.node.accessTable.rights(of: UserName("ada"))?.rules.isEmpty == (format < .rules))
@@ -163,12 +163,12 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
         try cluster.change(0, "ada", .addSecret(secret), grant("admin:*"), isNew: true)
         cluster.access(0, .setMode(.on))
         for change in [.disable, .remove, try revoke("admin:*")] {
-            #expect(isBadRequest(try cluster.change(1, "ada", change), "ada is the last user with admin"))
+            #expect(isBadRequest(try cluster.change(1, "ada", change), "ada is the last administrator"))
         }
         #expect(try cluster.grants(1, "ada") == ["admin:*"])
         try cluster.change(0, "bob", .addSecret(secret), grant("admin:*"), isNew: true)
         guard case .access = try cluster.change(1, "ada", .disable) else { return #expect(Bool(false)) }
-        #expect(isBadRequest(try cluster.change(2, "bob", .remove), "bob is the last user with admin"))
+        #expect(isBadRequest(try cluster.change(2, "bob", .remove), "bob is the last administrator"))
         cluster.access(0, .setMode(.off))
         guard case .access = try cluster.change(1, "bob", .remove) else { return #expect(Bool(false)) }
     }
@@ -221,7 +221,7 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
 @Suite struct AccessChangeTests {
     @Test func whatIsNotPossibleIsRefusedWithTheReason() throws {
         let cluster = try TestCluster(count: 3)
-        #expect(isBadRequest(try cluster.change(0, "ada", .enable), "no user ada"))
+        #expect(isBadRequest(try cluster.change(0, "ada", .enable), "user ada does not exist"))
         try cluster.change(0, "ada", grant("read:*"), isNew: true)
         #expect(isBadRequest(try cluster.change(0, "ada", .enable, isNew: true), "already"))
         #expect(isBadRequest(try cluster.change(0, "ada", revoke("read:a")), "revoke read:*"))
@@ -237,7 +237,7 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
 
     @Test func theModeIsOnOnlyWhereSomebodyCanSwitchItOff() throws {
         let cluster = try TestCluster(count: 3)
-        #expect(isBadRequest(cluster.access(0, .setMode(.on)), "admin on *"))
+        #expect(isBadRequest(cluster.access(0, .setMode(.on)), "the grant admin:*"))
         try cluster.change(0, "ada", grant("admin:*"), isNew: true)
         #expect(isBadRequest(cluster.access(0, .setMode(.on)), "secret"))
         try cluster.change(0, "ada", .addSecret(secret), .disable)

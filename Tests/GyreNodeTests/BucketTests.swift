@@ -203,7 +203,7 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
             name: try bucketName("default"), properties: BucketProperties(),
             version: BucketVersion(counter: .max, node: NodeID(rawValue: 9)))
         cluster.deliver(0, .peer(NodeID(rawValue: 9), .buckets(.records([record], wantsRest: false))))
-        #expect(isBadRequest(try cluster.set(0, .reads(.one)), "used up"))
+        #expect(isBadRequest(try cluster.set(0, .reads(.one)), "version counter is at the maximum"))
     }
 }
 

@@ -38,7 +38,7 @@ struct RegionDocumentTests {
         cluster.advance(.milliseconds(100))
         let (region, links) = (test.node.regionName, test.node.linkFigures)
         #expect(region == "eu")
-        #expect(links.map { "\($0.region), \($0.fault)" } == ["us, n at h:1: no answer"])
+        #expect(links.map { "\($0.region), \($0.fault)" } == ["us, n at h:1: no response"])
         #expect(links.first?.lagMilliseconds == cluster.now.wall.milliseconds - 8)
         let reads = [17, 18].map { test.node.regionsRead(FormatVersion(rawValue: $0)) }
         #expect(reads == [true, false])

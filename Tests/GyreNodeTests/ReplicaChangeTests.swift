@@ -87,7 +87,7 @@ struct ReplicaChangeTests {
         #expect(values(cluster.ask(0, .get(GetRequest(name: try cluster.name("k"))))) == ["v"])
         #expect(
             cluster.ask(0, try cluster.put("v", "k", seen: .overwrite, writes: .count(3)))
-                == .failed(.badRequest("r, w, pr and pw must be 1 to n=2")))
+                == .failed(.badRequest("r, w, pr and pw must be between 1 and the number of replicas (n=2)")))
     }
 
     @Test func isAnsweredOnceItIsOnTheDiskAndAllDisksHaveTheFormat() throws {
@@ -112,14 +112,16 @@ struct ReplicaChangeTests {
                 ""
             }
         }
-        #expect(refusal(2, try self.cluster(3, replicas: 3, old: 2)).hasPrefix("n3 runs test, which cannot change N"))
+        #expect(
+            refusal(2, try self.cluster(3, replicas: 3, old: 2)).hasPrefix(
+                "n3 runs version test, which cannot change the number of replicas"))
         let cluster = try self.cluster(3, replicas: 3)
-        #expect(refusal(4, cluster).hasPrefix("4 replicas need 4 nodes, and 3 have joined"))
+        #expect(refusal(4, cluster).hasPrefix("4 replicas need 4 nodes, but only 3 have joined"))
         cluster.deliver(0, .peerDown(cluster.ids[1]))
-        #expect(refusal(2, cluster).hasPrefix("n2 cannot be reached"))
+        #expect(refusal(2, cluster).hasPrefix("n2 is unreachable"))
         #expect(cluster.nodes.allSatisfy { $0.diskFormat < .replicas })
         let changing = try self.cluster(3, replicas: 3)
         try self.propose(2, in: changing)
-        #expect(refusal(1, changing).hasPrefix("the ring is changing already"))
+        #expect(refusal(1, changing).hasPrefix("a ring change is already in progress"))
     }
 }

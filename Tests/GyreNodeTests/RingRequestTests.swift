@@ -27,7 +27,7 @@ import Testing
     }
 
     @Test(arguments: [
-        (1, [3], "n4 has the last copy of 4 of 16 partitions, about 25% of all keys"), (2, [3], nil),
+        (1, [3], "n4 has the last copy of 4 of 16 partitions (about 25% of all keys)"), (2, [3], nil),
         (2, [1, 2, 3], "have the last copies of"), (3, [2, 3], nil),
         (3, [1, 2, 3], "n4, n2, n3 have the last copies of"),
     ])

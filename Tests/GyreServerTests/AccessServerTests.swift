@@ -78,7 +78,7 @@ import Testing
                 #expect(error?.isDenied == true)
             }
             let error = await #expect(throws: GyreError.self) { try await owner.call(.admin(.relay(me, unknown))) }
-            #expect(error?.message.contains("does not know this question") == true)
+            #expect(error?.message.contains("does not support this request") == true)
             await shop.close()
         }
     }
@@ -91,7 +91,7 @@ import Testing
             #expect(error?.isDenied ?? false)
             let owner = try self.owner(test)
             error = await #expect(throws: GyreError.self) { try await owner.call(.admin(.access(.setMode(.off)))) }
-            #expect(error?.message.contains("auth is on in the settings of this node") ?? false)
+            #expect(error?.message.contains("this node was started with --auth on") ?? false)
             let secret = SecretText.make()
             try await self.change(
                 owner, "ops", [.addSecret(try StoredSecret(hashing: secret)), try self.grant("read:b")], isNew: true)

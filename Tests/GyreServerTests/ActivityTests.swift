@@ -60,8 +60,8 @@ struct ActivityTests {
         #expect(summary.missing.map(\.name) == ["n2", "n3"])
         #expect(
             summary.missing.map(\.reason) == [
-                "it does not answer; gyre status says why",
-                "it runs 0.6.0, and must be upgraded to 0.7.0 or later for this",
+                "it does not respond (see 'gyre status')",
+                "it runs 0.6.0, and this command requires 0.7.0 or later",
             ])
         #expect(throws: old) { JobsSummary(try Self.cluster(.failure(old))) }
     }
@@ -112,7 +112,8 @@ struct ActivityTests {
                 return error.message
             }
             #expect(try await refusal("/first") == nil)
-            #expect(try await refusal(String(repeating: "x", count: 4_097)) == "a path has at most 4096 bytes")
+            #expect(
+                try await refusal(String(repeating: "x", count: 4_097)) == "the path must be at most 4096 bytes long")
             try FileManager.default.createDirectory(
                 atPath: test.directory + "/last-backup.json.new", withIntermediateDirectories: false)
             #expect(try await refusal("/second")?.contains("last-backup.json.new") == true)

@@ -192,7 +192,7 @@ struct BadInputTests {
                 Issue.record("no refusal")
                 return
             }
-            #expect(reason.contains("3 connections are open"))
+            #expect(reason.contains("limit of 3 connections"))
             guard case .status = try sockets[0].ask(.admin(.status)) else {
                 Issue.record("the others are not served")
                 return

@@ -81,7 +81,7 @@ final class TestCertificates {
         plain.timeout = .seconds(1)
         let client = try GyreClient(nodes: [servers[0].address], options: plain)
         let error = await #expect(throws: GyreError.self) { try await client.put(bucket: "b", key: "k", value: "v") }
-        #expect(error?.message.contains("encrypted connections only") ?? false, "\(error?.message ?? "")")
+        #expect(error?.message.contains("accepts only TLS connections") ?? false, "\(error?.message ?? "")")
         await client.close()
         for server in servers { try await server.stop() }
     }

@@ -61,7 +61,9 @@ struct FormatServerTests {
         do {
             _ = try await TestServer.restart(directory: directory) { $0.name = "second" }
             Issue.record("a program opened what it cannot read")
-        } catch ServerError.storage(let text) { #expect(text.contains("has format 900"), "\(text)") }
+        } catch ServerError.storage(let text) {
+            #expect(text.contains("the data directory uses format 900"), "\(text)")
+        }
         try await first.stop()
         try FileManager.default.removeItem(atPath: directory)
     }

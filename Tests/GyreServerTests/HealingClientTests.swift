@@ -96,7 +96,7 @@ private func pair(
             } catch {
                 #expect(error.code == .unavailable && error.needed == 1 && error.got == 0)
                 #expect(error.message.contains("n\(started.id.node.rawValue), which"))
-                #expect(error.message.contains("stays repaired"))
+                #expect(error.message.contains("stay repaired"))
                 #expect(!error.mayHaveHappened)
             }
             let stranger = RepairID(node: NodeID(rawValue: 77), number: 1)

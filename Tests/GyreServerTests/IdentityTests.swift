@@ -128,7 +128,7 @@ struct IdentityTests {
                 })
             let text = try await self.refusal("n2", copy, seeds: [first])
             #expect(
-                text?.contains("running already, at \(address)") == true, "\(text ?? "started")")
+                text?.contains("already running at \(address)") == true, "\(text ?? "started")")
             self.remove(copy)
         }
         try await second.stop()
@@ -288,7 +288,7 @@ struct IdentityTests {
         do {
             try await second.server.waitUntilStopped()
             Issue.record("the node ended without a word")
-        } catch ServerError.refused(let text) { #expect(text.contains("put back from an older copy"), "\(text)") }
+        } catch ServerError.refused(let text) { #expect(text.contains("restored from an older copy"), "\(text)") }
         await second.server.close()
         second = try await self.start("n2", copy, port: port, replicas: 2)
         #expect(second.server.node != old)
@@ -323,7 +323,7 @@ struct IdentityTests {
             for _ in 0..<2 {
                 // Being refused does not make it a node that was there a moment ago.
                 let text = try await self.refusal("n2", directory, seeds: [first], awayMax: longest)
-                #expect(text?.contains("cluster 'gyre' went on without it") == true, "\(text ?? "started")")
+                #expect(text?.contains("cluster 'gyre' kept running") == true, "\(text ?? "started")")
                 #expect(text?.contains("--away-max") == true && text?.contains("gyre remove n2") == true)
             }
             #expect(try await self.refusal("n2", directory, seeds: [first]) == nil)
@@ -375,7 +375,7 @@ struct IdentityTests {
             try await second.server.waitUntilStopped()
             Issue.record("the node ended without a word")
         } catch ServerError.refused(let text) {
-            #expect(text.contains("cluster 'gyre' went on without it"), "\(text)")
+            #expect(text.contains("cluster 'gyre' kept running"), "\(text)")
         }
         await second.server.close()
         #expect(try first.counter("present_since_milliseconds") > 0)

@@ -70,7 +70,7 @@ struct RedisConnectionTests {
             let tooLong = [UInt8](repeating: 0x76, count: (8 << 20) + 1)
             let (set, get) = (Array("SET".utf8), Array("GET".utf8))
             try socket.send(RedisSocket.command([set, [0x6B], tooLong]) + RedisSocket.command([get, [0x6B]]))
-            #expect(try socket.receive() == .error("TOOLARGE above the limit of 8388608"))
+            #expect(try socket.receive() == .error("TOOLARGE the data exceeds the limit of 8388608 bytes"))
             #expect(try socket.receive() == .text("old"))
         }
     }
@@ -90,7 +90,7 @@ struct RedisConnectionTests {
                 Issue.record("a write that one of three owners took was answered")
                 return
             }
-            #expect(reason.hasPrefix("ERR the write before this read has failed"))
+            #expect(reason.hasPrefix("ERR this pipelined read has no valid result: the write before it failed"))
         }
     }
 
@@ -107,7 +107,7 @@ struct RedisConnectionTests {
             guard case .bulk(let back) = try socket.receive() else { return #expect(Bool(false)) }
             #expect(back == ByteBuffer(bytes: value))
             try socket.send(RedisSocket.command([Array("SET".utf8), key, value + [1]]))
-            #expect(try socket.receive() == .error("TOOLARGE above the limit of 8388608"))
+            #expect(try socket.receive() == .error("TOOLARGE the data exceeds the limit of 8388608 bytes"))
             #expect(try socket.ask("PING") == .simple("PONG"))
         }
     }
@@ -200,10 +200,12 @@ struct RedisConnectionTests {
                 if case .error = answer { break }
                 try await Task.sleep(for: .milliseconds(20))
             }
-            #expect(answer == .error("UNAVAILABLE needed 2 got 1"))
-            #expect(try socket.ask("MGET", "k", "l") == .error("UNAVAILABLE needed 2 got 1"))
-            #expect(try socket.ask("SCAN", "0") == .error("UNAVAILABLE needed 2 got 1"))
-            #expect(try socket.ask("SET", "k", "w") == .error("UNAVAILABLE needed 2 got 1"))
+            let unavailable = Reply.error(
+                "UNAVAILABLE too few replicas are reachable (1 of 2 required); see 'gyre status'")
+            #expect(answer == unavailable)
+            #expect(try socket.ask("MGET", "k", "l") == unavailable)
+            #expect(try socket.ask("SCAN", "0") == unavailable)
+            #expect(try socket.ask("SET", "k", "w") == unavailable)
             #expect(try socket.ask("PING") == .simple("PONG"))
         }
     }

@@ -165,7 +165,7 @@ struct RedisEndTests {
             let socket = try RedisSocket(port: test.resp)
             try socket.send("*2\r\n$3\r\nGET\r\n$5\r\nab".utf8)
             guard case .error(let reason) = try socket.receive() else { return #expect(Bool(false)) }
-            #expect(reason == "ERR Protocol error: a command was left unfinished")
+            #expect(reason == "ERR Protocol error: timed out waiting for the rest of the command")
             #expect(try socket.isClosed())
             #expect(try idle.ask("PING") == .simple("PONG"))
         }
@@ -190,7 +190,7 @@ struct RedisEndTests {
             do {
                 try second.send(half)
                 let answer = try second.receive()
-                #expect(answer == .error("OVERLOADED a limit of the node was reached; try again later"))
+                #expect(answer == .error("OVERLOADED the node has reached a resource limit; try again later"))
             } catch RedisSocket.Failure.closed {}
             #expect((try? second.isClosed()) != false)
             try first.send([UInt8](repeating: 0x76, count: 8_000_000 - (5 << 20)) + [13, 10])

@@ -24,7 +24,8 @@ struct RedisLimitTests {
             try self.putBig(socket)
             let names = [String](repeating: "big", count: 24)
             try socket.send(RedisSocket.command((["MGET"] + names).map { Array($0.utf8) }))
-            let expected = Reply.error("TOOLARGE the values have more than 33554432 bytes; use GET")
+            let expected = Reply.error(
+                "TOOLARGE the values exceed the reply limit of 33554432 bytes; read them individually with GET")
             #expect(try socket.receive() == expected)
             guard case .array(let three) = try socket.ask("MGET", "big", "big", "no", "big") else {
                 return #expect(Bool(false))
@@ -67,8 +68,12 @@ struct RedisLimitTests {
             #expect(
                 try late.ask("INCR", "counter")
                     == .error(
-                        "UNAVAILABLE an earlier write to this key got no answer; this command was not run, try again"))
-            #expect(try early.receive() == .error("UNKNOWN needed 3 got 2; the write may yet take effect"))
+                        "UNAVAILABLE this command was not run because an earlier write to the same key got no response; "
+                            + "try again"))
+            #expect(
+                try early.receive()
+                    == .error(
+                        "UNKNOWN too few replicas acknowledged the write (2 of 3 required); it may still take effect"))
         }
     }
 
@@ -116,7 +121,7 @@ struct RedisLimitTests {
                     let answer = try socket.receive()
                     switch answer {
                     case .simple: stored += 1
-                    case .error("OVERLOADED a limit of the node was reached; try again later"): refused += 1
+                    case .error("OVERLOADED the node has reached a resource limit; try again later"): refused += 1
                     default: others.append(answer)
                     }
                 }
@@ -139,7 +144,7 @@ struct RedisLimitTests {
             let start = "redis.call('SET', KEYS[1], 1) local t = string.rep('x', 1e5) for i = 1, 11 do t = {t, t} end "
             let isStopped =
                 try socket.ask("EVAL", start + end, "1", "k")
-                == .error("ERR the script took too long or too much memory and was stopped; it has changed nothing")
+                == .error("ERR the script exceeded its time or memory limit and was stopped; nothing was changed")
             #expect(isStopped)
             #expect(try socket.ask("GET", "k") == .null)
         }
@@ -150,7 +155,7 @@ struct RedisLimitTests {
         try await TestServer.withResp { test in
             let socket = try RedisSocket(port: test.resp)
             let long = "*[" + String(repeating: "b", count: 4_096) + "]"
-            let expected = Reply.error("ERR a pattern has at most 4096 bytes, not 4099")
+            let expected = Reply.error("ERR a pattern must be at most 4096 bytes long, not 4099")
             #expect(try socket.ask("KEYS", long) == expected)
             #expect(try socket.ask("SCAN", "0", "MATCH", long) == expected)
             #expect(try socket.ask("CONFIG", "GET", long) == expected)
@@ -165,7 +170,7 @@ struct RedisLimitTests {
             let tail = String(repeating: "a", count: 4_000)
             for index in 0..<60 { #expect(try socket.ask("SET", "\(index)" + tail, "v") == .simple("OK")) }
             let pattern = "*" + String(repeating: "a", count: 2_000) + "b*"
-            let expected = Reply.error("ERR the pattern takes too long to match; use a shorter one")
+            let expected = Reply.error("ERR the pattern takes too long to match; use a shorter pattern")
             #expect(try socket.ask("KEYS", pattern) == expected)
             #expect(try socket.ask("KEYS", "*a*a*a*a*a*a*a*a*b") == .array([]))
         }

@@ -66,7 +66,7 @@ struct RedisTransactionTests {
             try socket.send("RPUSH", "queue", "job")
             try socket.send("EXEC")
             for _ in 0..<3 { _ = try socket.receive() }
-            #expect(try socket.receive() == .error("TOOLARGE above the limit of 8388608"))
+            #expect(try socket.receive() == .error("TOOLARGE the data exceeds the limit of 8388608 bytes"))
             #expect(try socket.ask("LLEN", "queue") == .integer(0))
         }
     }

@@ -34,7 +34,7 @@ struct SheddingTests {
             try socket.send("MULTI")
             try socket.send("SET", "debit", "1")
             for _ in 0..<111 { _ = try socket.receive() }
-            #expect(try socket.receive() == .error("OVERLOADED a limit of the node was reached; try again later"))
+            #expect(try socket.receive() == .error("OVERLOADED the node has reached a resource limit; try again later"))
             #expect(try socket.ask("SET", "credit", "1") == .simple("QUEUED"))
             #expect(try socket.ask("EXEC") == .error("EXECABORT Transaction discarded because of previous errors."))
         }

@@ -38,7 +38,7 @@ struct DataDirectoryTests {
             try DataDirectory(path: self.path, cluster: "shop", name: "n1", options: LevelDBOptions())
         }
         #expect(error == .locked(path: self.path, pid: Int(getpid())))
-        #expect(error?.description.contains("pid \(getpid())") == true)
+        #expect(error?.description.contains("process \(getpid())") == true)
         withExtendedLifetime(first) {}
     }
 

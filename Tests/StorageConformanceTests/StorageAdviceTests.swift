@@ -11,6 +11,6 @@ struct StorageAdviceTests {
             "a write to the store failed: IO error: 000007.log: \(String(cString: strerror(code)))")
         let text = StoreOpenError.store(failure).description
         #expect(text.contains("move the store directory away") == (code == EIO))
-        #expect(text.contains("nothing is lost") == (code != EIO))
+        #expect(text.contains("no data is lost") == (code != EIO))
     }
 }

@@ -198,7 +198,9 @@ struct StorageThreadsTests {
         }
     }
 
-    @Test(arguments: [(NodeRecord.lease, "the dot lease"), (.counts, "counts"), (.owner, "owner")])
+    @Test(arguments: [
+        (NodeRecord.lease, "the reserved sequence numbers"), (.counts, "the key counts"), (.owner, "its node ID"),
+    ])
     func aCorruptNodeRecordIsRefusedByName(_ record: NodeRecord, _ what: String) throws {
         do {
             var writer = try CommitWriter(try self.open())
