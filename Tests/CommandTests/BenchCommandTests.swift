@@ -14,7 +14,7 @@ struct BenchCommandTests {
         let seen = try await Command.onTerminal(
             words + ["--timeout", "10s"] + arguments, environment: ["GYRE_NODES": node.address], signal: signal
         ) { screen in
-            screen.split(separator: "\n").contains { $0.hasSuffix(" in all") && !$0.hasSuffix(" 0 in all") }
+            screen.split(separator: "\n").contains { $0.hasSuffix(" so far") && !$0.hasSuffix(" 0 so far") }
         }
         return (seen.code, seen.screen)
     }
@@ -53,7 +53,7 @@ struct BenchCommandTests {
     func givingUp() async throws {
         let node = try await ServedNode.start(["--replicas", "3"])
         let outcome = try await node.gyre(["bench", "--ops", "1"])
-        #expect(outcome.error.contains("only 0 of 100000 keys could be written first"), "\(outcome)")
+        #expect(outcome.error.contains("only 0 of 100000 keys could be loaded"), "\(outcome)")
     }
 
     @Test("leaves the keys of an application on a Redis server alone")
@@ -87,8 +87,11 @@ struct BenchCommandTests {
         let node = try await ServedNode.start(["--durability", "none", "--replicas", "3"])
         let words = ["bench", "--keys", "9", "--ops", "20", "--r", "1", "--w", "one", "--workload"]
         let version = try await Command.run(["--version"]).out.trimmingCharacters(in: .newlines)
-        let last = try #require(try await node.gyre(words + ["a"]).out.split(separator: "\n").last)
-        #expect(last.hasPrefix("total: ") && last.hasSuffix("workload a, zipfian, N=3 R=1 W=1; gyre \(version)"))
+        let text = try await node.gyre(words + ["a"]).out
+        #expect(text.split(separator: "\n").last?.hasPrefix("total: ") == true, "\(text)")
+        for part in ["workload  a: ", "zipfian distribution", "N=3 R=1 W=1, gyre \(version)\n"] {
+            #expect(text.contains(part), "\(text)")
+        }
         for (workload, distribution) in [("mixed", "uniform"), ("f", "zipfian"), ("d", "latest")] {
             let result = try await node.gyre(words + [workload, "--json"]).json
             #expect(result["distribution"] as? String == distribution && result["version"] as? String == version)
@@ -109,9 +112,9 @@ struct BenchCommandTests {
         let words = ["bench", "--workload", "put", "--keys", "9", "--ops", "20", "--seed", "\(UInt64.max)"]
         #expect(try await node.gyre(words + ["--out", path]).code == 0)
         let same = try await node.gyre(words + ["--compare", path])
-        #expect(same.out.contains("x the rate in") && !same.error.contains("warning"), "\(same)")
+        #expect(same.out.contains("times the throughput in") && !same.error.contains("warning"), "\(same)")
         let other = try await node.gyre(words + ["--compare", path, "--clients", "2", "--value-size", "7"])
-        #expect(other.code == 0 && other.error.contains("clients was 64, is 2; value_size was 100, is 7"), "\(other)")
+        #expect(other.code == 0 && other.error.contains("clients was 64, now 2; value_size was 100, now 7"), "\(other)")
     }
 
     @Test("with --json as well")

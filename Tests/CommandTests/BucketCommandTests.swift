@@ -97,7 +97,7 @@ struct BucketCommandTests {
         let node = try await ServedNode.start()
         let outcome = try await node.gyre(["bucket", "set", "b", "n=3", "--json"])
         #expect(outcome.code == 64)
-        #expect(outcome.error.contains("n=3 is not possible") && outcome.error.contains("n=1"))
+        #expect(outcome.error.contains("n=3 is invalid") && outcome.error.contains("n=1"))
         #expect(try outcome.json["error"] as? String == "badRequest")
         #expect(try await node.gyre(["bucket", "set", "b", "w=2"]).code == 64)
         #expect(try await node.gyre(["bucket", "show", String(repeating: "x", count: 256)]).code == 64)

@@ -53,7 +53,7 @@ struct CommandWordTests {
         let members = try await node.gyre(fields).json["members"] as? [[String: String]]
         #expect(members == [["name": "born", "value": "1815="], ["name": "name", "value": "Ada"]])
         #expect(try await node.gyre(["collection", "ada"]).out == "born\t1815=\nname\tAda\n")
-        #expect(try await node.gyre(["collection", "ada", "--add", "b"]).error.contains("fields put into hashes"))
+        #expect(try await node.gyre(["collection", "ada", "--add", "b"]).error.contains("does not match the type"))
         #expect(try await node.gyre(["collection", "none"]).code == 1)
         #expect(try await node.gyre(["put", "name", "ada"]).code == 0)
         #expect(try await node.gyre(["collection", "name"]).error.contains("is not a set"))

@@ -172,6 +172,6 @@ struct DataCommandTests {
         #expect(failure["error"] as? String == "unavailable")
         #expect(failure["needed"] as? Int == 2 && failure["got"] as? Int == 1)
         #expect(failure["may_have_happened"] as? Bool == false)
-        #expect(try await node.gyre(["status"]).out.contains("only 1 node, but 3 replicas need 3"))
+        #expect(try await node.gyre(["status"]).out.contains("only 1 node, but N=3 requires 3"))
     }
 }

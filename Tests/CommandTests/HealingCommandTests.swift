@@ -14,7 +14,7 @@ struct HealingCommandTests {
             RefusedCase("repair --cancel x --partition 1", word: "--partition"),
             RefusedCase("repair --cancel x --node-name n1", word: "--node-name"),
             RefusedCase("repair --watch nonsense", word: "nonsense"),
-            RefusedCase("repair --cancel 0000000000000000-0000000000000001", word: "id of a repair"),
+            RefusedCase("repair --cancel 0000000000000000-0000000000000001", word: "invalid repair ID"),
             RefusedCase("repair --partition -1", word: "partition"),
             RefusedCase("put k v --strict --pw 1", word: "--strict"),
             RefusedCase("delete k --strict --pw 1", word: "--strict"),
@@ -84,7 +84,7 @@ struct HealingCommandTests {
         #expect(try waited.json["keys_differing"] as? Int == 0)
         let receipt = try await node.gyre(["repair", "--wait", "--dry-run", "--partition", "7", "--node-name", "n1"])
         #expect(receipt.code == 0)
-        for word in ["partitions", "in sync", "differed", "repaired", "sent", "before", "after", "\ndone\n"] {
+        for word in ["replica pairs", "in sync", "differed", "repaired", "sent", "before", "after", "\ndone\n"] {
             #expect(receipt.out.contains(word), "no '\(word)' in \(receipt.out)")
         }
         let started = try await node.gyre(["repair", "--bucket", "default"])
@@ -161,7 +161,7 @@ struct HealingCommandTests {
         #expect(try strict.json["error"] as? String == "unavailable")
         let lost = try await n1.gyre(["repair", "--watch", id])
         #expect(lost.code == 2)
-        #expect(lost.error.contains("n2") && lost.error.contains("stays repaired"))
+        #expect(lost.error.contains("n2") && lost.error.contains("stay repaired"))
         let incomplete = try await n1.gyre(["repair", "--wait", "--json"])
         #expect(incomplete.code == 2)
         #expect(try incomplete.json["errors"] as? [String] == ["n2 cannot be reached"])

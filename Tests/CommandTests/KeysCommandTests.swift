@@ -44,7 +44,7 @@ struct KeysCommandTests {
         let shown = try await Command.onTerminal(
             words + ["--timeout", "5s"], environment: ["GYRE_NODES": node.address])
         #expect(shown.screen.split(separator: "\n").count { $0.hasPrefix("key") } == 1_000)
-        #expect(shown.screen.contains("more keys follow"))
+        #expect(shown.screen.contains("there are more keys"))
     }
 
     @Test("whatever a key contains, get, put, explain, ring and delete take it as keys prints it")

@@ -68,8 +68,9 @@ struct LinkCommandTests {
         try await self.withCertificates { path in
             let first = try await self.start("n1", "\(path)/a")
             let second = try await self.start("n2", "\(path)/a", ["--seed", first.address, "--listen", "127.0.0.2:0"])
-            let cause = "no encrypted connection to \(second.address): the certificate does not match the host name"
-            try await self.status(first.address, ca: "\(path)/a/ca.pem", "n2 does not answer (\(cause)", "--host")
+            let cause =
+                "cannot establish a TLS connection to \(second.address): the certificate does not match the host name"
+            try await self.status(first.address, ca: "\(path)/a/ca.pem", "n2 does not respond (\(cause)", "--host")
             let third = try await self.start("n3", "\(path)/b", ["--seed", first.address])
             try await self.status(
                 third.address, ca: "\(path)/b/ca.pem",
@@ -83,8 +84,9 @@ struct LinkCommandTests {
         let first = try await ServedNode.start()
         let other = try await ServedNode.start(["--name", "n2", "--seed", first.address, "--cluster", "shop"])
         let text = try await self.status(
-            other.address, "n2 is refused by its seed \(first.address) (", "you belong to cluster 'shop'")
-        #expect(!text.contains("starts another"), "\(text)")
+            other.address, "n2 is refused by its seed \(first.address) (",
+            "the connecting node belongs to cluster 'shop'")
+        #expect(!text.contains("add a node"), "\(text)")
         let held = try await ServedNode.start(["--name", "n3", "--seed", "127.0.0.1:1", "--hold"])
         try await held.waitForStatus("n3 cannot reach its seed 127.0.0.1:1 (connection refused)")
         try await first.waitForStatus("\nhealthy\n")
@@ -97,7 +99,7 @@ struct LinkCommandTests {
         try await self.status(second.address, "\nn1 ", "\nhealthy\n")
         #expect(try await first.stop() == 0)
         let stranger = try await ServedNode.start(["--cluster", "shop", "--listen", first.address])
-        try await self.status(second.address, "you belong to cluster")
+        try await self.status(second.address, "the connecting node belongs to cluster")
         let moved = try await ServedNode.start(["--data", first.directory])
         try await self.status(second.address, "\nhealthy\n")
         withExtendedLifetime((first, second, stranger, moved)) {}
@@ -107,8 +109,10 @@ struct LinkCommandTests {
     func wrongAddress() async throws {
         let first = try await ServedNode.start()
         let second = try await ServedNode.start(["--name", "n2", "--seed", first.address, "--advertise", "127.0.0.1:1"])
-        try await self.status(second.directory + "/admin.sock", "(it does not connect back to 127.0.0.1:1; look at ")
-        try await first.waitForStatus("n1 cannot reach n2 (it runs, but does not listen at 127.0.0.1:1; look at ")
+        try await self.status(
+            second.directory + "/admin.sock", "(the seed does not connect back to 127.0.0.1:1; check ")
+        try await first.waitForStatus(
+            "n1 cannot reach n2 (the node is running but not listening at 127.0.0.1:1; check ")
         #expect(try await second.stop() == 0)
     }
 
@@ -120,7 +124,8 @@ struct LinkCommandTests {
         kill(second.pid, SIGSTOP)
         defer { kill(second.pid, SIGCONT) }
         let text = try await self.status(
-            first.directory + "/admin.sock", "n1 cannot reach n2 (no answer): it may be down, or serve clients")
+            first.directory + "/admin.sock",
+            "n1 cannot reach n2 (no response): it may be down, or still serving clients")
         #expect(!text.contains("remove"), "\(text)")
     }
 }

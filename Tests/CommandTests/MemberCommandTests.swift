@@ -13,7 +13,7 @@ struct MemberCommandTests {
         #expect(try await first.gyre(["join", "n2", "--wait"]).out == "n2 has joined\n")
         #expect(try await first.gyre(["join"]).out.contains("no node is joining"))
         #expect(try await first.gyre(["status", "--check"]).out == "healthy: 2 nodes\n")
-        #expect(try await first.gyre(["join", "n2"]).out == "n2 has joined already\n")
+        #expect(try await first.gyre(["join", "n2"]).out == "n2 has already joined\n")
         let again = try await first.gyre(["join", "n2", "--json"]).json
         #expect(again["node"] as? String == "n2" && again["done"] as? Bool == true)
 
@@ -41,7 +41,7 @@ struct MemberCommandTests {
             ["leave", "n2", "--wait", "--timeout", "5s", "--node", second.directory + "/admin.sock"])
         // The lower bound is the promise: the plan predicts the duration. A busy machine may take any time longer.
         #expect(planned > 3 && ContinuousClock.now - began > .seconds(planned * 0.6), "\(planned)")
-        #expect(left.code == 0 && !left.error.hasPrefix("leave n2: handed over"), "\(left)")
+        #expect(left.code == 0 && !left.error.hasPrefix("leave n2: data handed over"), "\(left)")
         #expect(try await second.ended() == 0)
     }
 
@@ -66,7 +66,8 @@ struct MemberCommandTests {
         #expect((replaced["partitions_lost"] as? Int ?? 0) > 0, "\(replaced)")
         _ = try await second.stop(SIGKILL)
         let removed = try await first.gyre(["remove", "n2", "--force", "--wait"])
-        #expect(removed.out.hasSuffix("of all keys, are lost\n") && !removed.out.contains("restored"), "\(removed)")
+        #expect(
+            removed.out.contains(/of all keys\) (is|are) lost\n$/) && !removed.out.contains("rebuilt"), "\(removed)")
         #expect(try await empty.stop() == 0)
     }
 }

@@ -28,11 +28,15 @@ struct RingNumbersTests {
         let others = ["--replicas 3 --partitions 8", "--replicas 1 --partitions 8", "--replicas 2 --partitions 16"]
         for flags in others {
             let text = try await self.refusal(first, flags)
-            #expect(text.contains("holds data for --replicas 2 --partitions 8, and this start has \(flags)"), "\(text)")
+            #expect(
+                text.contains("holds data for --replicas 2 --partitions 8, but the node was started with \(flags)"),
+                "\(text)")
         }
         try self.makeOlder(first)
         let text = try await self.refusal(first, others[0])
-        #expect(text.contains("runs with --replicas 2 --partitions 8, and this start has \(others[0])"), "\(text)")
+        #expect(
+            text.contains("runs with --replicas 2 --partitions 8, but this node was started with \(others[0])"),
+            "\(text)")
         #expect(try await second.stop() == 0)
         #expect(try await ServedNode.start(["--data", first.directory, "--replicas", "2"]).stop() == 0)
         #expect(try await self.refusal(first, others[0]).contains("holds data for --replicas 2 --partitions 8"))
@@ -43,7 +47,7 @@ struct RingNumbersTests {
         let one = try await ServedNode.start()
         #expect(try await one.gyre(["put", "k", "v"]).code == 0)
         #expect(try await one.stop() == 0)
-        #expect(try await self.refusal(one, "--replicas 2 --partitions 16").contains("Start with --replicas 1"))
+        #expect(try await self.refusal(one, "--replicas 2 --partitions 16").contains("Start it with --replicas 1"))
         let grown = try await ServedNode.start(["--data", one.directory, "--replicas", "2"])
         let wrong = try await ServedNode.start(["--name", "n2", "--seed", grown.address, "--replicas", "3"])
         #expect(try await wrong.stop() == 0)
@@ -52,7 +56,7 @@ struct RingNumbersTests {
         try await grown.waitForStatus("\nhealthy\n")
         #expect(try await grown.stop() == 0)
         #expect(try await second.gyre(["get", "k", "--r", "1"]).out == "v\n")
-        #expect(try await self.refusal(one, "--replicas 1 --partitions 8").contains("Then gyre replicas 1 changes N"))
+        #expect(try await self.refusal(one, "--replicas 1 --partitions 8").contains("Then run 'gyre replicas 1'"))
         withExtendedLifetime(wrong) {}
     }
 }

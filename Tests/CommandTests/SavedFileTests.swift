@@ -71,7 +71,7 @@ struct SavedFileTests {
             GYRE_TLS_CA=system check --config gyre.yaml
             """)
         let expected = [
-            "n1-key.pem: cannot be read", "exit 64", "is the certificate of", "exit 64", "GYRE_TLS_CA is ignored", "ok",
+            "n1-key.pem: cannot be read", "exit 64", "is a certificate for", "exit 64", "GYRE_TLS_CA is ignored", "ok",
             "exit 0", "ok", "exit 0", "because GYRE_TLS_CA is set", "exit 64", "ok", "exit 0",
         ]
         let lines = outcome.out.split(separator: "\n")

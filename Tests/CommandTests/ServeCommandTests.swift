@@ -30,7 +30,7 @@ struct ServeCommandTests {
             RefusedCase("put k", word: "VALUE"),
             RefusedCase("put k v --blind --context x", word: "--context"),
             RefusedCase("put k v --context x!", word: "context"),
-            RefusedCase("put k v --context -x!", word: "not a causal context"),
+            RefusedCase("put k v --context -x!", word: "invalid causal context"),
             RefusedCase("put k v --ttl never", word: "--ttl"),
             RefusedCase("serve --data /tmp/x", word: "--name"),
             RefusedCase("serve --name n1", word: "--data"),
@@ -158,12 +158,12 @@ struct ServeCommandTests {
                 kill -KILL $pid; wait $pid; cat out; cat log >&2
                 """)
         }
-        let waiting = try await serve(unknown, until: "test -s out && grep -q 'node waits for seeds' log")
+        let waiting = try await serve(unknown, until: "test -s out && grep -q 'waiting for seeds' log")
         #expect(waiting.out.hasPrefix("ready "))
-        #expect(waiting.error.contains("node waits for seeds"))
-        #expect(!waiting.error.contains("node belongs to a cluster"))
+        #expect(waiting.error.contains("waiting for seeds"))
+        #expect(!waiting.error.contains("stored the cluster ID"))
         // Said when it starts, and when it dials.
-        for words in ["seed cannot be resolved", "address cannot be resolved"] {
+        for words in ["cannot resolve the host name of a seed", "cannot resolve the host name of a node"] {
             #expect(waiting.error.contains(words))
         }
     }

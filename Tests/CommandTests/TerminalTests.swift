@@ -115,7 +115,7 @@ struct TerminalTests {
         #expect(try await node.gyre(["put", "picture", "text", "--blind"]).code == 0)
         let both = try await Command.onTerminal(["get", "picture"], environment: environment)
         #expect(
-            both.screen.contains(") 100 bytes of image/png") && both.screen.contains(") text\n")
+            both.screen.contains(") 100 bytes of binary data (image/png)") && both.screen.contains(") text\n")
                 && !isActive(both.screen))
     }
 }
