@@ -1,5 +1,4 @@
 import Glibc
-import GyreBase
 import GyreRing
 import GyreWire
 import NIOCore
@@ -10,7 +9,7 @@ enum ErrorText {
     /// A phrase that can follow a colon in an error message.
     static func text(of error: any Error) -> String {
         switch error {
-        case let error as WireError: return Self.text(ofWire: error)
+        case let error as WireError: return error.description
         case let error as RingError: return Self.text(ofRing: error)
         case let error as NIOConnectionError:
             if let first = error.connectionErrors.first { return Self.text(of: first.error) }
@@ -26,33 +25,14 @@ enum ErrorText {
 
     /// What is listening at an address, judging by the first bytes that it sent; nil if they can start a Gyre handshake.
     static func wrongServer(at place: String, sending bytes: ByteBuffer) -> String? {
-        let start = bytes.readableBytesView
-        // A frame starts with its length, and a handshake frame is so short that the first byte is zero.
-        guard let first = start.first, first != 0 else { return nil }
+        var greeting = ForeignGreeting()
+        greeting.append(bytes)
         let advice = "use the node's Gyre port (--listen, 7400 by default)"
-        if first == UInt8(ascii: "-") { return "\(place) is a Redis port, not a Gyre port; \(advice)" }
-        if start.starts(with: "HTTP/".utf8) { return "\(place) is an HTTP port, not a Gyre port; \(advice)" }
-        return "the server at \(place) does not speak the Gyre protocol; \(advice)"
-    }
-
-    private static func text(ofWire error: WireError) -> String {
-        switch error {
-        case .frameTooLong(let bytes, let bytesMax): "a message of \(bytes) bytes exceeds the limit of \(bytesMax)"
-        case .unsupportedFrameVersion, .reservedBitsSet: "the message header is invalid"
-        case .unknownKind(let number): "message type \(number) is unknown"
-        case .unexpectedKind: "a message arrived out of order"
-        case .checksumMismatch: "the message checksum does not match"
-        case .malformed: "the message is malformed"
-        case .unencodable(_, let error): Self.text(ofField: error)
-        }
-    }
-
-    private static func text(ofField error: DecodeError) -> String {
-        switch error {
-        case .tooLong(let bytes, let bytesMax): "a field of \(bytes) bytes exceeds the limit of \(bytesMax)"
-        case .tooMany(let count, let countMax): "a list of \(count) items exceeds the limit of \(countMax)"
-        case .invalid(let field): "the field '\(field)' is invalid"
-        case .truncated, .malformedInteger, .trailing, .checksumMismatch: "a field is invalid"
+        switch greeting.server {
+        case nil: return nil
+        case .redis: return "\(place) is a Redis port, not a Gyre port; \(advice)"
+        case .http: return "\(place) is an HTTP port, not a Gyre port; \(advice)"
+        case .unknown: return "the server at \(place) does not speak the Gyre protocol; \(advice)"
         }
     }
 

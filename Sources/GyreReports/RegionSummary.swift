@@ -48,14 +48,8 @@ package struct RegionSummary: Sendable {
             guard let home = bucket.home, !homes.contains(home) else { continue }
             self.homeProblems.append(
                 "bucket \(bucket.name.debugDescription) refuses writes because its home region \(home) is no longer "
-                    + "linked: run 'gyre bucket set \(Self.argument(for: bucket.name)) \(remedy)'")
+                    + "linked: run 'gyre bucket set \(bucketArgument(bucket.name.utf8)) \(remedy)'")
         }
-    }
-
-    /// The name of a bucket if it can be pasted into a shell as it is, and otherwise a placeholder.
-    private static func argument(for bucket: String) -> String {
-        let isPlain = bucket.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-._:/@".contains($0)) }
-        return isPlain && !bucket.hasPrefix("-") ? bucket : "BUCKET"
     }
 
     /// One line for people.

@@ -17,18 +17,6 @@ extension StatusReport {
         return Double(owned) / Double(max(1, Int(self.partitionCount) * self.replicasPerPartition))
     }
 
-    /// The number of virtual nodes that `member` has on the ring.
-    package func virtualNodes(of member: MemberView) -> Int {
-        // Nodes do not report this number. It follows from the rule in `VirtualNodes`, which can never change, because
-        // all versions must compute the same placement.
-        let (perWeight, countMin, totalMax) = (192, 16, 1 << 18)
-        let onRing = self.members.filter { $0.ownedSlots > 0 || $0.record.state.ownsRanges }
-        let total = onRing.reduce(0) { $0 + Int($1.record.weight) * perWeight }
-        var scale = 0
-        while total >> scale > totalMax { scale += 1 }
-        return max(countMin, (Int(member.record.weight) * perWeight) >> scale)
-    }
-
     /// The document of `gyre ring --json`.
     package var ringJSON: JSONText {
         let nodes = self.ringOwners.map { member in

@@ -5,7 +5,7 @@ internal import GyreBase
 /// A node of weight w has `perWeight × w` virtual nodes, one at a random point of each of as many equal arcs. Spread
 /// like this they split the ring more evenly than independent points do, and every evenness that the ring has by
 /// itself need not be enforced by the bound on load, which is what moves partitions of nodes that nothing happened to.
-struct VirtualNodes {
+package struct VirtualNodes {
     /// Measured for rings of 3 to 100 nodes: fewer make loads uneven, many more make arcs shorter than partitions and
     /// the gain of spreading is lost. Part of the placement: another number is another ring.
     static let perWeight = 192
@@ -19,14 +19,20 @@ struct VirtualNodes {
 
     private let points: [Point]
 
-    init(members: [RingMember]) {
-        let weight = members.reduce(0) { $0 + $1.weight }
+    /// The number of virtual nodes of a member, given the sum of the weights of all members.
+    package static func count(weight: Int, totalWeight: Int) -> Int {
         var scale = 0
-        while (weight * VirtualNodes.perWeight) >> scale > VirtualNodes.countMax { scale += 1 }
+        while (totalWeight * Self.perWeight) >> scale > Self.countMax { scale += 1 }
+        return max(16, (weight * Self.perWeight) >> scale)
+    }
+
+    init(members: [RingMember]) {
+        let totalWeight = members.reduce(0) { $0 + $1.weight }
+        let counts = members.map { Self.count(weight: $0.weight, totalWeight: totalWeight) }
         var points: [Point] = []
-        points.reserveCapacity((weight * VirtualNodes.perWeight) >> scale + members.count * 16)
+        points.reserveCapacity(counts.reduce(0, +))
         for (index, member) in members.enumerated() {
-            let count = UInt64(max(16, (member.weight * VirtualNodes.perWeight) >> scale))
+            let count = UInt64(counts[index])
             let arc = UInt64.max / count
             for number in 0..<count {
                 let hash = StableHash.xxh3(number, seed: member.place.rawValue)

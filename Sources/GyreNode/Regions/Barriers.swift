@@ -147,7 +147,8 @@ extension Node {
         if let cause = self.regions.removal {
             throw .badRequest(
                 "\(cause.text(for: self.regions.name)), so a bucket cannot have a home region. "
-                    + "To make the bucket writable, run: gyre bucket set \(Self.argument(for: bucket)) home=none"
+                    + "To make the bucket writable, run: "
+                    + "gyre bucket set \(bucketArgument(bucket.bytes.readableBytesView)) home=none"
             )
         }
         let regions =
@@ -166,14 +167,5 @@ extension Node {
             )
         }
         return wanted
-    }
-
-    /// The bucket's name for a suggested command, or a placeholder if the name would need quoting in a shell.
-    private static func argument(for bucket: BucketName) -> String {
-        let bytes = bucket.bytes.readableBytesView
-        let isPlain = bytes.allSatisfy { byte in
-            (0x30...0x3A).contains(byte) || (0x61...0x7A).contains(byte | 0x20) || "._-".utf8.contains(byte)
-        }
-        return isPlain && bytes.first != UInt8(ascii: "-") ? String(decoding: bytes, as: UTF8.self) : "BUCKET"
     }
 }

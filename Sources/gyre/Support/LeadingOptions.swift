@@ -17,7 +17,9 @@ struct LeadingOptions {
     ///
     /// - Throws: `CommandFailure` if an option has no value, or if it is not allowed before a command.
     init(_ arguments: [String]) throws(CommandFailure) {
-        var (path, words, names) = ([String](), [String](), [String]())
+        var path: [String] = []
+        var words: [String] = []
+        var names: [String] = []
         var remaining = arguments[...]
         var group = Gyre.configuration
         while !group.subcommands.isEmpty {
