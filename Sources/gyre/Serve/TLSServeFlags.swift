@@ -52,7 +52,7 @@ struct TLSServeFlags: ParsableArguments {
         guard let certificate = files[0].1, let key = files[1].1, let authorities = files[2].1 else {
             let variable = (["tls"] + files.map(\.0)).first { settings.origins[$0] == .environment }
             let cause = variable.map { " because GYRE_\(EnvironmentNames.spelt($0)) is set" } ?? ""
-            let flags = missing.map { "--\($0)" }.joined(separator: " and ")
+            let flags = missing.map { "--\($0)" }.joined(separator: ", ")
             throw CommandFailure(
                 .usage, "TLS is enabled\(cause), so you must also set \(flags); create the files with 'gyre certs init'"
             )

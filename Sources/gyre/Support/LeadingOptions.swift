@@ -50,7 +50,7 @@ struct LeadingOptions {
         guard !self.words.isEmpty else { return arguments }
         let line = CommandLineWords(arguments)
         // A group only prints its help, for which the options do not matter.
-        if line.isGroup, !line.hasDefaultCommand { return arguments }
+        if line.isGroup, !line.hasDefaultCommand || PlainWords.askForHelp(arguments) { return arguments }
         let path = arguments.prefix(line.places(of: .command).count)
         if !line.isGroup, let name = self.names.first(where: { !line.options.contains($0) }) {
             if PlainWords.askForHelp(arguments) { return arguments }
