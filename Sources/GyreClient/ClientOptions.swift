@@ -32,6 +32,8 @@ public struct ClientOptions: Hashable, Sendable {
     package var waitingMax = 1 << 18
     /// Whether a client without `clusterID` may adopt the ID of a cluster that has replaced its own.
     package var adoptsNewCluster = true
+    /// Whether no node has confirmed the address, so that it may belong to another kind of server.
+    var isAddressUnconfirmed = false
 
     /// The defaults.
     public init() {}

@@ -27,13 +27,19 @@ enum ErrorText {
     static func wrongServer(at place: String, sending bytes: ByteBuffer) -> String? {
         var greeting = ForeignGreeting()
         greeting.append(bytes)
-        let advice = "use the node's Gyre port (--listen, 7400 by default)"
+        let advice = "the Gyre port is usually 7400"
         switch greeting.server {
         case nil: return nil
         case .redis: return "\(place) is a Redis port, not a Gyre port; \(advice)"
         case .http: return "\(place) is an HTTP port, not a Gyre port; \(advice)"
         case .unknown: return "the server at \(place) does not speak the Gyre protocol; \(advice)"
         }
+    }
+
+    /// For a server that accepted the connection and sent nothing. Redis does that, because it waits for the end of a line.
+    static func silentServer(at place: String) -> String {
+        "\(place) did not answer the handshake: either it is a Redis port or another service instead of "
+            + "the Gyre port (usually 7400), or the node is not responding"
     }
 
     private static func text(ofRing error: RingError) -> String {

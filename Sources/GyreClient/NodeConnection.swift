@@ -63,6 +63,7 @@ package final class NodeConnection {
     private let login: ClientLogin?
     private let encryption: ConnectionEncryption?
     private let admission: Admission
+    private let isAddressUnconfirmed: Bool
     private var state = State.opening
     /// The protocol version that the handshake agreed on.
     private var format = FormatVersion.first
@@ -102,6 +103,7 @@ package final class NodeConnection {
     ) {
         self.loop = loop
         self.admission = admission
+        self.isAddressUnconfirmed = options.isAddressUnconfirmed
         self.address = address
         // Whoever may open a node's socket is known by that, and nobody reads along.
         let encryption = address.socketPath == nil ? encryption : nil
@@ -144,7 +146,11 @@ package final class NodeConnection {
         }
     }
 
-    private var handshakeTimeoutReason: String { "\(self.address.place) did not complete the handshake in time" }
+    private var handshakeTimeoutReason: String {
+        let isSilent = self.channel != nil && self.lastReceived == .distantPast
+        if isSilent, self.isAddressUnconfirmed { return ErrorText.silentServer(at: self.address.place) }
+        return "\(self.address.place) did not complete the handshake in time"
+    }
 
     /// Sends `request`; before the handshake is done it waits. `deadline` is also the latest moment of completion.
     package func send(_ request: ClientRequest, deadline: NIODeadline, completion: @escaping Completion) {

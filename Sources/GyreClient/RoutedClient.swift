@@ -439,6 +439,7 @@ package final class RoutedClient {
         var options = self.options
         // A node of another cluster may have got the address of a member.
         if let cluster = self.view.report?.cluster { options.cluster = cluster }
+        options.isAddressUnconfirmed = self.view.report == nil && address.socketPath == nil
         return NodeLine(address: address, options: options, encryption: self.encryption, loop: self.loop) {
             [weak self] welcome in
             guard let self else { return "responded after the client was closed" }

@@ -43,21 +43,26 @@ def test_ring_shows_the_path_from_a_key_to_its_replicas(nodes):
     ]
 
 
-@pytest.mark.parametrize(("listener", "name"), [("resp", "a Redis port"), ("http", "an HTTP port")])
+@pytest.mark.parametrize(
+    ("listener", "name"), [("resp", "did not answer the handshake: either it is a Redis port"), ("http", "is an HTTP port")]
+)
 def test_wrong_port_is_named(nodes, listener, name):
     address = f"127.0.0.1:{nodes[0].ports[listener]}"
     error = gyre("get", "k", f"--node={address}", "--timeout=20s", code=69).stderr
-    assert f"{address} is {name}" in error and "7400" in error
+    assert f"{address} {name}" in error and "usually 7400" in error
 
 
-def test_other_server_is_not_a_gyre_node():
+@pytest.mark.parametrize(
+    ("greeting", "text"), [(b"-DENIED protected mode", "is a Redis port"), (b"220 ready", "does not speak the Gyre protocol")]
+)
+def test_server_that_answers_in_another_protocol_is_named(greeting, text):
     with socket.create_server(("127.0.0.1", 0)) as server:
 
         def greet():
             try:
                 while True:
                     with server.accept()[0] as connection:
-                        connection.sendall(b"220 ready\r\n")
+                        connection.sendall(greeting + b"\r\n")
                         while connection.recv(4096):
                             pass
             except OSError:
@@ -67,7 +72,7 @@ def test_other_server_is_not_a_gyre_node():
         address = f"127.0.0.1:{server.getsockname()[1]}"
         error = gyre("get", "k", f"--node={address}", "--timeout=20s", code=69).stderr
         server.shutdown(socket.SHUT_RDWR)
-    assert f"the server at {address} does not speak the Gyre protocol" in error and "7400" in error
+    assert f"{address} {text}" in error and "usually 7400" in error
 
 
 @pytest.mark.parametrize("flag", ["--r", "--reads"])
