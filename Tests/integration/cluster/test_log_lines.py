@@ -1,6 +1,8 @@
 """A log line names the node that it is about, and explains a likely mistake once."""
 
+import contextlib
 import re
+import socket
 
 from harness import until
 
@@ -37,10 +39,26 @@ def test_only_an_existing_directory_is_reported_as_upgraded(cluster):
 
 def test_a_seed_that_is_a_redis_or_http_port_is_named_as_such(cluster):
     nodes = cluster(1)
-    seeds = {kind: f"{nodes[0].host}:{nodes[0].ports[port]}" for kind, port in (("a Redis", "resp"), ("an HTTP", "http"))}
-    stray = nodes.add(wait=False, seed=list(seeds.values()))
-    for kind, address in seeds.items():
-        expected = f"cannot connect to a peer at {address}: the address appears to be {kind} port; --seed must be"
-        until(lambda text=expected: text in stray.log(), f"the log names {kind} port", 20)
+    # A real Redis port replies only if the handshake happens to contain a newline. Otherwise it is reported after the handshake timeout.
+    with socket.create_server(("127.0.0.1", 0)) as redis:
+        redis.settimeout(60)
+        seeds = {"a Redis": f"127.0.0.1:{redis.getsockname()[1]}", "an HTTP": f"{nodes[0].host}:{nodes[0].ports['http']}"}
+        stray = nodes.add(wait=False, seed=list(seeds.values()))
+
+        def is_reported(kind):
+            return f"cannot connect to a peer at {seeds[kind]}: the address appears to be {kind} port; --seed must be" in stray.log()
+
+        def answer_one_dial():
+            with redis.accept()[0] as connection:
+                connection.settimeout(60)
+                # The node may already have given up on this connection.
+                with contextlib.suppress(ConnectionError):
+                    connection.recv(4096)
+                    connection.sendall(b"-ERR unknown command\r\n")
+                    connection.recv(4096)
+            return is_reported("a Redis")
+
+        until(answer_one_dial, "the log names the Redis port", 10)
+        until(lambda: is_reported("an HTTP"), "the log names the HTTP port")
     assert len(lines(stray, "appears to be")) == 2
     assert not lines(stray, "unsupportedFrameVersion")
