@@ -343,8 +343,8 @@ struct Oracle: Sendable {
         guard copies >= acks else {
             throw Violation(
                 "INV 1",
-                "write \(write) of \(self.keys[key].text) \(dots) was acknowledged with W=\(acks), but is "
-                    + "durable on only \(copies) of the nodes"
+                "write \(write) of \(self.keys[key].text) \(dots) has fewer durable copies "
+                    + "(\(copies)) than were acknowledged (\(acks))"
             )
         }
         return copies
@@ -377,8 +377,8 @@ struct Oracle: Sendable {
         guard copies >= acks else {
             throw Violation(
                 "INV 2",
-                "a delete of \(dots) in \(self.keys[key].text) was acknowledged with W=\(acks), but is durable "
-                    + "on only \(copies) of the nodes"
+                "a delete of \(dots) in \(self.keys[key].text) has fewer durable copies "
+                    + "(\(copies)) than were acknowledged (\(acks))"
             )
         }
     }
