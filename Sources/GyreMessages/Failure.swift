@@ -71,7 +71,7 @@ extension Failure {
         case .tooLarge(let limit): "the request exceeds the limit of \(limit)"
         case .timeout: "the request timed out"
         case .badRequest(let reason), .denied(let reason): reason
-        case .notMember: "a node is not a full member of the cluster"
+        case .notMember: "a node is not an active member of the cluster"
         case .diskFull: "the disks of all reachable replicas are full"
         case .clocksDisagree: "the clocks of the nodes disagree"
         case .readOnly(let home): home.refusalText

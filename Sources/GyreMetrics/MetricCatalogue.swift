@@ -61,13 +61,13 @@ package enum MetricCatalogue {
             "Writes that fewer than W nodes acknowledged. These writes may still take effect."),
         counter(
             "held_by_few", "requests",
-            "Keys locked without a majority of their owners because the other owners were declared dead."),
+            "Requests that locked a key without a majority of its owners because the other owners were down."),
         counter(
             "transactions_committed", "transactions",
             "Transactions coordinated by this node that were committed atomically."),
         counter(
             "transactions_recovered", "transactions",
-            "Transactions whose outcome was decided by recovery instead of by the coordinator's first proposal."),
+            "Transactions that were committed or aborted by recovery instead of by their coordinator."),
         counter(
             "transactions_split", "transactions",
             "Transactions that were too large to commit atomically and ran in parts."),
@@ -76,7 +76,7 @@ package enum MetricCatalogue {
             "Transactions that ran one key at a time because a node was down or ran an older version."),
         counter(
             "transactions_bypassed", "transactions",
-            "Undecided transactions that non-transactional reads and writes stopped waiting for."),
+            "Undecided transactions that stopped blocking reads and writes because too many nodes were down."),
         gauge(
             "transactions_open", "transactions",
             "Transactions that are prepared on this node but not yet committed or aborted."),
@@ -110,15 +110,15 @@ package enum MetricCatalogue {
         counter("storage_requests", "requests", "Requests submitted to the storage threads."),
         counter("corrupt_records", "records", "Corrupt records found on this node's disk."),
         counter("healed", "records", "Corrupt records restored from other replicas."),
-        counter("versions_collected", "objects", "Objects whose expired versions were removed."),
+        counter("versions_collected", "keys", "Keys whose expired values were removed."),
         gauge("tombstones", "keys", "Deleted or expired keys for which this node still stores a tombstone."),
         gauge(
             "tombstones_wait_for", "members",
             "Members that block tombstone garbage collection because they are down or run an older version."),
         counter("tombstones_collected", "keys", "Tombstones removed from this node by garbage collection."),
-        counter("objects_scanned", "objects", "Objects read by storage scans."),
-        counter("record_cache_hits", "reads", "Object reads served from the record cache."),
-        counter("record_cache_misses", "reads", "Object reads that missed the record cache and went to LevelDB."),
+        counter("objects_scanned", "keys", "Keys read by storage scans."),
+        counter("record_cache_hits", "reads", "Reads served from the record cache."),
+        counter("record_cache_misses", "reads", "Reads that missed the record cache and went to LevelDB."),
         counter("bloom_checks", "lookups", "Bloom filter lookups."),
         counter(
             "bloom_negatives", "lookups", "Bloom filter lookups that ruled out the key. Each one saves a block read."),
@@ -194,8 +194,8 @@ package enum MetricCatalogue {
         counter("exchange_bytes", "bytes", "Bytes sent and received in anti-entropy exchanges started by this node."),
         counter("keys_repaired", "keys", "Keys repaired by anti-entropy exchanges started by this node."),
         counter(
-            "objects_removed", "objects",
-            "Objects removed from this node after a ring change, once every owner had stored them."),
+            "objects_removed", "keys",
+            "Keys that this node deleted after a ring change had moved them to their new owners."),
         counter("leaves_corrected", "leaves", "Merkle tree leaves that were found to be incorrect and were rebuilt."),
         counter("checkpoints_refused", "trees", "Saved Merkle trees that could not be read."),
     ]

@@ -10,8 +10,11 @@ import NIOCore
 extension NodeShell {
     func onEvent(_ event: NodeEvent) {
         switch event {
+        case .normal where self.member(self.identity.node)?.isHeld == true:
+            let hold = "with --hold, a new node gets no partitions until you run 'gyre join' or 'gyre replace'"
+            self.log.info("node \(self.name) is connected to the cluster; \(hold)")
         case .normal:
-            self.log.info("node \(self.name) is now a full member of the cluster")
+            self.log.info("node \(self.name) is now a member of the cluster")
         case .member(let node, let liveness):
             self.logLiveness(liveness, of: node)
             self.warnOfNamesake(self.member(node), of: self.name)

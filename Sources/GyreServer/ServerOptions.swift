@@ -198,8 +198,8 @@ package struct ServerOptions: Sendable {
         }
         guard self.expiryDelay >= Self.expiryDelayLeast else {
             throw .invalidOption(
-                "--expiry-delay must be at least 10s, because a clock error of up to one tenth of the delay goes "
-                    + "undetected"
+                "--expiry-delay must be at least 10s, because the nodes' clocks may differ by up to one tenth of "
+                    + "this delay"
             )
         }
         try Self.check(pace: self.pace)

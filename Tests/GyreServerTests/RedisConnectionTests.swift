@@ -201,7 +201,7 @@ struct RedisConnectionTests {
                 try await Task.sleep(for: .milliseconds(20))
             }
             let unavailable = Reply.error(
-                "UNAVAILABLE too few replicas are reachable (1 of 2 required); see 'gyre status'")
+                "UNAVAILABLE not enough replicas are reachable (2 required, 1 reached); see 'gyre status'")
             #expect(answer == unavailable)
             #expect(try socket.ask("MGET", "k", "l") == unavailable)
             #expect(try socket.ask("SCAN", "0") == unavailable)

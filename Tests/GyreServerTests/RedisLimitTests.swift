@@ -73,7 +73,7 @@ struct RedisLimitTests {
             #expect(
                 try early.receive()
                     == .error(
-                        "UNKNOWN too few replicas acknowledged the write (2 of 3 required); it may still take effect"))
+                        "UNKNOWN 2 of 3 required replicas acknowledged the write; it may still take effect"))
         }
     }
 

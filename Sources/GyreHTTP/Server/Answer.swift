@@ -89,6 +89,8 @@ struct Refusal: Error {
 
     /// What the node or the client said, with the status that fits.
     init(_ error: GyreError) {
+        var error = error
+        error.commandHint = Self.hint(for: error.cause) ?? error.commandHint
         var answer = Answer(Self.status(of: error), json: error.json)
         if answer.status == .serviceUnavailable { answer.fields[.retryAfter] = "1" }
         self.answer = answer
@@ -96,6 +98,17 @@ struct Refusal: Error {
 
     /// What the node said.
     init(_ failure: Failure) { self.init(GyreError(failure)) }
+
+    /// Replaces advice that names a flag of the command line.
+    private static func hint(for failure: Failure?) -> String? {
+        switch failure {
+        case .exists?: "read the key first, or omit the If-None-Match header"
+        case .timeout?: "try again, and note that a write that timed out may still take effect"
+        case .denied?: "authenticate as a user who has the required permission"
+        case .corrupt?: "read from all replicas with r=all"
+        default: nil
+        }
+    }
 
     /// RFC 4918 §11.5.
     private static let insufficientStorage = HTTPResponse.Status(code: 507, reasonPhrase: "Insufficient Storage")

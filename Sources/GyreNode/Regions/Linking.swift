@@ -197,7 +197,7 @@ extension Node {
             reason = self.objectionToLinks ?? self.refusalOfRegions ?? self.copyObjection(to: hello)?.reason
         }
         if self.isNoMember || self.isOut || self.ringChange.state.version == 0 {
-            reason = "the remote node is not a member of a formed cluster"
+            reason = "the remote node is not a member of a cluster, or its cluster is still forming"
         }
         if hello.invites != state.name {
             reason =

@@ -45,8 +45,8 @@ extension Node {
             self.enableMerging()
             guard self.diskFormat < .regions else { return nil }
             return
-                "regions and the change feed require version 0.10.0 or later on all nodes; after the upgrade, "
-                + "all nodes must be up at the same time once"
+                "regions and the change feed are not available until all nodes have been up at the same time "
+                + "with version 0.10.0 or later"
         }
     }
 

@@ -133,7 +133,8 @@ enum Server {
             return .ok
         case ("SET", 4):
             throw ReplyError(
-                "ERR CONFIG SET failed - only notify-keyspace-events can be set; use 'gyre settings' for other settings"
+                "ERR CONFIG SET failed - only notify-keyspace-events can be set; "
+                    + "for Gyre's own settings, see 'gyre settings --help' and 'gyre serve --help'"
             )
         default: throw ReplyError.subcommand(arguments)
         }

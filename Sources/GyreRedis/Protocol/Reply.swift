@@ -123,7 +123,7 @@ extension Transaction {
         guard self.format < format else { return }
         throw ReplyError(
             limit:
-                "UNAVAILABLE this command is not available until every node has been started with "
+                "UNAVAILABLE this command is not available until all nodes have been up at the same time with "
                 + "\(format.firstRelease.map { "version \($0) or later" } ?? "the newest version");"
                 + " see 'gyre status'")
     }
@@ -220,8 +220,15 @@ extension Reply {
         case .failed(let failure): self.init(failure)
         case .key(let error): self.init(error)
         case .partial(let cause):
-            let text = if case .error(let text) = Reply(cause) { text.lowercased() } else { "" }
-            self = .error("UNKNOWN the command may have been partially applied; one of its writes failed with: \(text)")
+            let text = if case .error(let text) = Reply(cause) { text } else { "" }
+            // In lower case, so that a client does not take the code of the cause for the code of the reply.
+            let code = text.prefix { $0 != " " }
+            // That nothing was changed is true of the failed write only.
+            let untrue = "; nothing was changed"
+            let reason = text.dropFirst(code.count).dropLast(text.hasSuffix(untrue) ? untrue.count : 0)
+            self = .error(
+                "UNKNOWN the command may have been partially applied; "
+                    + "one of its writes failed (\(code.lowercased())):\(reason)")
         case .notRun:
             self = .error(
                 "UNAVAILABLE this command was not run because an earlier write to the same key got no response; "
@@ -253,9 +260,9 @@ extension Reply {
             "UNAVAILABLE the command depends on the current time, but the nodes' clocks disagree (see 'gyre status'); "
                 + "nothing was changed"
         case .unavailable(let needed, let got):
-            "UNAVAILABLE too few replicas are reachable (\(got) of \(needed) required); see 'gyre status'"
+            "UNAVAILABLE not enough replicas are reachable (\(needed) required, \(got) reached); see 'gyre status'"
         case .unknown(let needed, let got):
-            "UNKNOWN too few replicas acknowledged the write (\(got) of \(needed) required); it may still take effect"
+            "UNKNOWN \(got) of \(needed) required replicas acknowledged the write; it may still take effect"
         case .overloaded: "OVERLOADED the node has reached a resource limit; try again later"
         case .tooLarge(let limit) where limit == UInt64(Siblings.siblingsMax):
             "TOOLARGE the key has \(limit) siblings; read them with GYRE.GET, "

@@ -117,7 +117,7 @@ package final class ScriptSession: @unchecked Sendable {
         }
         guard let reason else { return result }
         let isSaid = reason.hasSuffix("nothing was changed")
-        return .failure(ReplyError(isSaid ? reason : "\(reason); the script was stopped and has changed nothing"))
+        return .failure(ReplyError(isSaid ? reason : "\(reason); the script was stopped, and nothing was changed"))
     }
 
     /// The keys that a command would have to read first.

@@ -157,8 +157,8 @@ struct IdentityCheck {
     private var removed: ServerError {
         .refused(
             "node \(self.name) was removed from cluster '\(self.cluster)' and cannot rejoin with its old identity. "
-                + "Start it with an empty --data directory. To have it replace a dead node, run: "
-                + "gyre replace OLD --with \(self.name)"
+                + "Start it with an empty --data directory. To have it replace a dead node, also pass --hold, "
+                + "then run: gyre replace OLD --with \(self.name)"
         )
     }
 

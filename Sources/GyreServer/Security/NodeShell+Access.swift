@@ -237,7 +237,10 @@ extension NodeShell {
         case .wrong:
             word = "wrong"
             self.counters.loginsFailed += 1
-            self.notice("authentication failed", ["remote": "\(origin.address)"])
+            let reason = name == nil ? "unknown user" : "the secret is wrong or the user is disabled"
+            var metadata: Logger.Metadata = ["remote": "\(origin.address)", "reason": "\(reason)"]
+            metadata["user"] = name.map { "\($0)" }
+            self.notice("authentication failed", metadata)
             self.keep(
                 Denial(
                     at: self.now.instant, isLogin: true, operation: "AUTH",

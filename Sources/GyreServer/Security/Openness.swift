@@ -43,7 +43,8 @@ extension NodeShell {
         let cures = [
             (
                 self.openness & 1 != 0,
-                "connections are not encrypted; run 'gyre certs init', then set --tls-cert, --tls-key and --tls-ca"
+                "connections are not encrypted; run 'gyre certs init' and 'gyre certs node NAME', "
+                    + "then set --tls-cert, --tls-key and --tls-ca"
             ),
             (self.openness & 2 != 0, "authentication is not required; run 'gyre user add', then 'gyre auth on'"),
         ]
