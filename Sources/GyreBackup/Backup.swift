@@ -205,7 +205,7 @@ package struct Backup: Sendable {
         var finished: [FinishedPartition] = []
         let owners = (0..<shape.partitionCount).map { Array(ring.owners(of: PartitionID(index: $0))) }
         try await sideBySide(Array(owners.indices), atOnce: Self.partitionsAtOnce) { partition in
-            try await self.copy(partition, owners[partition], shape, receipt, earlier: newest[partition])
+            try await self.copy(partition, owners[partition], shape, receipt, earlier: newest[partition], in: report)
         } done: { one in
             finished.append(one)
             progress.done += 1
@@ -235,7 +235,8 @@ package struct Backup: Sendable {
     }
 
     private func copy(
-        _ partition: Int, _ owners: [NodeID], _ shape: MerkleShape, _ receipt: BackupReceipt, earlier: String?
+        _ partition: Int, _ owners: [NodeID], _ shape: MerkleShape, _ receipt: BackupReceipt, earlier: String?,
+        in report: StatusReport
     ) async throws -> FinishedPartition {
         let copy = PartitionCopy(partition, self.client, shape, self.directory, of: receipt)
         var lists = LongLists()
@@ -256,7 +257,12 @@ package struct Backup: Sendable {
             }
         }
         guard silent.count * 2 < owners.count else {
-            throw trouble ?? GyreError(.unavailable, "partition \(partition) has no owners")
+            guard let trouble else { throw GyreError(.unavailable, "partition \(partition) has no owners") }
+            guard trouble.code == .noNodeReachable else { throw trouble }
+            let names = report.members.map(\.record).filter { silent.contains($0.node) }.map(\.name).sorted()
+            throw GyreError.membersUnreachable(
+                "a backup needs more than half of the owners of every partition, but could not read from "
+                    + "\(names.joined(separator: ", ")): \(trouble.message)")
         }
         var finished = try copy.finish(earlier: earlier)
         finished.silent = silent

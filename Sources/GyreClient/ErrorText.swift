@@ -42,6 +42,12 @@ enum ErrorText {
             + "the Gyre port (usually 7400), or the node is not responding"
     }
 
+    /// Whether a reason from `NodeConnection` says only that no node answered, without naming a cause such as TLS.
+    static func isUnexplained(_ reason: String) -> Bool {
+        reason.hasPrefix("cannot connect to ") || reason.hasPrefix("the handshake with ")
+            || reason.hasSuffix(" did not complete the handshake in time")
+    }
+
     private static func text(ofRing error: RingError) -> String {
         switch error {
         case .invalidPartitionCount(let count, let allowed):

@@ -55,6 +55,8 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
     public internal(set) var isCancelled = false
     /// Whether the node runs a version that does not know the request, which was therefore not sent.
     var isUnsupported = false
+    /// For `noNodeReachable`: whether some node has answered, so that the client's addresses are not at fault.
+    package internal(set) var hasReachedCluster = false
     /// What a key holds whose value was asked for as one type, when it has several values or one of another type.
     public internal(set) var found: GetResult?
     /// The failure that this error reports; nil for errors that only clients have.
@@ -120,6 +122,23 @@ extension GyreError {
             .badRequest, reason, try: "check ClientOptions.login, and that the user is enabled",
             command: "check --user and its secret, and that the user is enabled")
         error.isDenied = true
+        return error
+    }
+
+    /// No connection could be opened. The hint is empty if `reason` already names the cause.
+    static func unreachable(_ reason: String) -> GyreError {
+        guard ErrorText.isUnexplained(reason) else { return GyreError(.noNodeReachable, reason) }
+        return GyreError(
+            .noNodeReachable, reason,
+            try: "check that the nodes are running, and that GyreClient was given their --listen "
+                + "addresses (port 7400 by default)",
+            command: "check that the node is running, and that --node is its --listen address (port 7400 by default)")
+    }
+
+    /// Some node has answered, but the nodes that the request needs cannot be reached.
+    package static func membersUnreachable(_ message: String) -> GyreError {
+        var error = GyreError(.noNodeReachable, message, try: "run 'gyre status' to see which nodes are down")
+        error.hasReachedCluster = true
         return error
     }
 

@@ -108,7 +108,7 @@ package final class RoutedClient {
         } else if let line = self.linesByNode[node] {
             self.send(operation, over: line)
         } else {
-            self.fail(operation, self.nobody("no node has the ID \(node)"))
+            self.fail(operation, .membersUnreachable("no node has the ID \(node)"))
         }
         return operation
     }
@@ -156,7 +156,7 @@ package final class RoutedClient {
             return self.fail(operation, error ?? GyreError(Failure.timeout))
         }
         guard operation.tried.count < Self.attemptsMax, let line = self.line(for: operation) else {
-            let error = error ?? self.nobody("no node address is known")
+            let error = error ?? .unreachable("no node address is known")
             if self.survey?.isWorthRetrying == true { return self.startOver(operation, after: error) }
             return self.fail(operation, error)
         }
@@ -198,6 +198,7 @@ package final class RoutedClient {
             case .success(.failed(.notMember)):
                 // It stops, or has not begun: what is sent there now could be under way when its connection ends.
                 line.noteFailure(at: .now())
+                operation.nonMember = self.name(of: line)
                 self.onFailure(.notMember, of: operation)
             case .success(.failed(let failure)):
                 line.noteSuccess()
@@ -242,8 +243,8 @@ package final class RoutedClient {
         switch failure {
         case .notSent(let reason):
             if self.hasHealthyLine(besides: [line]) { line.dismissWaiting(reason) }
-            if operation.isBound { return operation.fail(self.nobody(reason)) }
-            self.attempt(operation, after: self.nobody(reason))
+            if operation.isBound { return operation.fail(.membersUnreachable(reason)) }
+            self.attempt(operation, after: .unreachable(reason))
         case .lost(let reason): self.retryRead(operation, self.lost(reason))
         case .timeout: self.retryRead(operation, GyreError(Failure.timeout))
         case .loginRefused(let reason): operation.fail(.loginRefused(reason))
@@ -321,12 +322,10 @@ package final class RoutedClient {
         self.loop.assumeIsolated().execute { operation.fail(error) }
     }
 
-    private func nobody(_ reason: String) -> GyreError {
-        GyreError(
-            .noNodeReachable, reason,
-            try: "check that the nodes are running, and that GyreClient was given their --listen "
-                + "addresses (port 7400 by default)",
-            command: "check that the node is running, and that --node is its --listen address (port 7400 by default)")
+    /// The name of the node behind `line`, or else its address.
+    private func name(of line: NodeLine) -> String {
+        let member = self.view.report?.members.first { $0.record.address == line.address }
+        return member?.record.name ?? "the node at \(line.address)"
     }
 
     private func lost(_ reason: String) -> GyreError {

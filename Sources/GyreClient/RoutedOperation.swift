@@ -17,6 +17,8 @@ package final class RoutedOperation {
     var pauses = 0
     /// A node's word that too few replicas can be reached; says more than that the next node cannot be reached.
     var refusal: GyreError?
+    /// A node that has answered that it is not a member.
+    var nonMember: String?
     private let timeout: TimeAmount
     private var hasBegun = false
     private var completion: RoutedClient.Completion?
@@ -59,6 +61,11 @@ package final class RoutedOperation {
     func fail(_ error: GyreError) {
         var error = error
         if error.code == .noNodeReachable, let refusal = self.refusal { error = refusal }
+        if error.code == .noNodeReachable, let node = self.nonMember {
+            error = .membersUnreachable(
+                "\(node) is still joining the cluster or is shutting down, and the other nodes could not be "
+                    + "reached: \(error.message)")
+        }
         if self.isRead { error.mayHaveHappened = false }
         self.finish(.failure(error))
     }

@@ -1,13 +1,32 @@
 package import GyreClient
 
 extension GyreError {
-    /// The shape of any failure (docs/reference/cli.md).
-    package var json: JSONText {
+    /// The shape of any failure (docs/reference/cli.md). The hint suits HTTP: it names no command-line flag.
+    package var json: JSONText { self.json(hint: self.httpHint) }
+
+    /// As `json`, for whoever types `gyre` commands.
+    package var commandJSON: JSONText { self.json(hint: self.commandHint) }
+
+    private var httpHint: String {
+        guard self.commandHint.contains("--") else { return self.commandHint }
+        if self.isDenied { return "authenticate as an enabled user who has the required permission" }
+        return switch self.code {
+        case .exists: "read the key first, or omit the If-None-Match header"
+        case .corrupt: "read from all replicas with r=all"
+        case .timeout where self.mayHaveHappened:
+            "use a longer timeout, and note that a write that timed out may still take effect"
+        case .timeout: "use a longer timeout"
+        case .noNodeReachable: "check that the nodes are running"
+        default: self.hint
+        }
+    }
+
+    private func json(hint: String) -> JSONText {
         .object([
             ("error", .text(self.name)), ("message", .text(self.message)),
             ("needed", self.needed.map { .integer(Int64($0)) } ?? .null),
             ("got", self.got.map { .integer(Int64($0)) } ?? .null),
-            ("may_have_happened", .bool(self.mayHaveHappened)), ("try", .text(self.commandHint)),
+            ("may_have_happened", .bool(self.mayHaveHappened)), ("try", .text(hint)),
         ])
     }
 }

@@ -78,14 +78,16 @@ struct MemberProblems {
                 + "the --replace-after delay. To replace it now, run 'gyre replace \(argument) "
                 + "--with \(successor.node)'"
         }
-        guard row.mayBeRemoved else { return "\(name) is down: start it" }
-        guard row.record.state.ownsRanges else { return "\(name) is down: start it, or run 'gyre remove \(argument)'" }
+        let isNameShared = self.rows.contains { $0.record.name == name && !$0.isLost && $0.state != "removed" }
+        let node = isNameShared ? "\(name) at \(row.record.address) (another node has the same name)" : name
+        guard row.mayBeRemoved else { return "\(node) is down: start it" }
+        guard row.record.state.ownsRanges else { return "\(node) is down: start it, or run 'gyre remove \(argument)'" }
         let left = self.rows.count { other in
             other.record.node != row.record.node
                 && (other.record.state == .normal || other.state == "joining" && !other.record.isHeld)
         }
         let first = left < self.replicas ? "start another node and then " : ""
-        return "\(name) is down: start it, or if it is permanently lost, \(first)run 'gyre remove \(argument)'"
+        return "\(node) is down: start it, or if it is permanently lost, \(first)run 'gyre remove \(argument)'"
     }
 
     /// Living nodes with one name.

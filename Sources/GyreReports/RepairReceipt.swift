@@ -52,9 +52,12 @@ package struct RepairReceipt: Sendable {
         let counts = self.progress
         var last = self.state
         if last == "incomplete" { last += ": run the repair again when all nodes are reachable" }
+        // Each node plans its own comparisons, so those of a node that never reported are unknown.
+        let omitted = counts.silent.isEmpty ? "" : " (the total may omit pairs of nodes that are down)"
         return [
             "repair      \(counts.id)",
-            "compared    \(counts.compared) of \(self.planned) replica pairs, \(counts.inSync) already in sync",
+            "compared    \(counts.compared) of \(self.planned) replica pairs, \(counts.inSync) already in sync"
+                + omitted,
             "keys        \(counts.keysDiffering) differed, \(counts.keysRepaired) repaired",
             "sent        \(byteText(counts.bytesSent))" + (self.elapsed > .zero ? " in \(self.seconds) s" : ""),
             "root hash   \(hexadecimal(counts.rootsBefore)) before, \(self.rootsAfter ?? "-") after",

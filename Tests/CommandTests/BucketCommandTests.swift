@@ -36,6 +36,8 @@ struct BucketCommandTests {
         #expect(set["ttl_s"] as? Double == 1.5 && set["own"] as? [String] == ["r", "conflicts", "ttl"])
         let unset = try await node.gyre(["bucket", "set", "b", "ttl=none", "r=default", "--json"]).json
         #expect(unset["ttl_s"] is NSNull && unset["own"] as? [String] == ["conflicts"])
+        let long = try await node.gyre(["bucket", "set", "b", "reads=1", "writes=all", "--json"]).json
+        #expect(long["own"] as? [String] == ["r", "w", "conflicts"])
         let list = try await node.gyre(["bucket", "list", "--json"]).json
         #expect(Set(list.keys) == ["buckets"])
         #expect((list["buckets"] as? [[String: Any]])?.map { $0["bucket"] as? String } == ["b"])

@@ -18,6 +18,7 @@ struct CertsCommandTests {
             "next    gyre certs node n1 --host",
             "wrote   certs/n1.pem\n        certs/n1-key.pem (private key, keep it secret)\n",
             "subject gyre://shop/node/n1\nhosts   db.example, localhost, 127.0.0.1, ::1\nissuer  'shop CA ",
+            "gyre serve --name n1 --cluster shop --tls-cert n1.pem --tls-key n1-key.pem",
             "file    certs/ada.pem\nsubject gyre://shop/user/ada\nissuer",
             "subject the CA of cluster shop\nissuer  'shop CA ", "' (self-signed)\n",
         ] { #expect(outcome.out.contains(text), "\(text)") }

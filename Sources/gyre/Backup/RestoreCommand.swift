@@ -85,7 +85,7 @@ struct RestoreCommand: AsyncParsableCommand {
         for line in self.cluster.json ? [text.json.line] : text.lines { StandardStreams.writeLine(line) }
         let failures = report.failures
         if let failure = report.users?.failure {
-            let keys = failures.isEmpty ? "the keys were" : "only some keys were"
+            let keys = failures.isEmpty ? "the keys were" : "not all keys were"
             StandardStreams.writeError("gyre: \(keys) restored, and setting the authentication mode failed: \(failure)")
             throw ExitCode.quorumMissed
         }

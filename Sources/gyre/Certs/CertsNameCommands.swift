@@ -37,12 +37,14 @@ struct CertsNodeCommand: AsyncParsableCommand {
             let directory = self.options.directory
             let made = try directory.certify(
                 .node, self.name, hosts: self.host, days: self.days ?? CertificateDirectory.days)
+            let cluster = made.facts.name?.cluster ?? "gyre"
+            let clusterOption = cluster == "gyre" ? "" : " --cluster \(ShellWord.quoted(cluster))"
             self.options.print(
                 made,
                 next: [
                     "copy both files and \(directory.authorities) to the node, then start it with:",
-                    "gyre serve --name \(self.name) --tls-cert \(self.name).pem --tls-key \(self.name)-key.pem"
-                        + " --tls-ca ca.pem …",
+                    "gyre serve --name \(self.name)\(clusterOption) --tls-cert \(self.name).pem"
+                        + " --tls-key \(self.name)-key.pem --tls-ca ca.pem …",
                 ])
         }
     }

@@ -166,7 +166,7 @@ struct LeaveCommand: AsyncParsableCommand {
 struct RemoveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove",
-        abstract: "Permanently remove a dead node and rebuild its replicas on other nodes.",
+        abstract: "Permanently remove a node that is down, and rebuild its replicas elsewhere.",
         discussion: """
             Data that exists only on the removed node is lost. If the node has the last copy of entire partitions, \
             the command reports how many and requires --force.
@@ -213,7 +213,7 @@ struct ReplaceCommand: AsyncParsableCommand {
             Start the new node with --hold, so that it does not join automatically. No data \
             moves between the other nodes.
 
-            If the old node is dead, it is removed permanently and the new node copies the data from the other \
+            If the old node is down, it is removed permanently and the new node copies the data from the other \
             replicas. If the old node is running, it hands over its data and stops.
             """)
 
@@ -221,7 +221,7 @@ struct ReplaceCommand: AsyncParsableCommand {
     @Argument(help: "Name or node ID of the node to replace.") var old: String
     @Option(name: .customLong("with"), help: "Name or node ID of the new node.") var new: String
     @Flag(help: "Wait until the replacement is complete.") var wait = false
-    @Flag(help: "Proceed even if the old node is dead and has the last copy of some keys.") var force = false
+    @Flag(help: "Proceed even if the old node is down and has the last copy of some keys.") var force = false
 
     func run() async throws {
         try await self.cluster.withClient { client in

@@ -53,9 +53,9 @@ struct RepairMeter {
         let (seconds, attoseconds) = (now - self.start).components
         let elapsed = max(0.001, Double(seconds) + Double(attoseconds) / 1e18)
         let rate = Double(done > before ? done - before : 0) / elapsed
-        var text = "\(done)/\(progress.planned) \(UInt64(rate.rounded()))/s"
+        var text = "\(done)/\(progress.planned) pairs, \(UInt64(rate.rounded()))/s"
         if rate > 0, progress.planned > done {
-            text += " \(UInt64((Double(progress.planned - done) / rate).rounded(.up)))s left"
+            text += ", \(UInt64((Double(progress.planned - done) / rate).rounded(.up)))s left"
         }
         return text + ", \(countText(progress.keysDiffering, "key differs", "keys differ"))"
     }

@@ -78,9 +78,9 @@ struct BucketCommand: AsyncParsableCommand {
                 Properties:
 
                 r, w: replicas that must respond to a read or acknowledge a write. Use a number, \
-                one, quorum, all or default.
+                one, quorum, all or default. You can also write these as reads and writes.
 
-                pr, pw: how many of those must be primary replicas rather than fallback nodes. The values \
+                pr, pw: how many of those must be owners of the key rather than fallback nodes. The values \
                 are the same as for r and w.
 
                 conflicts: 'siblings' returns all concurrent values, and 'lww' (last write wins) \
@@ -178,8 +178,8 @@ extension BucketProperty {
         case "n":
             guard let replicas = Int(value), replicas > 0 else { throw refuse("a positive number") }
             self = .replicas(replicas)
-        case "r": self = .reads(try count())
-        case "w": self = .writes(try count())
+        case "r", "reads": self = .reads(try count())
+        case "w", "writes": self = .writes(try count())
         case "pr": self = .primaryReads(try count())
         case "pw": self = .primaryWrites(try count())
         case "conflicts":

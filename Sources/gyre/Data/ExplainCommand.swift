@@ -42,7 +42,7 @@ struct ExplainCommand: AsyncParsableCommand {
         ])
         for node in explanation.nodes {
             table.add([
-                node.name, node.role == .primary ? "primary" : "fallback", Self.word(node, explanation.isInSync),
+                node.name, node.role == .primary ? "owner" : "fallback", Self.word(node, explanation.isInSync),
                 String(node.siblings.count),
                 String(node.bytes), String(node.hintsWaiting), node.digest.map(hexadecimal) ?? "-",
                 node.leafSum.map(hexadecimal) ?? "-",

@@ -26,7 +26,7 @@ struct GetCommand: AsyncParsableCommand {
             "Read quorum (R), the number of replicas that must respond: a number, one, quorum or all. "
                 + "Default: the bucket's setting.", valueName: "count"))
     var r: ReplicaCountText?
-    @Option(help: "How many of the R replicas must be primaries rather than fallback nodes (PR).") var pr:
+    @Option(help: "How many of the R replicas must be owners rather than fallback nodes (PR).") var pr:
         ReplicaCountText?
     @Flag(help: "Use a strict quorum: fallback nodes do not count toward R.") var strict = false
     @Flag(help: "Print only the bytes of the value. Exits with code 3 if there are siblings.") var raw = false

@@ -24,7 +24,7 @@ struct PutCommand: AsyncParsableCommand {
     @Argument(help: "Value to store, or - to read it from standard input.") var value: String?
     @Option(help: "Read the value from a file.") var file: String?
     @OptionGroup var quorums: QuorumOptions
-    @Option(help: "How many of the W replicas must be primaries rather than fallback nodes (PW).") var pw:
+    @Option(help: "How many of the W replicas must be owners rather than fallback nodes (PW).") var pw:
         ReplicaCountText?
     @Flag(help: "Use a strict quorum: fallback nodes do not count toward W.") var strict = false
     // One context in 64 begins with a dash and is no flag for it.
@@ -107,7 +107,7 @@ struct DeleteCommand: AsyncParsableCommand {
     @Argument(help: "Key to delete, either literally or as printed by 'gyre keys'.") var key: KeyText?
     @Option(help: "Delete all keys that start with this prefix.") var prefix: String?
     @OptionGroup var quorums: QuorumOptions
-    @Option(help: "How many of the W replicas must be primaries rather than fallback nodes (PW).") var pw:
+    @Option(help: "How many of the W replicas must be owners rather than fallback nodes (PW).") var pw:
         ReplicaCountText?
     @Flag(help: "Use a strict quorum: fallback nodes do not count toward W.") var strict = false
     // One context in 64 begins with a dash and is no flag for it.

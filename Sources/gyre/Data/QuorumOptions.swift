@@ -9,8 +9,9 @@ struct QuorumOptions: ParsableArguments {
     var w: ReplicaCountText?
 
     private static let readsHelp = """
-        Read quorum (R) for the read that precedes the write: a number, one, quorum or all. Default: a majority. If \
-        no majority is reachable and W is smaller than a majority, the default falls back to W replicas.
+        Read quorum (R) for the read that precedes the write: a number, one, quorum or all. Default: a majority for \
+        put and delete, and the bucket's setting for incr and collection. If too few replicas are reachable and W is \
+        smaller than a majority, the default falls back to W replicas.
         """
     private static let writesHelp = """
         Write quorum (W), the number of replicas that must acknowledge the write: a number, one, quorum or all. \

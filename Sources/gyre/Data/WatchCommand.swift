@@ -16,7 +16,8 @@ struct WatchCommand: AsyncParsableCommand {
             A feed token is printed every few seconds. Pass it to --from to resume from that point. With --json, each \
             event is one line that includes the full value and a feed token.
 
-            A 'list anew' event means that some changes are no longer available. List the keys again to catch up.
+            If some changes are no longer available, the command prints a line that starts with 'list anew' (the \
+            event list_anew in JSON). To resynchronize, list the keys again with 'gyre keys'.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -42,7 +43,7 @@ struct WatchCommand: AsyncParsableCommand {
     private static func line(_ event: FeedEvent) -> String {
         switch event.kind {
         case .position(let nodes):
-            return "token    \(event.token)" + (nodes.isEmpty ? "" : "  waiting for \(nodes.joined(separator: ", "))")
+            return "token    \(event.token)" + (nodes.isEmpty ? "" : "  waits for \(nodes.joined(separator: ", "))")
         case .listAnew:
             return "list anew: the change log no longer has all changes since this feed token, or the token is from "
                 + "another cluster; list the keys again"
@@ -55,9 +56,9 @@ struct WatchCommand: AsyncParsableCommand {
     }
 
     private static func values(_ change: KeyChange) -> [String] {
-        if change.isLongList { return ["(list larger than 32 MiB)"] }
+        if change.isLongList { return ["(a long list)"] }
         if let members = change.collection {
-            return ["(\(members.kind.rawValue) with \(countText(members.all.count, "member")))"]
+            return ["(\(members.kind.rawValue) of \(members.all.count))"]
         }
         return change.state.siblings.map(\.value).map { value in
             let text = value.readableBytes <= 200 ? String(validating: value.readableBytesView, as: UTF8.self) : nil

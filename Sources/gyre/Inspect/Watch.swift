@@ -13,7 +13,7 @@ func keepShowing(
         while !Task.isCancelled {
             let lines: [String]
             do { lines = try await look() } catch let error as GyreError {
-                lines = [json ? error.json.line : "gyre: \(error.commandText)"]
+                lines = [json ? error.commandJSON.line : "gyre: \(error.commandText)"]
             }
             if Task.isCancelled { break }
             // One write each: a reader sees whole pictures, and one that went away ends the process quietly.

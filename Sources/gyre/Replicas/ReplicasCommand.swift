@@ -121,6 +121,7 @@ extension ReplicasPlan {
         }
         let (before, after) = (self.before, self.after)
         let spare = after.replicas - max(after.reads, after.writes)
+        let strict = after.reads == after.writes ? "requests" : after.reads > after.writes ? "reads" : "writes"
         return table.lines + [
             "\(byteText(self.bytes)) to move, in about \(Int(self.seconds.rounded(.up))) s",
             "N from \(before.replicas) to \(after.replicas), R from \(before.reads) to \(after.reads), "
@@ -128,7 +129,8 @@ extension ReplicasPlan {
             after.replicas == 1
                 ? "after the change, each key is stored on only one disk and is lost if that disk fails"
                 : spare == 0
-                    ? "after the change, R or W requires all \(after.replicas) replicas of a key (or fallback nodes)"
+                    ? "after the change, \(strict) fail if one owner of the key is down "
+                        + "and no fallback node is available"
                     : "after the change, \(spare) of the \(after.replicas) replicas of a key can be down",
         ] + self.risks.map { "risk: \($0)" }
     }

@@ -26,7 +26,10 @@ struct AuditFlags: ParsableArguments {
         result.buckets = try settings.texts(self.auditBucket, "audit-bucket").map { text in
             guard let scope = BucketScope(text: text) else {
                 throw CommandFailure(
-                    .usage, "audit-bucket must be a bucket name, a prefix followed by *, or *, not '\(text)'")
+                    .usage,
+                    "\(settings.label("audit-bucket")) must be a bucket name, a prefix followed by *, or *, "
+                        + "not '\(text)'"
+                )
             }
             return scope
         }
@@ -34,7 +37,8 @@ struct AuditFlags: ParsableArguments {
         if let bytes = try settings.bytes(self.auditBytes, "audit-bytes") {
             guard bytes >= AuditOptions.bytesLeast else {
                 throw CommandFailure(
-                    .usage, "audit-bytes must be at least \(AuditOptions.bytesLeast) bytes, not \(bytes)")
+                    .usage,
+                    "\(settings.label("audit-bytes")) must be at least \(AuditOptions.bytesLeast) bytes, not \(bytes)")
             }
             result.log.bytesMax = bytes
         }

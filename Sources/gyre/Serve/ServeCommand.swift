@@ -8,6 +8,7 @@ import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreMetrics
+import GyreReports
 import GyreServer
 import GyreTracing
 import Logging
@@ -100,8 +101,8 @@ struct ServeCommand: AsyncParsableCommand {
     var awayMax: String?
     @Option(
         help: """
-            If this node starts with an empty data directory and the name of a dead node, replace that node once it \
-            has been down for this long. Use off to disable. Default: 10m.
+            If this node starts with an empty data directory and the name of a node that is down, replace that node \
+            once it has been down for this long. Use off to disable. Default: 10m.
             """
     )
     var replaceAfter: String?
@@ -294,24 +295,31 @@ struct ServeCommand: AsyncParsableCommand {
     private func readRoom(_ settings: ServeSettings, _ options: inout ServerOptions) throws {
         if let bytes = try settings.bytes(self.memory, "memory") {
             guard bytes >= 32 << 20 else {
-                throw CommandFailure(.usage, "memory must be at least 32MiB, not \(bytes) bytes")
+                throw CommandFailure(
+                    .usage, "\(settings.label("memory")) must be at least 32MiB, not \(countText(bytes, "byte"))")
             }
             options.memoryMax = bytes
         }
         if let bytes = try settings.bytes(self.cache, "cache") {
             guard bytes >= 32 << 20 else {
-                throw CommandFailure(.usage, "cache must be at least 32MiB")
+                throw CommandFailure(.usage, "\(settings.label("cache")) must be at least 32MiB")
             }
             guard bytes <= SystemMemory.most else {
                 throw CommandFailure(
-                    .usage, "cache must not exceed the \(SystemMemory.most >> 20)MiB of memory available to the node")
+                    .usage,
+                    "\(settings.label("cache")) must not exceed the \(SystemMemory.most >> 20)MiB of memory "
+                        + "available to the node"
+                )
             }
             options.cacheMax = bytes
         }
         if let count = try settings.integer(self.ioThreads, "io-threads") {
             guard (0...ServerOptions.socketThreadsMax).contains(count) else {
                 throw CommandFailure(
-                    .usage, "io-threads must be between 0 and \(ServerOptions.socketThreadsMax), not \(count)")
+                    .usage,
+                    "\(settings.label("io-threads")) must be between 0 and \(ServerOptions.socketThreadsMax), "
+                        + "not \(count)"
+                )
             }
             options.socketThreads = count
         }
@@ -321,12 +329,15 @@ struct ServeCommand: AsyncParsableCommand {
         var listeners = Listeners(http: try settings.address(self.http, "http", host: host))
         listeners.httpHosts = settings.texts(self.httpAllowedHost, "http-allowed-host").words
         for name in listeners.httpHosts where name != "*" && HostNames.host(in: name) != name.lowercased() {
-            throw CommandFailure(.usage, "http-allowed-host must be * or a host name without a port, not '\(name)'")
+            throw CommandFailure(
+                .usage, "\(settings.label("http-allowed-host")) must be * or a host name without a port, not '\(name)'")
         }
         listeners.traceFile = try settings.path(self.traceFile, "trace-file")
         if let bytes = try settings.bytes(self.traceFileMax, "trace-file-max") {
             guard bytes >= 1 << 16 else {
-                throw CommandFailure(.usage, "trace-file-max must be at least 64KiB, not \(bytes) bytes")
+                throw CommandFailure(
+                    .usage,
+                    "\(settings.label("trace-file-max")) must be at least 64KiB, not \(countText(bytes, "byte"))")
             }
             listeners.traceFileBytesMax = bytes
         }
@@ -381,7 +392,10 @@ struct ServeCommand: AsyncParsableCommand {
             }
             ?? .info
         do throws(ServerError) { try options.validate() } catch { throw Self.failure(error) }
-        try Self.checkDistinct([("listen", options.listen), ("http", listeners.http), ("resp", options.resp)])
+        try Self.checkDistinct([
+            (settings.label("listen"), options.listen), (settings.label("http"), listeners.http),
+            (settings.label("resp"), options.resp),
+        ])
         options.origins = settings.origins
         options.origins["config"] = file.map { _ in self.config == nil ? .environment : .flag }
         options.otherSettings = [
@@ -425,7 +439,9 @@ struct ServeCommand: AsyncParsableCommand {
             options.slowThreshold = threshold.map(Self.span)
         }
         if let bytes = try settings.bytes(self.hints, "hints") {
-            guard bytes >= 0 else { throw CommandFailure(.usage, "hints must be 0 or more bytes, not \(bytes)") }
+            guard bytes >= 0 else {
+                throw CommandFailure(.usage, "\(settings.label("hints")) must be 0 or more bytes, not \(bytes)")
+            }
             options.hintBytesMax = UInt64(bytes)
         }
         options.isSloppy = try settings.isOn(self.sloppy, "sloppy") ?? true

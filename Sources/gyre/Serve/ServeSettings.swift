@@ -109,11 +109,14 @@ final class ServeSettings {
         return value
     }
 
+    /// The name of a setting for a message. It has dashes if the value came from a flag.
+    func label(_ name: String) -> String { self.origins[name] == .flag ? "--\(name)" : name }
+
     private func refusal(_ name: String, _ wanted: String, _ text: String) -> CommandFailure {
         // Nobody sees a variable who looks at the command and its file.
         let variable = EnvironmentNames.spelt(self.aliasesInEnvironment[name] ?? name)
         let place = self.origins[name] == .environment ? " (from GYRE_\(variable))" : ""
-        return CommandFailure(.usage, "\(name) must be \(wanted), not '\(text)'\(place)")
+        return CommandFailure(.usage, "\(self.label(name)) must be \(wanted), not '\(text)'\(place)")
     }
 
     /// A setting's whole number.

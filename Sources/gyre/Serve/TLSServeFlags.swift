@@ -54,7 +54,9 @@ struct TLSServeFlags: ParsableArguments {
             let cause = variable.map { " because GYRE_\(EnvironmentNames.spelt($0)) is set" } ?? ""
             let flags = missing.map { "--\($0)" }.joined(separator: ", ")
             throw CommandFailure(
-                .usage, "TLS is enabled\(cause), so you must also set \(flags); create the files with 'gyre certs init'"
+                .usage,
+                "TLS is enabled\(cause), so you must also set \(flags); create the files with 'gyre certs init' "
+                    + "and 'gyre certs node NAME'"
             )
         }
         var result = TLSSettings(CertificateFiles(certificate: certificate, key: key, authorities: authorities))

@@ -30,7 +30,7 @@ func reportingFailures(json: Bool, _ body: () async throws -> Void) async throws
         throw failure.code
     } catch let error as GyreError {
         StandardStreams.writeError("gyre: \(error.commandText)")
-        if json { StandardStreams.writeLine(error.json.line) }
+        if json { StandardStreams.writeLine(error.commandJSON.line) }
         throw error.exitCode
     } catch let error as any InputOutputError {
         StandardStreams.writeError("gyre: \(error)")

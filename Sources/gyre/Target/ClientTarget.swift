@@ -15,13 +15,18 @@ struct ClientTarget {
     var login: ClientLogin?
     /// What to try when no node answers, where a file has said which.
     var hintIfUnreachable: String?
+    /// What to try instead when the error already names its cause, such as a wrong port or missing TLS.
+    var hintIfRejected: String?
     /// What to try when the command is refused, where there is more to say than the client knows.
     var hintIfDenied: String?
 
     /// `error` with what is known here.
     func explained(_ error: any Error) -> any Error {
         guard var error = error as? GyreError else { return error }
-        let hint = error.isDenied ? self.hintIfDenied : error.code == .noNodeReachable ? self.hintIfUnreachable : nil
+        var hint = error.isDenied ? self.hintIfDenied : nil
+        if error.code == .noNodeReachable, !error.hasReachedCluster {
+            hint = error.commandHint.isEmpty ? self.hintIfRejected : self.hintIfUnreachable
+        }
         error.commandHint = hint ?? error.commandHint
         return error
     }
@@ -45,6 +50,7 @@ extension ClusterOptions {
         if target.nodes.isEmpty, let path = file.path, !file.nodes.isEmpty {
             target.nodes = file.nodes
             target.hintIfUnreachable = "check the addresses in \(path) and that the nodes are running"
+            target.hintIfRejected = "check the settings in \(path)"
         }
         if target.nodes.isEmpty, way != .never {
             // Whoever says who it is gets the rights of that user, and not all.
@@ -85,6 +91,7 @@ extension ClientTarget {
         }
         if maySocket, answer == EACCES {
             self.hintIfDenied = "run the command with sudo, or authenticate with --user NAME"
+            self.hintIfRejected = "run the command with sudo"
             self.hintIfUnreachable = "run the command with sudo; otherwise \(self.hintIfUnreachable ?? "")"
         }
         // What listens at the default address is known to be this node only while its socket answers.

@@ -12,7 +12,10 @@ struct ExportCommand: AsyncParsableCommand {
 
     @OptionGroup var cluster: ClusterOptions
     @Argument(
-        help: "File to write: *.rdb, *.jsonl or *.csv. Use - with --format to write to standard output.",
+        help: """
+            File to write: *.rdb, *.jsonl or *.csv. A file with an unknown extension is written in RDB format, unless \
+            you use --format. Use - with --format to write to standard output.
+            """,
         completion: .file()) var file: String
     @Flag(help: "Replace the file if it exists.") var overwrite = false
     @Flag(help: "Read and count the keys, without writing a file.") var dryRun = false
