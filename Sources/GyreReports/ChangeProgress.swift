@@ -25,7 +25,7 @@ package struct ChangeProgress: Sendable {
         } else if ring.isChanging {
             let late = ring.waitsFor.map { node in members.first { $0.node == node }?.name ?? node.description }
             self.line =
-                (left > 0 ? "\(countText(left, "partition")) to move" : "the ring is changing")
+                (left > 0 ? "\(countText(left, "partition transfer")) left" : "the ring is changing")
                 + (late.isEmpty ? "" : ", waiting for \(late.joined(separator: ", "))")
         } else if status.isRingChanging {
             self.line = "the ring is changing"

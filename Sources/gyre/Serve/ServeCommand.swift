@@ -273,7 +273,7 @@ struct ServeCommand: AsyncParsableCommand {
         } catch let error as ServerError {
             throw Self.failure(error)
         }
-        log.info("stopped")
+        log.info("stopped", metadata: ["name": "\(options.name)"])
     }
 
     private static func makeTracer(_ listeners: Listeners, _ options: ServerOptions) throws -> FileTracer? {
