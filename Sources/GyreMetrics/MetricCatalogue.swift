@@ -76,7 +76,7 @@ package enum MetricCatalogue {
             "Transactions that ran one key at a time because a node was down or ran an older version."),
         counter(
             "transactions_bypassed", "transactions",
-            "Undecided transactions that stopped blocking reads and writes because too many nodes were down."),
+            "Open transactions whose locks were ignored because too many nodes were down to resolve them."),
         gauge(
             "transactions_open", "transactions",
             "Transactions that are prepared on this node but not yet committed or aborted."),
@@ -90,7 +90,7 @@ package enum MetricCatalogue {
         counter("forwards", "requests", "Requests forwarded to an owner of the key."),
         counter(
             "deduplicated", "requests",
-            "Duplicate write requests that were answered from memory instead of being applied again."),
+            "Retried writes that were recognized as duplicates and answered with the cached reply."),
         counter("hedges", "reads", "Hedged reads: extra read requests sent because a replica was slow."),
         counter("read_repairs", "records", "Records sent to stale replicas by read repair."),
         counter("stand_ins", "nodes", "Times that a fallback node was used because an owner failed during a write."),
