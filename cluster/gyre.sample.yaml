@@ -44,7 +44,7 @@ listen: 127.0.0.1:7400
 # Address for the HTTP API, metrics and status page, such as 10.0.0.1:7401.
 # http:
 
-# List of host names other than localhost that HTTP clients on this machine may use for the node, or * for any name.
+# List of names to accept besides localhost in the Host header of HTTP requests from this machine, or * for any name.
 # http-allowed-host:
 
 # --- Security (see docs/operating/security.md)

@@ -36,8 +36,10 @@ extension GyreError {
     }
 
     private static func unavailable(needed: Int, got: Int) -> GyreError {
-        GyreError(
-            .unavailable, "not enough replicas are reachable (\(needed) required, \(got) reached); nothing was changed",
+        // A node also reports 0 when it gave up without counting.
+        let reached = got == 0 ? "" : ", \(got) reached"
+        return GyreError(
+            .unavailable, "not enough replicas are reachable (\(needed) required\(reached)); nothing was changed",
             try: "check which nodes are down, or require fewer replicas with reads: or writes:",
             command: "check which nodes are down with 'gyre status', or lower the read or write quorum", needed: needed,
             got: got)
@@ -45,8 +47,10 @@ extension GyreError {
 
     private static func unknown(needed: Int, got: Int) -> GyreError {
         GyreError(
-            .unknown, "\(got) of \(needed) required replicas acknowledged the write; it may still take effect",
-            try: "read the key before retrying the write", needed: needed, got: got, mayHaveHappened: true)
+            .unknown,
+            "the outcome of the write is unknown: \(got) of \(needed) required replicas acknowledged it, "
+                + "and it may still take effect",
+            try: "retry only if it is safe to apply the write twice", needed: needed, got: got, mayHaveHappened: true)
     }
 
     private static func tooLarge(limit: UInt64) -> GyreError {
@@ -55,7 +59,7 @@ extension GyreError {
             let unit = limit >= 1 << 20 ? " bytes" : ""
             return GyreError(
                 .tooLarge, "the request exceeds the limit of \(limit)\(unit)",
-                try: "split the value, or merge the siblings first",
+                try: "split the data across several keys or requests",
                 limit: limit)
         }
         return GyreError(

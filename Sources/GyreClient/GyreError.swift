@@ -126,10 +126,10 @@ extension GyreError {
     }
 
     /// No connection could be opened. The hint is empty if `reason` already names the cause.
-    static func unreachable(_ reason: String) -> GyreError {
+    static func unreachable(_ reason: String, addressesTried: Int = 1) -> GyreError {
         guard ErrorText.isUnexplained(reason) else { return GyreError(.noNodeReachable, reason) }
         return GyreError(
-            .noNodeReachable, reason,
+            .noNodeReachable, addressesTried > 1 ? "tried \(addressesTried) addresses; last error: \(reason)" : reason,
             try: "check that the nodes are running, and that GyreClient was given their --listen "
                 + "addresses (port 7400 by default)",
             command: "check that the node is running, and that --node is its --listen address (port 7400 by default)")

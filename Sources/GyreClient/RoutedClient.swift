@@ -244,7 +244,8 @@ package final class RoutedClient {
         case .notSent(let reason):
             if self.hasHealthyLine(besides: [line]) { line.dismissWaiting(reason) }
             if operation.isBound { return operation.fail(.membersUnreachable(reason)) }
-            self.attempt(operation, after: .unreachable(reason))
+            let count = Set(operation.tried.map(\.address)).count
+            self.attempt(operation, after: .unreachable(reason, addressesTried: count))
         case .lost(let reason): self.retryRead(operation, self.lost(reason))
         case .timeout: self.retryRead(operation, GyreError(Failure.timeout))
         case .loginRefused(let reason): operation.fail(.loginRefused(reason))
@@ -331,7 +332,7 @@ package final class RoutedClient {
     private func lost(_ reason: String) -> GyreError {
         GyreError(
             .connectionLost, "the connection was lost before the response arrived: \(reason)",
-            try: "a write may still take effect, so read the key before retrying it", mayHaveHappened: true
+            try: "a write may still take effect, so retry it only if it is safe to apply twice", mayHaveHappened: true
         )
     }
 

@@ -46,13 +46,13 @@ package struct ReplicasChange: Sendable {
             silent.contains($0.node) || $0.liveness == .dead && $0.diskFormat < .replicas
         }) {
             return
-                "\(away.name) is unreachable, and changing the number of replicas requires all nodes; "
+                "\(away.name) cannot be reached, and changing the number of replicas requires all nodes; "
                 + "run 'gyre status' for advice"
         }
         guard self.count > max(nodes, self.coming) else { return nil }
         let seed = self.members.first?.address.description ?? "HOST:PORT"
         return
             "\(self.count) replicas need \(self.count) nodes, but only \(nodes) \(nodes == 1 ? "has" : "have") joined; "
-            + "start another node first: gyre serve --name NAME --data DIR --seed \(seed)"
+            + "start another node first: gyre serve --name NAME --data DIR --listen HOST:PORT --seed \(seed)"
     }
 }

@@ -22,12 +22,15 @@ package struct SettingsRefusal: Hashable, Sendable {
         let difference: String
         if mine.cluster != yours.cluster {
             difference =
-                "the connecting node belongs to cluster '\(yours.cluster)', but \(me) belongs to '\(mine.cluster)'"
+                "\(me) belongs to cluster '\(mine.cluster)', but the node that contacted it belongs to "
+                + "'\(yours.cluster)'; check --cluster on both"
         } else if mine.partitions != yours.partitions {
-            difference = "the connecting node has \(yours.partitions) partitions, but \(me) has \(mine.partitions)"
+            difference =
+                "\(me) has \(mine.partitions) partitions, but the node that contacted it has \(yours.partitions)"
         } else if mine.replicas != yours.replicas, ![mine.replicas, yours.replicas].contains(Self.replicasOfRing) {
             difference =
-                "the connecting node uses --replicas \(yours.replicas), but \(me) uses --replicas \(mine.replicas)"
+                "\(me) uses --replicas \(mine.replicas), but the node that contacted it uses "
+                + "--replicas \(yours.replicas)"
         } else {
             return nil
         }
@@ -38,7 +41,7 @@ package struct SettingsRefusal: Hashable, Sendable {
     package init(address: PeerAddress, region: String, yours: String) {
         self.reason =
             Self.beginning
-            + "the connecting node is in region \(yours), but the node at \(address) is in region \(region); "
+            + "the node at \(address) is in region \(region), but the node that contacted it is in region \(yours); "
             + "a seed must be in the same region"
     }
 

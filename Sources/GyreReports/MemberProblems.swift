@@ -113,7 +113,7 @@ struct MemberProblems {
         let seed = self.rows.first { $0.report != nil }?.record.address.description ?? "HOST:PORT"
         return [
             "the cluster has only \(countText(owners, "node")), but N=\(self.replicas) requires \(self.replicas): "
-                + "add a node with 'gyre serve --name NAME --data DIR --seed \(seed)'"
+                + "add a node with 'gyre serve --name NAME --data DIR --listen HOST:PORT --seed \(seed)'"
         ]
     }
 

@@ -53,7 +53,7 @@ package struct RepairReceipt: Sendable {
         var last = self.state
         if last == "incomplete" { last += ": run the repair again when all nodes are reachable" }
         // Each node plans its own comparisons, so those of a node that never reported are unknown.
-        let omitted = counts.silent.isEmpty ? "" : " (the total may omit pairs of nodes that are down)"
+        let omitted = counts.silent.isEmpty ? "" : " (the total may omit pairs that include an unreachable node)"
         return [
             "repair      \(counts.id)",
             "compared    \(counts.compared) of \(self.planned) replica pairs, \(counts.inSync) already in sync"

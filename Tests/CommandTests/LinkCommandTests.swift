@@ -85,7 +85,7 @@ struct LinkCommandTests {
         let other = try await ServedNode.start(["--name", "n2", "--seed", first.address, "--cluster", "shop"])
         let text = try await self.status(
             other.address, "n2 is refused by its seed \(first.address) (",
-            "the connecting node belongs to cluster 'shop'")
+            "but the node that contacted it belongs to 'shop'")
         #expect(!text.contains("add a node"), "\(text)")
         let held = try await ServedNode.start(["--name", "n3", "--seed", "127.0.0.1:1", "--hold"])
         try await held.waitForStatus("n3 cannot reach its seed 127.0.0.1:1 (connection refused)")
@@ -99,7 +99,7 @@ struct LinkCommandTests {
         try await self.status(second.address, "\nn1 ", "\nhealthy\n")
         #expect(try await first.stop() == 0)
         let stranger = try await ServedNode.start(["--cluster", "shop", "--listen", first.address])
-        try await self.status(second.address, "the connecting node belongs to cluster")
+        try await self.status(second.address, "belongs to cluster 'shop', but the node that contacted it")
         let moved = try await ServedNode.start(["--data", first.directory])
         try await self.status(second.address, "\nhealthy\n")
         withExtendedLifetime((first, second, stranger, moved)) {}

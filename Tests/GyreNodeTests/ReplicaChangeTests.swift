@@ -118,7 +118,7 @@ struct ReplicaChangeTests {
         let cluster = try self.cluster(3, replicas: 3)
         #expect(refusal(4, cluster).hasPrefix("4 replicas need 4 nodes, but only 3 have joined"))
         cluster.deliver(0, .peerDown(cluster.ids[1]))
-        #expect(refusal(2, cluster).hasPrefix("n2 is unreachable"))
+        #expect(refusal(2, cluster).hasPrefix("n2 cannot be reached"))
         #expect(cluster.nodes.allSatisfy { $0.diskFormat < .replicas })
         let changing = try self.cluster(3, replicas: 3)
         try self.propose(2, in: changing)

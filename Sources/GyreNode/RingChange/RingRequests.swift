@@ -46,7 +46,7 @@ extension Node {
             let reason =
                 self.membership.record(of: subject) == nil
                 ? "node \(subject) is not a member of the cluster"
-                : "\(self.nameOf(subject)) is unreachable; start it, "
+                : "\(self.nameOf(subject)) cannot be reached; start it, "
                     + "or remove it with 'gyre remove \(self.argument(for: subject))'"
             return self.answer(target, .failed(.badRequest(reason)))
         }
@@ -73,7 +73,11 @@ extension Node {
     }
 
     /// How another node is started.
-    private var start: String { "gyre serve --name NAME --data DIR --seed \(self.membership.me.address)" }
+    private var start: String { Self.start(seed: self.membership.me) }
+
+    private static func start(seed: MemberRecord) -> String {
+        "gyre serve --name NAME --data DIR --listen HOST:PORT --seed \(seed.address)"
+    }
 
     /// Refuses to `verb` an owner where fewer nodes than replicas would be left, those counted that have no share yet.
     private func tooFew(without node: NodeID, _ owners: [RingMember], _ verb: String) -> String? {
@@ -92,8 +96,12 @@ extension Node {
         }
         let nodes = left + joining == 1 ? "1 node" : "\(left + joining) nodes"
         let needed = replicas == 1 ? "1 replica" : "\(replicas) replicas"
+        let other = self.membership.members.first {
+            $0.node != node && $0.state == .normal && self.isReachable($0.node)
+        }
+        let seed = (node == self.me ? other : nil) ?? self.membership.me
         return "only \(nodes) would remain, but every key needs \(needed). "
-            + (held ?? "Start another node first: \(self.start)")
+            + (held ?? "Start another node first: \(Self.start(seed: seed))")
             + ". To proceed anyway, run: gyre \(verb) \(argument) --force"
     }
 
@@ -138,11 +146,12 @@ extension Node {
             if node == self.me {
                 let other = self.membership.members.first { $0.node != node && self.isReachable($0.node) }
                 return
-                    "\(self.nameOf(node)) cannot remove itself. To hand over its data and leave, "
+                    "\(self.nameOf(node)) is still running. To hand over its data first, "
                     + "run 'gyre leave \(self.argument(for: node))'"
                     + (other.map {
-                        ". To have another node remove it, "
-                            + "run 'gyre remove \(self.argument(for: node)) --node \($0.address)'"
+                        ". To remove it now and lose any data that exists only on that node, send the request "
+                            + "to another node: "
+                            + "gyre remove \(self.argument(for: node)) --force --node \($0.address)"
                     } ?? "")
             }
             guard let record = self.membership.record(of: node) else {

@@ -156,9 +156,11 @@ package struct ReplyError: Error, Sendable {
     }
     /// A word that follows a command without meaning anything there.
     package static func subcommand(_ arguments: Arguments) -> ReplyError {
-        ReplyError(
+        let name = arguments.name.uppercased()
+        let page = name == "SENTINEL" ? "failover" : "redis"
+        return ReplyError(
             "ERR unknown subcommand or wrong number of arguments for '\(arguments.shown(1, 64))'."
-                + " See \(arguments.name.uppercased()) in docs/using/redis.md.")
+                + " For the \(name) subcommands that Gyre supports, see docs/using/\(page).md.")
     }
 }
 
@@ -259,6 +261,9 @@ extension Reply {
         case .clocksDisagree:
             "UNAVAILABLE the command depends on the current time, but the nodes' clocks disagree (see 'gyre status'); "
                 + "nothing was changed"
+        // A node also reports 0 when it gave up without counting.
+        case .unavailable(let needed, 0):
+            "UNAVAILABLE not enough replicas are reachable (\(needed) required); see 'gyre status'"
         case .unavailable(let needed, let got):
             "UNAVAILABLE not enough replicas are reachable (\(needed) required, \(got) reached); see 'gyre status'"
         case .unknown(let needed, let got):

@@ -191,8 +191,7 @@ final class PeerLink: ChannelInboundHandler {
     private func onRefusal(_ reason: String) {
         self.shell.counters.handshakesRefused += 1
         let isSetting = SettingsRefusal.isOne(reason)
-        let rest = isSetting ? "; if this node has not joined yet, it waits for a seed that accepts it" : ""
-        self.shell.notice("peer refused the handshake\(rest)", about: self.address, ["reason": "\(reason)"])
+        self.shell.notice("peer refused the handshake", about: self.address, ["reason": "\(reason)"])
         if isSetting { self.shell.deliver(.peerRefused(self.address)) }
         if let twin = TwinRefusal(reason: reason) {
             self.isLoop = self.shell.onTwin(twin)

@@ -24,12 +24,12 @@ extension RedisConnection {
     func audit(flushOf buckets: [ByteBuffer], then: @escaping (String?) -> Void) {
         let operation = buckets.count == 1 ? "flushdb" : "flushall"
         let bucket = buckets.count == 1 ? buckets[0] : nil
+        let scope = bucket.map(BucketScope.text) ?? "all databases"
         self.shell.log.notice(
-            "a client requested \(operation)",
-            metadata: [
-                "bucket": "\(bucket.map(BucketScope.text) ?? "all databases")", "remote": "\(self.remote)",
-                "user": "\(self.access.requester.user?.description ?? "")",
-            ])
+            "a client requested \(operation.uppercased())",
+            metadata: self.access.requester.user.map {
+                ["bucket": "\(scope)", "remote": "\(self.remote)", "user": "\($0.description)"]
+            } ?? ["bucket": "\(scope)", "remote": "\(self.remote)"])
         self.shell.record(
             self.shell.event(.admin, operation, bucket, self.access, self.origin, result: "ok"), then: then)
     }

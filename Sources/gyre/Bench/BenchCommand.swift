@@ -51,9 +51,9 @@ struct BenchCommand: AsyncParsableCommand {
             schedule instead. Latency is then measured from the scheduled start, so it includes the time that a \
             request waits during a stall.
 
-            Before measuring, the benchmark loads the keys so that gets find them. The workloads a, b, d and f write \
-            all keys, get and c write only the missing keys, and put loads none. The mixed workload writes all keys, \
-            but skips this step if you use --rate or if the data exceeds 100,000 keys or 128 MiB.
+            Before measuring, the benchmark loads the keys so that gets find them. Workloads 'a', 'b', 'd' and 'f' \
+            load all keys. Workloads 'get' and 'c' load only the missing keys, and 'put' loads none. Workload 'mixed' \
+            loads all keys, but skips this step if you use --rate or if the data exceeds 100,000 keys or 128 MiB.
             """
     )
 

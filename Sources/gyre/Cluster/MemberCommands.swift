@@ -79,8 +79,8 @@ struct JoinCommand: AsyncParsableCommand {
             "List joining nodes, or admit a node that was started with --hold.",
         discussion: """
             A new node normally joins automatically when you start it with 'gyre serve --name NAME --data DIR \
-            --seed HOST:PORT'. A node started with --hold waits until you run 'gyre join NAME' or 'gyre \
-            replace OLD --with NAME'.
+            --listen HOST:PORT --seed HOST:PORT'. A node started with --hold waits until you run 'gyre join NAME' or \
+            'gyre replace OLD --with NAME'.
 
             If a node is waiting to replace another node that has since been removed, 'gyre join NAME' adds \
             it as a new member instead.
@@ -121,7 +121,8 @@ struct JoinCommand: AsyncParsableCommand {
             }
             let seed = status.members.first { $0.state == .normal && $0.liveness != .dead }?.address.description
             StandardStreams.writeLine(
-                "to add a node, run: gyre serve --name NAME --data DIR --seed \(seed ?? "HOST:PORT")")
+                "to add a node, run: gyre serve --name NAME --data DIR --listen HOST:PORT --seed \(seed ?? "HOST:PORT")"
+            )
         }
     }
 

@@ -24,6 +24,9 @@ struct PlanCommand: AsyncParsableCommand {
     var words: [String] = []
 
     private func actions() throws -> [RingAction] {
+        if let word = self.words.first, !["join", "leave", "remove"].contains(word) {
+            throw CommandFailure(.usage, "unknown action '\(word)'; use join, leave, remove or replicas")
+        }
         guard self.words.count.isMultiple(of: 2) else {
             throw CommandFailure(.usage, "each action needs a node name, for example: gyre plan leave n3")
         }

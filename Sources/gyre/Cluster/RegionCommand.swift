@@ -104,7 +104,7 @@ struct RegionCommand: AsyncParsableCommand {
                 if self.cluster.json { return StandardStreams.writeLine(JSONText.object(summary.fields).line) }
                 guard let region = summary.region else {
                     return StandardStreams.writeLine(
-                        "this cluster is not part of a region; to make it one, start its nodes with --region NAME")
+                        "this cluster has no region name; to set one, start its nodes with --region NAME")
                 }
                 var table = TextTable(
                     [.init("REGION"), .init("STATE")]

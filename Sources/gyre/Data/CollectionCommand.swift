@@ -38,7 +38,10 @@ struct CollectionCommand: AsyncParsableCommand {
     @Option(parsing: .unconditionalSingleValue, help: "Add an element to the front of a list. Can be repeated.")
     var prepend: [String] = []
 
-    func run() async throws {
+    /// An error that is thrown here is shown with the usage of this command, not that of `gyre`.
+    func validate() throws { _ = try self.changes() }
+
+    private func changes() throws -> [MemberChange] {
         var changes = self.remove.map { MemberChange.remove($0) } + self.add.map { MemberChange.add($0) }
         for field in self.put {
             let parts = field.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
@@ -52,7 +55,12 @@ struct CollectionCommand: AsyncParsableCommand {
             changes.append(.score(String(member[..<mark]), score))
         }
         changes += self.append.map { MemberChange.append($0) } + self.prepend.map { MemberChange.prepend($0) }
-        try await self.cluster.withClient { [changes] client in
+        return changes
+    }
+
+    func run() async throws {
+        let changes = try self.changes()
+        try await self.cluster.withClient { client in
             guard let found = try await self.apply(changes, client) else {
                 StandardStreams.writeError(
                     "gyre: key '\(self.target.key.word)' not found in bucket '\(self.target.bucket)'")

@@ -13,9 +13,9 @@ struct ExplainCommand: AsyncParsableCommand {
             Also lists fallback nodes that hold hints for the key. The last line is 'in sync', or describes the \
             difference and how to repair it.
 
-            DIGEST is a hash of the key's version information, and LEAF SUM is the hash of the Merkle tree leaf \
-            that contains the key. Below the table, 'dots' identifies the write that created each sibling as \
-            NODE:COUNTER, and 'vector clock' shows which writes the replica has seen.
+            DIGEST is a hash of the record that the node stores for the key, and LEAF SUM is the hash of the Merkle \
+            tree leaf that contains the key. Below the table, 'dots' identifies the write that created each sibling \
+            as NODE:COUNTER, and 'vector clock' shows which writes the replica has seen.
             """
     )
 

@@ -13,8 +13,8 @@ struct PutCommand: AsyncParsableCommand {
             consecutive puts leave a single value. With --context, it replaces only the versions that the causal \
             context covers. With --blind, it replaces nothing and adds a sibling.
 
-            The argument after KEY is stored literally, even if it starts with a dash. The exception is a command \
-            line with other options, where an option name of this command is treated as an option. To pass any key \
+            The argument after KEY is stored literally, even if it starts with a dash. However, if you also pass \
+            options, a value that matches an option name, such as --json, is parsed as that option. To pass any key \
             and value safely, put the options first, followed by -- KEY VALUE.
             """
     )
@@ -35,8 +35,8 @@ struct PutCommand: AsyncParsableCommand {
     @Option(help: "Time to live, such as 30s or 7d.") var ttl: TimeText?
     @Flag(
         help: """
-            Write only if the key has no value. Only one of several concurrent clients succeeds, except \
-            during a network partition.
+            Write only if the key has no value. If several clients try concurrently, only one succeeds, unless \
+            fallback nodes are standing in for the key's owners.
             """)
     var ifAbsent = false
 

@@ -10,8 +10,8 @@ struct QuorumOptions: ParsableArguments {
 
     private static let readsHelp = """
         Read quorum (R) for the read that precedes the write: a number, one, quorum or all. Default: a majority for \
-        put and delete, and the bucket's setting for incr and collection. If too few replicas are reachable and W is \
-        smaller than a majority, the default falls back to W replicas.
+        put and delete, and the bucket's setting for incr and collection. If a majority is unreachable and W is lower \
+        than a majority, the default R is lowered to W.
         """
     private static let writesHelp = """
         Write quorum (W), the number of replicas that must acknowledge the write: a number, one, quorum or all. \

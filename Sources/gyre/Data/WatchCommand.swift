@@ -16,8 +16,9 @@ struct WatchCommand: AsyncParsableCommand {
             A feed token is printed every few seconds. Pass it to --from to resume from that point. With --json, each \
             event is one line that includes the full value and a feed token.
 
-            If some changes are no longer available, the command prints a line that starts with 'list anew' (the \
-            event list_anew in JSON). To resynchronize, list the keys again with 'gyre keys'.
+            If the feed has a gap because some changes are no longer available, you must resynchronize by listing the \
+            keys again with 'gyre keys'. The command reports a gap with a line that starts with 'list anew', meaning \
+            "list the keys again" (the event list_anew in JSON).
             """)
 
     @OptionGroup var cluster: ClusterOptions

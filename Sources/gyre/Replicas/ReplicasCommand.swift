@@ -122,10 +122,15 @@ extension ReplicasPlan {
         let (before, after) = (self.before, self.after)
         let spare = after.replicas - max(after.reads, after.writes)
         let strict = after.reads == after.writes ? "requests" : after.reads > after.writes ? "reads" : "writes"
+        func change(_ name: String, _ old: Int, _ new: Int) -> String {
+            old == new ? "\(name) stays at \(old)" : "\(name) changes from \(old) to \(new)"
+        }
         return table.lines + [
             "\(byteText(self.bytes)) to move, in about \(Int(self.seconds.rounded(.up))) s",
-            "N from \(before.replicas) to \(after.replicas), R from \(before.reads) to \(after.reads), "
-                + "W from \(before.writes) to \(after.writes)",
+            [
+                change("N", before.replicas, after.replicas), change("R", before.reads, after.reads),
+                change("W", before.writes, after.writes),
+            ].joined(separator: ", "),
             after.replicas == 1
                 ? "after the change, each key is stored on only one disk and is lost if that disk fails"
                 : spare == 0

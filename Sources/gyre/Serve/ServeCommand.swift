@@ -154,8 +154,8 @@ struct ServeCommand: AsyncParsableCommand {
     var http: String?
     @Option(
         help: """
-            Host name other than localhost that HTTP clients on this machine may use for the node, or * for any name. \
-            Can be repeated.
+            Name to accept besides localhost in the Host header of HTTP requests from this machine, or * for any \
+            name. Can be repeated.
             """
     )
     var httpAllowedHost: [String] = []
@@ -167,8 +167,8 @@ struct ServeCommand: AsyncParsableCommand {
     var advertiseRegion: String?
     @Option(
         help: """
-            Connect to linked regions: on or off. Use off to start a copy of a linked region. Once all its nodes have \
-            run with off, the copy can never be linked again. Default: on.
+            Connect to linked regions: on or off. Use off to start a copy of a linked region. Once every node of the \
+            copy has been started with --region-links off, the copy can never be linked again. Default: on.
             """,
         completion: .list(["on", "off"]))
     var regionLinks: String?

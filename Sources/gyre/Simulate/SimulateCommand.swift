@@ -55,8 +55,8 @@ struct SimulateCommand: AsyncParsableCommand {
 
     @Option(
         help: """
-            With --scenario: repeat the scenario, crashing this node at a different step of the last 'run' line each \
-            time.
+            With --scenario: name of a node to crash. The scenario is repeated once for each step of the last 'run' \
+            command in its file, with the crash at that step.
             """
     )
     var crash: String?

@@ -23,7 +23,8 @@ enum CommandWords {
         "config": "'gyre settings' for running nodes or 'gyre serve --check' to validate a configuration",
         "start": "'gyre serve --name NAME --data DIR'", "server": "'gyre serve --name NAME --data DIR'",
         "run": "'gyre serve --name NAME --data DIR'", "stop": "'kill PID' to send SIGTERM to the node's process",
-        "add": "'gyre serve --name NAME --data DIR --seed HOST:PORT' to start a node that joins automatically",
+        "add": "'gyre serve --name NAME --data DIR --listen HOST:PORT --seed HOST:PORT' to start a node that joins"
+            + " automatically",
         "benchmark": "'gyre bench'", "clear": "'gyre bucket clear BUCKET'", "flush": "'gyre bucket clear BUCKET'",
         "bucket delete": "'gyre bucket clear BUCKET' to delete all keys in a bucket",
     ]

@@ -120,7 +120,7 @@ def test_one_node_grows_to_three_replicas(cluster):
     nodes.add(replicas=None)
     assert "with R = 1 and W = 1 of 3 replicas, a read could miss a write" in first.gyre("replicas", 3, "--yes", code=64).output
     restart(first, nodes, replicas=1)
-    assert "N from 1 to 3, R from 1 to 2, W from 1 to 2" in first.gyre("plan", "replicas", 3).output
+    assert "N changes from 1 to 3, R changes from 1 to 2, W changes from 1 to 2" in first.gyre("plan", "replicas", 3).output
     assert "nothing was changed" in first.gyre("replicas", 3, code=64).output
     assert first.gyre("replicas").output == "N is 1\n"
 

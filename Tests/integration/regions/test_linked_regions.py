@@ -172,7 +172,7 @@ def test_a_link_to_a_wrong_address_is_refused(cluster):
 
 def test_a_seed_of_another_region_is_refused(cluster, linked):
     (stray,) = cluster(1, prefix="stray", region="us", partitions=64, replicas=None, seed=linked.eu[0].address, wait=False)
-    until(lambda: "the connecting node is in region us" in admin(stray, "status"), "the node reports why it is alone")
+    until(lambda: "the node that contacted it is in region us" in admin(stray, "status"), "the node reports why it is alone")
     assert len(linked.eu[0].json("status")["nodes"]) == len(linked.eu)
 
 
