@@ -74,7 +74,7 @@ def main(date):
     shared = [json.loads(text) for text, uses in count.items() if uses >= SHARED_BY_MIN]
     abstract = gyre["abstract"].rstrip(".")
     print(f'.TH GYRE 1 {date} Gyre "User Commands"\n.nh\n.SH NAME\ngyre \\- {roff(abstract[0].lower() + abstract[1:])}')
-    print(".SH SYNOPSIS\n.B gyre\n.RI [ \"CONNECTION OPTIONS\" ]\n.I COMMAND\n.RI [ OPTIONS ]\n.SH DESCRIPTION")
+    print('.SH SYNOPSIS\n.B gyre\n.RI [ "CONNECTION OPTIONS" ]\n.I COMMAND\n.RI [ OPTIONS ]\n.SH DESCRIPTION')
     discuss(gyre["discussion"])
     print(".SH COMMANDS")
     for name, command in every:

@@ -41,7 +41,7 @@ package struct LinkFault: Codable, Hashable, Sendable {
     package var isRefusal: Bool { self.kind == .certificate || self.kind == .refused }
 
     /// Joins the parts.
-    package init(node: UInt64?, address: String, kind: Kind, reason: String = "no answer") {
+    package init(node: UInt64?, address: String, kind: Kind, reason: String = "no response") {
         self.node = node
         self.address = address
         self.kind = kind

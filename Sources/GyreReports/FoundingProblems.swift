@@ -12,7 +12,7 @@ extension StatusSummary {
 }
 
 extension StatusSummary.Row {
-    /// Completes the sentence "NAME waits for". A seed that refuses the node has a sentence of its own.
+    /// Completes the sentence "NAME is waiting for". A seed that refuses the node has a sentence of its own.
     fileprivate var awaited: String? {
         guard let wait = self.foundingWait else { return nil }
         if wait.seeds.isEmpty, let count = wait.foundersMin {

@@ -41,8 +41,9 @@ struct ServeCommandTests {
             RefusedCase("serve --name n1 --data /tmp/x --durability maybe --check", word: "durability"),
             RefusedCase("serve --name n1 --data /tmp/x --listen no:where --check", word: "listen"),
             RefusedCase("serve --name n1 --data /tmp/x --http nowhere --check", word: "http"),
-            RefusedCase("serve --name n1 --data /tmp/x --http 127.0.0.1:7400 --check", word: "listen and http"),
-            RefusedCase("serve --name n1 --data /tmp/x --resp [::1]:80 --http [::1]:80 --check", word: "http and resp"),
+            RefusedCase("serve --name n1 --data /tmp/x --http 127.0.0.1:7400 --check", word: "listen and --http"),
+            RefusedCase(
+                "serve --name n1 --data /tmp/x --resp [::1]:80 --http [::1]:80 --check", word: "--http and --resp"),
             RefusedCase("serve --name n1 --data /tmp/x --log-level loud --check", word: "log-level"),
             RefusedCase("serve --config /nonexistent --check", code: 74, word: "/nonexistent"),
             RefusedCase("serve --name n1 --data /proc/none/x", code: 74, word: "/proc/none/x"),

@@ -13,7 +13,7 @@ struct FormatTableTests {
     func matchesManual() throws {
         let path = URL(fileURLWithPath: #filePath + "/../../../docs/operating/upgrade.md").standardized
         let rows = try String(contentsOf: path, encoding: .utf8).split(separator: "\n").filter { $0.hasPrefix("| 0.") }
-        let documented = rows.map { row in
+        let documented = rows.filter { !$0.contains("| no new format |") }.map { row in
             row.split(separator: "|").prefix(3).map { $0.prefix { $0 != ":" }.trimmingCharacters(in: .whitespaces) }
         }
         let expected = FormatVersion.table.reversed().map { row in

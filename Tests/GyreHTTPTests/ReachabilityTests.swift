@@ -51,8 +51,8 @@ import Testing
         #expect(summary.rows.allSatisfy { $0.state == "normal" })
         #expect(
             summary.problems == [
-                "n3, n4 cannot reach n1, n2 (no answer): check the network between them",
-                "n1, n2 cannot reach n3, n4 (no answer): check the network between them",
+                "n3, n4 cannot reach n1, n2 (no response): check the network between them",
+                "n1, n2 cannot reach n3, n4 (no response): check the network between them",
             ])
         #expect(summary.json.line.contains(#""cannot_reach":[{"name":"n3","address":"10.0.0.3:7400","reason":"no "#))
     }
@@ -60,7 +60,7 @@ import Testing
     @Test func oneSideOfAPartitionSaysThatItMayBeOne() {
         #expect(
             self.summary("aabb", dead: [1: [3, 4], 2: [3, 4]]).problems == [
-                "n1, n2 cannot reach n3, n4 (no answer): they may be down, "
+                "n1, n2 cannot reach n3, n4 (no response): they may be down, "
                     + "or still serving clients on the other side of a network partition. "
                     + "Run 'gyre status' on the machine of n3, or start them"
             ])

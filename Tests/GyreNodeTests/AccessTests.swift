@@ -103,7 +103,9 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
             #expect(try node.node.accessTable.rights(of: UserName("ada"))?.rules.isEmpty == (format < .rules))
         }
         guard format == .rules else { return }
-        #expect(isBadRequest(try cluster.change(1, "ada", .setRules(UserRules(), was: UserRules())), "meanwhile"))
+        #expect(
+            isBadRequest(try cluster.change(1, "ada", .setRules(UserRules(), was: UserRules())), "changed concurrently")
+        )
     }
 
     @Test func aMemberThatIsDownHoldsUpTheFirstUserAndNoOther() throws {
@@ -227,10 +229,10 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
         #expect(isBadRequest(try cluster.change(0, "ada", revoke("read:a")), "revoke read:*"))
         #expect(isBadRequest(cluster.access(0, .change(try UserName("ada"), [], mustBeNew: false)), "1 to 256"))
         // All changes or none.
-        #expect(isBadRequest(try cluster.change(0, "ada", grant("write:a"), revoke("read:a")), "covers"))
+        #expect(isBadRequest(try cluster.change(0, "ada", grant("write:a"), revoke("read:a")), "which includes"))
         #expect(try cluster.grants(1, "ada") == ["read:*"])
         let login = AdminRequest.login(try UserName("ada"), secret: ByteBuffer(string: "s"))
-        #expect(isBadRequest(cluster.ask(0, .admin(login)), "connection"))
+        #expect(isBadRequest(cluster.ask(0, .admin(login)), "cannot be forwarded"))
         cluster.deliver(0, .drain)
         #expect(try cluster.change(0, "ada", .disable) == .failed(.notMember))
     }

@@ -158,7 +158,7 @@ struct NotificationTests {
         let refusal = "-ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') -"
         try converse(
             """
-            CONFIG SET notify-keyspace-events KEm -> \(refusal) Gyre sends no events of the classes m and n.
+            CONFIG SET notify-keyspace-events KEm -> \(refusal) Gyre does not support the event classes m and n.
             CONFIG SET notify-keyspace-events Q -> \(refusal) Invalid event class character. Use 'Ag$lshzxeKEtmdn'.
             """)
     }

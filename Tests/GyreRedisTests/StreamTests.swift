@@ -60,7 +60,7 @@ struct StreamTests {
         try converse("XADD s 5-1 f v\nwait 100", in: cluster)
         #expect(
             try cluster.ask(cluster.connect(), ["XGROUP CREATE s g 0"]).hasPrefix(
-                "-UNAVAILABLE this command is not available until every node")
+                "-UNAVAILABLE this command is not available until all nodes")
         )
         #expect(cluster.records(of: try name("s")).map { Collection($0.versions[0])?.count(at: 0) } == [1, 1, 1])
     }

@@ -68,7 +68,7 @@ struct ActivityTests {
 
     @Test(
         "the parts of a clear are one job until they cover the ring, or all rest",
-        arguments: [(1, true, "bucket b: 75 % done"), (2, true, nil), (1, false, nil)] as [(UInt64, Bool, String?)])
+        arguments: [(1, true, "bucket b: 75% done"), (2, true, nil), (1, false, nil)] as [(UInt64, Bool, String?)])
     func clear(_ quarters: UInt64, _ isActive: Bool, _ what: String?) throws {
         func answer(_ quarters: UInt64, isActive: Bool) -> Result<JobsQuestion.Answer, GyreError> {
             var answer = JobsQuestion.Answer(now: 0)

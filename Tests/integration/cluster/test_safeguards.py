@@ -37,7 +37,7 @@ def test_requests_that_depend_on_time_are_refused_without_a_majority_of_clocks(c
     script = ["EVAL", "return redis.call('HSET', KEYS[1], 'c', 3)", 1, "cart"]
     for command in (["SET", "lock", "bob", "NX"], ["HSET", "cart", "c", 3], script):
         reply = client(*command)
-        assert is_error(reply, "UNAVAILABLE") and "clocks of the nodes disagree" in reply, (command, reply)
+        assert is_error(reply, "UNAVAILABLE") and "nodes' clocks disagree" in reply, (command, reply)
     result = n3.gyre("get", "--bucket=redis", "lock", code=None)
     assert result.code != 0 and "clocks of the nodes disagree" in result.stderr
     assert n3.http("GET", "/buckets/redis/keys/lock").status == 503

@@ -127,7 +127,7 @@ def test_pods_that_know_only_the_service_name_form_one_cluster(kubelet):
     kubelet.settings["GYRE_SEED"] = f"{kubelet.service}:{kubelet.ports['gyre']}"
     first = kubelet.create("gyre-0")
     # The name resolves to the first pod alone, which must not take itself for the whole cluster.
-    until(lambda: b"gyre-0 waits for more nodes" in first.http("/v1/status")[1], "the first pod waits for a second")
+    until(lambda: b"gyre-0 is waiting for more nodes" in first.http("/v1/status")[1], "the first pod waits for a second")
     assert not first.is_ready()
     for number in (1, 2):
         until(kubelet.create(f"gyre-{number}").is_ready, "the pod is ready")

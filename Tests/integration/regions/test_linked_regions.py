@@ -336,7 +336,7 @@ def test_links_check_certificates_and_carry_a_revoked_grant(cluster):
     (stranger,) = cluster(1, region="far", partitions=64, certificates=True)
     (plain,) = cluster(1, region="eu", partitions=64)
     assert "certificate" in admin(stranger, "region", "add", "one", remote_address(one), code=64)
-    assert "encrypt" in admin(plain, "region", "add", "one", remote_address(one), code=64)
+    assert "accepts only TLS connections" in admin(plain, "region", "add", "one", remote_address(one), code=64)
     admin(one, "user", "add", "ops", "--grant=admin:*")
     secret = one.json("user", "add", "app", "--grant=read,list:carts", "--grant=list:*", admin=True)["secret"]
     admin(one, "auth", "on")
