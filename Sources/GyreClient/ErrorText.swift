@@ -38,8 +38,8 @@ enum ErrorText {
 
     /// For a server that accepted the connection and sent nothing. Redis does that, because it waits for the end of a line.
     static func silentServer(at place: String) -> String {
-        "\(place) did not answer the handshake: either it is a Redis port or another service instead of "
-            + "the Gyre port (usually 7400), or the node is not responding"
+        "\(place) did not answer the handshake; the node may be hung, or this may be a Redis port "
+            + "rather than the Gyre port, which is usually 7400"
     }
 
     /// Whether a reason from `NodeConnection` says only that no node answered, without naming a cause such as TLS.

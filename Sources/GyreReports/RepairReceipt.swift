@@ -53,7 +53,9 @@ package struct RepairReceipt: Sendable {
         var last = self.state
         if last == "incomplete" { last += ": run the repair again when all nodes are reachable" }
         // Each node plans its own comparisons, so those of a node that never reported are unknown.
-        let omitted = counts.silent.isEmpty ? "" : " (the total may omit pairs that include an unreachable node)"
+        let omitted =
+            counts.silent.isEmpty
+            ? "" : " (the total excludes the comparisons that unreachable nodes would have started)"
         return [
             "repair      \(counts.id)",
             "compared    \(counts.compared) of \(self.planned) replica pairs, \(counts.inSync) already in sync"

@@ -11,7 +11,7 @@ struct QuorumCommandTests {
         for value in ["old", "new"] {
             let put = try await node.gyre(["put", "k", value, "--w", "1", "--json"])
             #expect(
-                try put.json["read_below_quorum"] as? Bool == true && put.error.contains("from only W replicas"),
+                try put.json["read_below_quorum"] as? Bool == true && put.error.contains("did not reach a quorum"),
                 "\(put)")
         }
         #expect(try await node.gyre(["get", "k", "--r", "1", "--raw"]).out == "new")

@@ -21,8 +21,9 @@ struct AuditVerifyCommand: AsyncParsableCommand {
             The lines of the log form a hash chain, which is verified starting from the oldest file. The exit code is \
             1 if the chain is broken.
 
-            The chain cannot protect the last line, because no later line refers to it. To detect changes at the end \
-            of the log, store the hash that this command prints on another machine.
+            The chain cannot protect the last line, because no later line refers to it. This command therefore \
+            prints the hash of the last line. Keep that hash on another machine, and compare it later to detect \
+            changes at the end of the log.
             """
     )
 

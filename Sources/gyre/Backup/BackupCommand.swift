@@ -13,9 +13,10 @@ struct BackupCommand: AsyncParsableCommand {
             backup is interrupted, run the command again to resume it. Use 'gyre restore DIR' to restore a backup \
             into any cluster.
 
-            A backup contains every write that was acknowledged before the backup started. Each key is copied whole, \
-            but different keys are copied at different times, so a backup is not a point-in-time snapshot. User \
-            accounts are included if you have the admin permission on all buckets (admin:*).
+            If all nodes are up, a backup contains every write that was acknowledged before it started. Each key is \
+            copied whole, but different keys are copied at different times, so a backup is not a point-in-time \
+            snapshot. User accounts are included if you connect through admin.sock, or log in as a user with the admin \
+            permission on all buckets (admin:*).
 
             The options --list, --verify, --keys and --get inspect existing backups. They do not create a backup or \
             connect to a cluster.
@@ -111,7 +112,7 @@ extension BackupReceipt {
         ]
         let changed = self.keysChanged.map { numberOf($0, "key") } ?? "an unknown number of keys"
         let caveat = self.keysChanged == 0 ? "" : "; the backup is not a point-in-time snapshot"
-        lines.append("changed  \(changed) while the backup ran\(caveat)")
+        lines.append("changed  \(changed) modified by clients during the backup\(caveat)")
         if !self.silent.isEmpty {
             let names = self.silent.joined(separator: ", ")
             lines.append("silent   \(names) did not respond, but a majority of the replicas of every key did")

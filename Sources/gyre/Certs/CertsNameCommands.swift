@@ -54,7 +54,7 @@ struct CertsNodeCommand: AsyncParsableCommand {
 struct CertsUserCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "user",
-        abstract: "Create or renew a user certificate, which replaces a password.",
+        abstract: "Create or renew a certificate that a user can present instead of a password.",
         discussion: "A certificate only proves the user's identity. Use 'gyre user' to grant permissions."
     )
 

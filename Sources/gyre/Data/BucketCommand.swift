@@ -78,7 +78,7 @@ struct BucketCommand: AsyncParsableCommand {
                 Properties:
 
                 r, w: replicas that must respond to a read or acknowledge a write. Use a number, \
-                one, quorum, all or default. You can also write these as reads and writes.
+                one, quorum, all or default. The names 'reads' and 'writes' are aliases for r and w.
 
                 pr, pw: how many of those must be owners of the key rather than fallback nodes. The values \
                 are the same as for r and w.

@@ -11,7 +11,8 @@ struct PutCommand: AsyncParsableCommand {
         discussion: """
             By default, the command first reads the key from a quorum and then replaces the versions that it saw, so \
             consecutive puts leave a single value. With --context, it replaces only the versions that the causal \
-            context covers. With --blind, it replaces nothing and adds a sibling.
+            context covers. With --blind, it replaces nothing and adds a sibling. On success, the command prints \
+            'ok' and the causal context of the write.
 
             The argument after KEY is stored literally, even if it starts with a dash. However, if you also pass \
             options, a value that matches an option name, such as --json, is parsed as that option. To pass any key \

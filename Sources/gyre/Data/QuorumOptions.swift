@@ -9,9 +9,9 @@ struct QuorumOptions: ParsableArguments {
     var w: ReplicaCountText?
 
     private static let readsHelp = """
-        Read quorum (R) for the read that precedes the write: a number, one, quorum or all. Default: a majority for \
-        put and delete, and the bucket's setting for incr and collection. If a majority is unreachable and W is lower \
-        than a majority, the default R is lowered to W.
+        Read quorum (R) for the read that precedes the write: a number, one, quorum or all. Default: a majority (the \
+        commands incr and collection use the bucket's R instead). If you lower W below a majority, the read needs \
+        only W replicas when no majority is reachable.
         """
     private static let writesHelp = """
         Write quorum (W), the number of replicas that must acknowledge the write: a number, one, quorum or all. \
@@ -26,7 +26,7 @@ struct QuorumOptions: ParsableArguments {
     static func warn(ifReadBelowQuorum isBelow: Bool) {
         guard isBelow else { return }
         StandardStreams.writeError(
-            "gyre: a read quorum was not reachable, so the key was read from only W replicas; "
-                + "other replicas may have newer values")
+            "gyre: warning: the read that preceded this write did not reach a quorum, "
+                + "so it may have missed newer values on other replicas")
     }
 }

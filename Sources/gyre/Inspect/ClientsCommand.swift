@@ -11,7 +11,8 @@ struct ClientsCommand: AsyncParsableCommand {
         discussion: """
             Prints one line for each open Gyre, Redis or HTTP connection. For each node, the most recently active \
             connections come first. The LAST column shows the last command. The list includes the connections of this \
-            command, but not connections between nodes.
+            command, but not replication connections between nodes. Connections named 'http listener' are internal: each \
+            node opens them to serve its HTTP interface.
             """
     )
 

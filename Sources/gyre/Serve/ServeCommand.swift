@@ -154,8 +154,8 @@ struct ServeCommand: AsyncParsableCommand {
     var http: String?
     @Option(
         help: """
-            Name to accept besides localhost in the Host header of HTTP requests from this machine, or * for any \
-            name. Can be repeated.
+            HTTP requests over loopback must name localhost or a loopback address in their Host header. This option \
+            allows another host name, or * for any name. Can be repeated.
             """
     )
     var httpAllowedHost: [String] = []
@@ -167,8 +167,8 @@ struct ServeCommand: AsyncParsableCommand {
     var advertiseRegion: String?
     @Option(
         help: """
-            Connect to linked regions: on or off. Use off to start a copy of a linked region. Once every node of the \
-            copy has been started with --region-links off, the copy can never be linked again. Default: on.
+            Connect to linked regions: on or off. Use off when you start nodes from copies of a linked region's \
+            disks. Once all the copied nodes have been started this way, they can never be linked again. Default: on.
             """,
         completion: .list(["on", "off"]))
     var regionLinks: String?

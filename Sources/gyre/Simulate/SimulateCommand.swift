@@ -55,8 +55,8 @@ struct SimulateCommand: AsyncParsableCommand {
 
     @Option(
         help: """
-            With --scenario: name of a node to crash. The scenario is repeated once for each step of the last 'run' \
-            command in its file, with the crash at that step.
+            With --scenario: name of a node to crash. The scenario is repeated many times, and the node crashes at a \
+            different point each time. See docs/internals/simulator.md.
             """
     )
     var crash: String?

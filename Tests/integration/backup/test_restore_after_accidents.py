@@ -120,7 +120,7 @@ def test_receipt_counts_keys_that_changed_during_the_backup(cluster):
 
     # Each key counts once, whether it changed before or after it was copied.
     assert paused_backup(site, store, change)["keys_changed"] == 81
-    assert "changed  0 keys while the backup ran" in site.run("backup", store).stdout
+    assert "changed  0 keys modified by clients during the backup" in site.run("backup", store).stdout
     # Keys that only move to other nodes have not changed.
     receipt = paused_backup(site, cluster.directory / "lowered", lambda: site.report("replicas", "1", "--yes", "--wait"))
     assert receipt["keys_changed"] == 0
