@@ -143,30 +143,7 @@ extension Node {
             }
             return isForced ? nil : self.tooFew(without: node, owners, "leave")
         case .remove(let node, let isForced):
-            if node == self.me {
-                let other = self.membership.members.first { $0.node != node && self.isReachable($0.node) }
-                return
-                    "\(self.nameOf(node)) is still running. To hand over its data first, "
-                    + "run 'gyre leave \(self.argument(for: node))'"
-                    + (other.map {
-                        ". To remove it now and lose any data that exists only on that node, send the request "
-                            + "to another node: "
-                            + "gyre remove \(self.argument(for: node)) --force --node \($0.address)"
-                    } ?? "")
-            }
-            guard let record = self.membership.record(of: node) else {
-                return "node \(node) is not a member of the cluster"
-            }
-            if record.state == .removed || isForced { return nil }
-            if self.isReachable(node) {
-                let argument = self.argument(for: node)
-                return
-                    "\(record.name) is still running. To hand over its data first, run 'gyre leave \(argument)'. "
-                    + "To remove it now and lose any data that exists only on that node, "
-                    + "run 'gyre remove \(argument) --force'"
-            }
-            return self.lastCopies(of: node)?.refusal(of: "gyre remove \(self.argument(for: node))")
-                ?? self.tooFew(without: node, owners, "remove")
+            return self.objection(toRemoving: node, isForced: isForced, owners: owners)
         case .takePlace(_, let old):
             if self.isBanned { return "\(self.nameOf(self.me)) was removed and cannot replace another node" }
             if self.baseOwners.contains(where: { $0.node == self.me }) {
@@ -183,6 +160,33 @@ extension Node {
             }
             return rival.map { "\($0.name) is already replacing \(self.nameOf(old))" }
         }
+    }
+
+    private func objection(toRemoving node: NodeID, isForced: Bool, owners: [RingMember]) -> String? {
+        if node == self.me {
+            let other = self.membership.members.first { $0.node != node && self.isReachable($0.node) }
+            return
+                "\(self.nameOf(node)) is still running. To hand over its data first, "
+                + "run 'gyre leave \(self.argument(for: node))'"
+                + (other.map {
+                    ". To remove it now and lose any data that exists only on that node, send the request "
+                        + "to another node: "
+                        + "gyre remove \(self.argument(for: node)) --force --node \($0.address)"
+                } ?? "")
+        }
+        guard let record = self.membership.record(of: node) else {
+            return "node \(node) is not a member of the cluster"
+        }
+        if record.state == .removed || isForced { return nil }
+        if self.isReachable(node) {
+            let argument = self.argument(for: node)
+            return
+                "\(record.name) is still running. To hand over its data first, run 'gyre leave \(argument)'. "
+                + "To remove it now and lose any data that exists only on that node, "
+                + "run 'gyre remove \(argument) --force'"
+        }
+        return self.lastCopies(of: node)?.refusal(of: "gyre remove \(self.argument(for: node))")
+            ?? self.tooFew(without: node, owners, "remove")
     }
 
     /// Whom the change that goes on waits for at its present stage.
