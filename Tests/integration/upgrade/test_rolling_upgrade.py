@@ -29,6 +29,7 @@ class Upgrade:
         # Nodes of 8569ea5 have neither scripts nor MULTI.
         self.old_has_scripts = not is_error(self.nodes[0].client()("EVAL", "return 1", 0))
         old_format = self.formats()["read_by_all"]
+        self.old_format = old_format
         self.old_is_atomic = old_format >= TRANSACTIONS_FORMAT
         # Whether the old program can still open the data directories after the last node was upgraded.
         self.is_reversible = old_format >= DISK_FORMAT
@@ -72,7 +73,9 @@ class Upgrade:
         status = self.status().stdout
         assert ("can roll back" in status) == is_mixed, status
         assert ("only until the last node is upgraded" in status) == (is_mixed and not self.is_reversible), status
-        assert self.formats()["waits_for"] == (old_nodes if is_mixed else [])
+        # Nothing waits for an old node if the new version adds no format.
+        is_format_mixed = any(member["format"] > self.old_format for member in self.status("--json").json()["nodes"])
+        assert self.formats()["waits_for"] == (old_nodes if is_mixed and is_format_mixed else [])
         if len(old_nodes) < len(self.nodes):
             warns = is_mixed and not self.old_is_atomic
             until(lambda: (text := self.status().stdout) and ("not atomic" in text) == warns, f"the warning about transactions is {warns}")
