@@ -45,5 +45,5 @@ public struct CausalContext: Hashable, Sendable, CustomStringConvertible {
     }
 
     private static let advice = "use the context returned by a get or put of this key"
-    private static let commandAdvice = "use the context that 'gyre get' prints for this key"
+    private static let commandAdvice = "use the context that 'gyre get --head' prints for this key"
 }

@@ -15,8 +15,9 @@ struct AuthCommand: AsyncParsableCommand {
               audit  They have full access, and nodes log what 'on' would deny.
               on     They are rejected.
 
-            With 'off' and 'on', authenticated clients are limited to their user's permissions. With 'audit', they \
-            also have full access. Before you can set 'on', an enabled user must have the grant 'admin:*'.
+            With 'off' and 'on', authenticated clients are limited to their user's permissions. With 'audit', \
+            permissions are not enforced for any client. Before you can set 'on', an enabled user must have the grant \
+            'admin:*'.
 
             If you are locked out, run this on a node as the owner of its data directory:
 

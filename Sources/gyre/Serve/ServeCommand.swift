@@ -64,8 +64,8 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(
         name: [.long, .customLong("r")],
         help: """
-            Read quorum (R), the number of replicas that a read waits for. After N has been changed with 'gyre \
-            replicas', the default is a majority of N. Default: 2.
+            Read quorum (R), the number of replicas that a read waits for. Default: 2, or a majority of N once 'gyre \
+            replicas' has changed N.
             """
     )
     var reads: Int?
@@ -131,8 +131,8 @@ struct ServeCommand: AsyncParsableCommand {
     var cache: String?
     @Option(
         help: """
-            Number of threads for network I/O and TLS of Redis clients. Default: a quarter of the CPU cores, up to 4. \
-            With fewer than 8 cores, the default is 0, or 1 with TLS.
+            Additional threads for the network I/O and TLS of Redis clients. Default: with 8 or more CPU cores, a \
+            quarter of them (at most 4); otherwise none, or 1 with TLS.
             """
     )
     var ioThreads: Int?
@@ -168,7 +168,8 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(
         help: """
             Connect to linked regions: on or off. Use off when you start nodes from copies of a linked region's \
-            disks. Once all the copied nodes have been started this way, they can never be linked again. Default: on.
+            disks. Once all the copied nodes have been started this way, the copy is permanently unlinked from the \
+            other regions. Default: on.
             """,
         completion: .list(["on", "off"]))
     var regionLinks: String?
