@@ -43,7 +43,10 @@ def test_ring_shows_the_path_from_a_key_to_its_replicas(nodes):
     ]
 
 
-@pytest.mark.parametrize(("listener", "name"), [("resp", "or this may be a Redis port"), ("http", "is an HTTP port")])
+@pytest.mark.parametrize(
+    ("listener", "name"),
+    [("resp", "did not answer the handshake; the node may be hung, or this may be a Redis port"), ("http", "is an HTTP port")],
+)
 def test_wrong_port_is_named(nodes, listener, name):
     address = f"127.0.0.1:{nodes[0].ports[listener]}"
     error = gyre("get", "k", f"--node={address}", "--timeout=20s", code=69).stderr
