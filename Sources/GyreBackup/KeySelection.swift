@@ -43,8 +43,3 @@ package func someOf(_ names: some Sequence<String>) -> String {
     let (all, shown) = (names.sorted(), 12)
     return all.prefix(shown).joined(separator: ", ") + (all.count > shown ? " and \(all.count - shown) more" : "")
 }
-
-/// A count with its noun for a sentence: `1 key`, `2 keys`.
-package func numberOf(_ count: some BinaryInteger, _ noun: String) -> String {
-    count == 1 ? "1 \(noun)" : "\(count) \(noun)s"
-}

@@ -4,6 +4,7 @@ import GyreClient
 import GyreData
 import GyreMerkle
 import GyreMessages
+import GyreReports
 import NIOCore
 
 /// The long lists and the segments among some records of a backup. Pure value.
@@ -58,7 +59,7 @@ extension Backup {
             }
             if !lost.isEmpty {
                 self.meter.warn(
-                    "the cluster is missing \(numberOf(lost.count, "segment")) of \(name.asList), so the "
+                    "the cluster is missing \(countText(lost.count, "segment")) of \(name.asList), so the "
                         + "list is incomplete in this backup"
                 )
             }

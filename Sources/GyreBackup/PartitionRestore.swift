@@ -2,6 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreClient
 import GyreMessages
+import GyreReports
 import NIOCore
 
 /// Puts one partition of a backup into a cluster: compares its keys, removes what earlier restores have brought and it no longer has, notes what
@@ -113,7 +114,7 @@ struct PartitionRestore: Sendable {
             return compared(lostSegments == 0 ? .same : .incompleteList(name, lacking: lostSegments))
         }
         if lostSegments > 0 {
-            self.job.meter.warn("the backup is missing \(numberOf(lostSegments, "segment")) of \(name.asList)")
+            self.job.meter.warn("the backup is missing \(countText(lostSegments, "segment")) of \(name.asList)")
         }
         if self.job.rule.isNewer(found, thanSeen: kept.context, wanted, notes: pass.notes[name] ?? []) {
             guard self.options.replacesNewer else {

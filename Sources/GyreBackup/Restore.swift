@@ -2,6 +2,7 @@ import GyreBase
 package import GyreClient
 import GyreMembership
 import GyreMessages
+import GyreReports
 import GyreSystem
 import NIOCore
 
@@ -119,7 +120,7 @@ package struct Restore: Sendable {
         let removed = try await Restore(self.client, self.directory, options, self.meter).run().removed
         guard removed > 0 else { return }
         throw BackupError(
-            "nothing was restored, because the newest backup would delete \(numberOf(removed, "key")) that an "
+            "nothing was restored, because the newest backup would delete \(countText(removed, "key")) that an "
                 + "earlier restore brought back. Use --backup \(fuller.backup) to restore an older backup with more "
                 + "keys, or --backup \(newest.name) to confirm the deletion."
         )

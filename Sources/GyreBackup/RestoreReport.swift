@@ -2,6 +2,7 @@ package import GyreBase
 import GyreCausality
 import GyreClient
 import GyreData
+import GyreReports
 package import NIOCore
 
 /// What a restore did. Pure value.
@@ -81,7 +82,7 @@ package struct NewerKey: Sendable {
             return ("\(members.kind == .sorted ? "sorted set" : "\(members.kind)") of \(count)\(end)", Double(count))
         }
         if let number = Counter.number(version.value) { return ("\(number)\(end)", Double(number)) }
-        return ("\(numberOf(version.value.readableBytes, "byte"))\(end)", Double(version.value.readableBytes))
+        return ("\(countText(version.value.readableBytes, "byte"))\(end)", Double(version.value.readableBytes))
     }
 }
 

@@ -1,4 +1,5 @@
 import Glibc
+import GyreReports
 
 /// What goes from a directory after a backup: older backups of the same cluster, and files that no backup needs.
 ///
@@ -44,13 +45,13 @@ struct Rotation {
             let spared: [BackupReceipt]
             (self.backups, spared) = Self.outdated(of: older + [made], keep: max(1, count))
             self.remarks += spared.map { receipt in
-                "most keys have disappeared: backup \(receipt.backup) has \(numberOf(receipt.keys, "key")), but "
+                "most keys have disappeared: backup \(receipt.backup) has \(countText(receipt.keys, "key")), but "
                     + "the new backup has \(made.keys). The older backup is kept despite --keep. To restore its keys, "
                     + "run: gyre restore \(directory.path)/\(receipt.backup)"
             }
             if foreign > 0 {
                 self.remarks.append(
-                    "keeping \(numberOf(foreign, "backup")) of other clusters; --keep applies "
+                    "keeping \(countText(foreign, "backup")) of other clusters; --keep applies "
                         + "only to this cluster's backups"
                 )
             }

@@ -2,6 +2,7 @@ package import GyreBase
 package import GyreCausality
 import GyreClient
 import GyreMessages
+import GyreReports
 package import NIOCore
 
 /// One finished backup, read without a cluster. Whatever is read is compared with its hash first. Safe from any thread.
@@ -46,7 +47,7 @@ package struct StoredBackup: Sendable {
     /// The warning for whoever gets this backup only because it is the newest.
     package var doubt: String? {
         self.fuller.map {
-            "the newest backup has only \(numberOf(self.receipt.keys, "key")), but an earlier backup has "
+            "the newest backup has only \(countText(self.receipt.keys, "key")), but an earlier backup has "
                 + "\($0.keys). To use the earlier backup, add --backup \($0.backup)"
         }
     }
@@ -70,7 +71,7 @@ package struct StoredBackup: Sendable {
         let keys = self.indexes.reduce(0) { $0 + sound[$1, default: 0] }
         guard keys == self.receipt.keys else {
             throw BackupError(
-                "\(self.directory.path)/\(self.name) is damaged: it contains \(numberOf(keys, "key")), but its "
+                "\(self.directory.path)/\(self.name) is damaged: it contains \(countText(keys, "key")), but its "
                     + "receipt lists \(self.receipt.keys)"
             )
         }

@@ -92,7 +92,8 @@ struct OptionPlacementTests {
     @Test("a node accepts both spellings as a flag, as a variable and in its file", arguments: ["reads", "writes"])
     func nodeQuorums(_ long: String) async throws {
         let short = String(long.prefix(1))
-        let (shortVariable, longVariable) = ("GYRE_" + short.uppercased(), "GYRE_" + long.uppercased())
+        let shortVariable = "GYRE_" + short.uppercased()
+        let longVariable = "GYRE_" + long.uppercased()
         let path = Command.makePath()
         defer { try? FileManager.default.removeItem(atPath: path) }
         /// The error of `gyre serve --check`. A quorum of 9 is more than N, so the error shows which value was used.

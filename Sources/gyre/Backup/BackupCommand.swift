@@ -108,9 +108,9 @@ extension BackupReceipt {
             "cluster  \(self.cluster)",
             "keys     \(self.keys), \(byteText(self.bytes))",
             "users    \(self.users.map { "\($0)" } ?? "not included")",
-            "copied   \(numberOf(self.keysFetched, "key")), \(byteText(self.bytesWritten)) written in \(seconds) s",
+            "copied   \(countText(self.keysFetched, "key")), \(byteText(self.bytesWritten)) written in \(seconds) s",
         ]
-        let changed = self.keysChanged.map { numberOf($0, "key") } ?? "an unknown number of keys"
+        let changed = self.keysChanged.map { countText($0, "key") } ?? "an unknown number of keys"
         let caveat = self.keysChanged == 0 ? "" : "; the backup is not a point-in-time snapshot"
         lines.append("changed  \(changed) modified by clients during the backup\(caveat)")
         if !self.silent.isEmpty {

@@ -12,7 +12,7 @@ extension LoadFailures {
 
     var lines: [String] {
         var lines = self.buckets.map { bucket in
-            let what = bucket.keyCount > 0 ? numberOf(bucket.keyCount, "key") : "the properties"
+            let what = bucket.keyCount > 0 ? countText(bucket.keyCount, "key") : "the properties"
             return "\(what) of bucket \(KeyText(bucket.name).word): \(bucket.error.reason)"
         }
         let keys = self.keys.sorted { $0.name < $1.name }
@@ -23,7 +23,7 @@ extension LoadFailures {
         let more = UInt64(keys.count - shown.count) + self.unlistedCount
         if more > 0 {
             lines.append(
-                "\(numberOf(more, "more key")); pipe the output or use --json to list up to \(Self.keysMax) keys")
+                "\(countText(more, "more key")); pipe the output or use --json to list up to \(Self.keysMax) keys")
         }
         return lines.map { "failed   " + $0 }
     }

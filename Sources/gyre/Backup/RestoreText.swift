@@ -37,15 +37,15 @@ struct RestoreText {
         var lines = [
             "backup   \(report.receipt.backup) of cluster \(report.receipt.cluster)"
                 + (self.isDry ? "; dry run: the following lines show what a restore would do" : ""),
-            "written  \(numberOf(report.written, "key"))" + (self.into.map { " into bucket \($0)" } ?? ""),
-            "same     \(numberOf(report.same, "key")) already matched the backup",
+            "written  \(countText(report.written, "key"))" + (self.into.map { " into bucket \($0)" } ?? ""),
+            "same     \(countText(report.same, "key")) already matched the backup",
         ]
         if report.newer > 0 { lines += self.newerLines }
         if report.expired > 0 {
-            lines.append("expired  \(numberOf(report.expired, "key")) not restored because the TTL has run out")
+            lines.append("expired  \(countText(report.expired, "key")) not restored because the TTL has run out")
         }
         if report.removed > 0 {
-            lines.append("removed  \(numberOf(report.removed, "key")) restored earlier but not in this backup")
+            lines.append("removed  \(countText(report.removed, "key")) restored earlier but not in this backup")
         }
         if !report.setBuckets.isEmpty {
             lines.append("buckets  properties restored: \(names(report.setBuckets))")
@@ -78,14 +78,14 @@ struct RestoreText {
         }
         guard self.into == nil else {
             return [
-                "newer    \(numberOf(self.report.newer, "key")) kept with a different value in that "
+                "newer    \(countText(self.report.newer, "key")) kept with a different value in that "
                     + "bucket; use --overwrite to replace"
             ]
                 + rest.map { "         " + $0 }
         }
         rest.append("to replace one key, use --key KEY --overwrite; to keep both values, use --key KEY --into BUCKET")
         return [
-            "newer    kept \(numberOf(self.report.newer, "key")) written after the backup "
+            "newer    kept \(countText(self.report.newer, "key")) written after the backup "
                 + "started; use --overwrite to replace"
         ]
             + rest.map { "         " + $0 }

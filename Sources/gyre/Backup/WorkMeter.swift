@@ -1,4 +1,5 @@
 import GyreBackup
+import GyreReports
 import Synchronization
 
 /// How far a backup, a restore, an import or an export has come, on standard error: one line that is written anew on a terminal, a line a second elsewhere.
@@ -28,7 +29,7 @@ final class WorkMeter: BackupMeter {
 
     func show(_ progress: BackupProgress) {
         self.show { elapsed in
-            let text = "\(progress.done)/\(progress.planned) partitions, \(numberOf(progress.keys, "key"))"
+            let text = "\(progress.done)/\(progress.planned) partitions, \(countText(progress.keys, "key"))"
             let left = elapsed / Double(max(1, progress.done)) * Double(progress.planned - progress.done)
             return progress.done > 0 ? text + ", \(UInt64(left.rounded(.up))) s left" : text
         }

@@ -2,6 +2,7 @@ import ArgumentParser
 import GyreBackup
 import GyreBase
 import GyreMembership
+import GyreReports
 
 /// What `--clean` does at the end.
 extension BenchCommand {
@@ -24,13 +25,13 @@ extension BenchCommand {
         guard settings.resp.isEmpty else {
             throw CommandFailure(
                 code,
-                "could not delete \(numberOf(left, "benchmark key")) from the server; benchmark keys "
+                "could not delete \(countText(left, "benchmark key")) from the server; benchmark keys "
                     + "start with \(settings.keyPrefix)"
             )
         }
         throw CommandFailure(
             code,
-            "could not delete \(numberOf(left, "benchmark key")) from bucket \(settings.bucket); to delete all "
+            "could not delete \(countText(left, "benchmark key")) from bucket \(settings.bucket); to delete all "
                 + "keys there that start with 'key', run 'gyre delete --bucket \(settings.bucket) --prefix key'"
         )
     }

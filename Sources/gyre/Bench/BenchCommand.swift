@@ -169,7 +169,7 @@ struct BenchCommand: AsyncParsableCommand {
         }
         if !self.cluster.json {
             StandardStreams.writeError(
-                "loading \(numberOf(self.keys, "key")) before "
+                "loading \(countText(self.keys, "key")) before "
                     + "measuring\(operation == .insert ? " (existing keys are kept)" : "")"
             )
         }
@@ -181,7 +181,7 @@ struct BenchCommand: AsyncParsableCommand {
         }
         let stored = outcome.tallies[operation]?.count ?? 0
         if stored < self.keys {
-            StandardStreams.writeError("gyre: only \(stored) of \(numberOf(self.keys, "key")) could be loaded")
+            StandardStreams.writeError("gyre: only \(stored) of \(countText(self.keys, "key")) could be loaded")
         }
         return (outcome.written, stored >= self.keys)
     }

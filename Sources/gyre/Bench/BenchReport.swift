@@ -98,10 +98,10 @@ struct BenchReport {
             StandardStreams.writeLine(line)
             if tally.notFound > 0 {
                 StandardStreams.writeLine(
-                    "  \(numberOf(tally.notFound, "get")) found no value; use --load to write all keys first")
+                    "  \(countText(tally.notFound, "get")) found no value; use --load to write all keys first")
             }
             for (code, count) in tally.errors.sorted(by: { $0.key < $1.key }) where count > 0 {
-                StandardStreams.writeLine("  \(numberOf(count, "error")): \(code)")
+                StandardStreams.writeLine("  \(countText(count, "error")): \(code)")
             }
         }
         StandardStreams.writeLine("total: \(UInt64(self.ratePerSecond)) operations/s")

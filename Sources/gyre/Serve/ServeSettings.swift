@@ -50,7 +50,8 @@ final class ServeSettings {
     /// Makes GYRE_R and GYRE_W count as GYRE_READS and GYRE_WRITES.
     private func readAliasVariables() throws(CommandFailure) {
         for (alias, name) in Self.aliases.sorted(by: { $0.key < $1.key }) {
-            let (short, long) = (EnvironmentNames.spelt(alias), EnvironmentNames.spelt(name))
+            let short = EnvironmentNames.spelt(alias)
+            let long = EnvironmentNames.spelt(name)
             guard let value = EnvironmentNames.value(short) else { continue }
             if let other = EnvironmentNames.value(long), other != value {
                 throw CommandFailure(

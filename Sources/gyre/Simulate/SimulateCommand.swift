@@ -245,7 +245,7 @@ struct SimulateCommand: AsyncParsableCommand {
         }
         let tenths = Int(seconds * 10)
         StandardStreams.writeLine(
-            "\(numberOf(self.seeds, "seed")): \(batch.passed) passed, \(batch.failed.count) failed; "
+            "\(countText(self.seeds, "seed")): \(batch.passed) passed, \(batch.failed.count) failed; "
                 + "\(batch.virtualSeconds) virtual seconds, \(batch.events) events in \(tenths / 10).\(tenths % 10) s"
         )
         let unmetMarks = batch.unmetMarks(of: faults)

@@ -62,8 +62,8 @@ extension SimulateCommand {
             }
             let how = self.power ? "lost power" : "was killed"
             StandardStreams.writeLine(
-                "\(path): \(name) \(how) at each of \(numberOf(sweep.steps, "step")); "
-                    + "\(numberOf(sweep.failures.count, "run")) violated an invariant"
+                "\(path): \(name) \(how) at each of \(countText(sweep.steps, "step")); "
+                    + "\(countText(sweep.failures.count, "run")) violated an invariant"
             )
         }
         if !sweep.failures.isEmpty { throw ExitCode(1) }

@@ -33,7 +33,7 @@ enum TableExport {
                     try write(writer.bytes)
                     writer.bytes.clear()
                 }
-                meter.show { _ in "exporting: \(numberOf(count, "key"))" }
+                meter.show { _ in "exporting: \(countText(count, "key"))" }
                 return true
             }
             try write(writer.bytes)
@@ -47,14 +47,14 @@ enum TableExport {
         meter.end()
         if writer.longCells > 0 {
             meter.warn(
-                "Excel will truncate \(numberOf(writer.longCells, "cell")) with more than "
+                "Excel will truncate \(countText(writer.longCells, "cell")) with more than "
                     + "\(TableWriter.cellLengthMax) characters"
             )
         }
         let summary =
             command.cluster.json
             ? JSONText.object([("bucket", .text(bucket)), ("keys", .integer(Int64(count)))]).line
-            : "\(command.dryRun ? "dry run" : "exported"): \(numberOf(count, "key")) from bucket \(bucket)"
+            : "\(command.dryRun ? "dry run" : "exported"): \(countText(count, "key")) from bucket \(bucket)"
         if isPiped { StandardStreams.writeError(summary) } else { StandardStreams.writeLine(summary) }
     }
 

@@ -45,7 +45,7 @@ struct TableImport {
                         + "collection; it will be imported, but clients may not be able to add members to it"
                 )
             }
-            meter.show { _ in "checking: \(numberOf(planned, "key"))" }
+            meter.show { _ in "checking: \(countText(planned, "key"))" }
         }
         for note in notes { meter.warn(note) }
         do {
@@ -64,7 +64,7 @@ struct TableImport {
         } catch {
             for line in failures.lines { meter.warn(line) }
             meter.warn(
-                "stopped after \(tally.total) of \(numberOf(planned, "key")); run the same "
+                "stopped after \(tally.total) of \(countText(planned, "key")); run the same "
                     + "command again to import the rest"
             )
             throw error

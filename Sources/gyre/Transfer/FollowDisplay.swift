@@ -1,4 +1,5 @@
 import GyreBackup
+import GyreReports
 import Synchronization
 
 /// The status line of an import that follows a server. It withdraws "in sync" as soon as that is no longer proven. Safe from any thread.
@@ -70,7 +71,7 @@ final class FollowDisplay: Sendable {
         let isHeld = state.inSyncShownAt.map { .now - $0 < Self.holdTime } ?? false
         if state.finding == .unconfirmed, state.showsInSync, isHeld { return }
         let age = ContinuousClock.now - state.copiedUpTo
-        let copied = "\(numberOf(state.copiedCount, "key")) copied"
+        let copied = "\(countText(state.copiedCount, "key")) copied"
         let text =
             switch state.finding {
             case .inSync: "in sync, \(copied)"

@@ -53,7 +53,7 @@ struct RDBExport {
         StandardStreams.writeLine(
             self.command.cluster.json
                 ? json.line
-                : "\(self.command.dryRun ? "dry run" : "exported"): \(numberOf(count, "key")) in RDB version "
+                : "\(self.command.dryRun ? "dry run" : "exported"): \(countText(count, "key")) in RDB version "
                     + "\(encoder.version), for \(Self.readers(of: encoder.version))"
         )
     }
@@ -122,7 +122,7 @@ struct RDBExport {
                     try write(encoder.bytes)
                     encoder.bytes.clear()
                 }
-                meter.show { _ in "exporting: \(numberOf(count, "key"))" }
+                meter.show { _ in "exporting: \(countText(count, "key"))" }
                 return true
             }
         }

@@ -201,7 +201,7 @@ final class RedisImport {
                 case .success(let value): if value != nil { databases.insert(entry.key.database) }
                 }
             }
-            self.meter.show { _ in "checking: \(numberOf(self.planned, "key"))" }
+            self.meter.show { _ in "checking: \(countText(self.planned, "key"))" }
         }
         // An export may be the only copy that is left of a cluster, and its keys cannot be changed to make them fit.
         let isExport = (source as? RDBFile)?.origin.isGyreExport == true
@@ -210,7 +210,7 @@ final class RedisImport {
             guard self.command.redis.skipUnsupported else {
                 throw CommandFailure(
                     .usage,
-                    "Gyre cannot store \(refused.total) of \(numberOf(self.planned, "key")), so nothing was "
+                    "Gyre cannot store \(refused.total) of \(countText(self.planned, "key")), so nothing was "
                         + "written; use --skip-unsupported to import the rest"
                 )
             }
