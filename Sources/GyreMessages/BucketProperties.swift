@@ -15,6 +15,18 @@ package struct BucketName: Hashable, Comparable, Sendable {
         self.bytes = ByteBuffer(bytes: bytes.readableBytesView)
     }
 
+    /// Whether `bytes` name a Redis database: `redis`, or `redis:1` to `redis:15`. Does not allocate.
+    package static func isRedisDatabase(_ bytes: ByteBuffer) -> Bool {
+        guard (5...8).contains(bytes.readableBytes) else { return false }
+        return bytes.withUnsafeReadableBytes { name in
+            guard name.starts(with: "redis".utf8) else { return false }
+            if name.count == 5 { return true }
+            guard name.count > 6, name[5] == UInt8(ascii: ":") else { return false }
+            if name.count == 7 { return (UInt8(ascii: "1")...UInt8(ascii: "9")).contains(name[6]) }
+            return name[6] == UInt8(ascii: "1") && (UInt8(ascii: "0")...UInt8(ascii: "5")).contains(name[7])
+        }
+    }
+
     /// In the order of the bytes.
     package static func < (a: Self, b: Self) -> Bool {
         a.bytes.readableBytesView.lexicographicallyPrecedes(b.bytes.readableBytesView)
@@ -32,12 +44,7 @@ package enum SiblingRule: UInt8, Hashable, Sendable {
     /// The rule of a bucket that has none: `lastWriteWins` for the databases of Redis clients, which know no siblings (`redis` and
     /// `redis:1` to `redis:15`), and `showAll` for all others.
     package static func standard(of bucket: ByteBuffer) -> SiblingRule {
-        guard (5...8).contains(bucket.readableBytes), bucket.readableBytesView.starts(with: "redis".utf8) else {
-            return .showAll
-        }
-        if bucket.readableBytes == 5 { return .lastWriteWins }
-        let rest = String(decoding: bucket.readableBytesView.dropFirst(5), as: UTF8.self)
-        return (1...15).contains { rest == ":\($0)" } ? .lastWriteWins : .showAll
+        BucketName.isRedisDatabase(bucket) ? .lastWriteWins : .showAll
     }
 }
 

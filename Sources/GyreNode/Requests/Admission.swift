@@ -110,11 +110,6 @@ extension Node {
         }
     }
 
-    /// Whether other nodes stand in for owners of that bucket's objects.
-    mutating func allowsFallbacks(in bucket: ByteBuffer) -> Bool {
-        self.options.isSloppy && self.buckets.table.properties(of: bucket)?.allowsFallbacks ?? true
-    }
-
     /// This node's place: as an owner, or as a fallback when no owner can be reached that could coordinate. None for a put when the disk
     /// is full: another owner may have room.
     private mutating func ownPlace(in replicas: ReplicaSet, for token: Token, lacksRoom: Bool) -> Int? {
