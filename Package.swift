@@ -130,6 +130,7 @@ let package = Package(
         ),
         module("GyreData", ["GyreBase", "GyreCausality", "GyreMessages", nioCore]),
         module("GyreRedis", ["GyreBase", "GyreCausality", "GyreData", "GyreMessages", nioCore, realModule]),
+        module("GyreHistory", ["GyreBase", bitSet, heap]),
         module("GyreInquiries", ["GyreBase", "GyreMessages", nioCore]),
         module("GyreWire", ["GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", nioCore]),
         module(
@@ -198,7 +199,7 @@ let package = Package(
             "GyreSimulator",
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreStorage", "GyreNode",
-                "GyreWire", "GyreData", "GyreRedis", nioCore, bitSet, heap,
+                "GyreWire", "GyreData", "GyreRedis", "GyreHistory", nioCore, bitSet, heap,
             ]
         ),
         .executableTarget(
@@ -321,7 +322,7 @@ let package = Package(
             name: "gyre-torture",
             dependencies: [
                 "CLevelDB", "GyreBase", "GyreCausality", "GyreClient", "GyreLevelDB", "GyreMembership", "GyreMessages",
-                "GyreRing", "GyreRedis", "GyreStorage", "TestProcess", "TestRedis", nioCore, nioPosix,
+                "GyreHistory", "GyreRing", "GyreRedis", "GyreStorage", "TestProcess", "TestRedis", nioCore, nioPosix,
             ],
             path: "Tests/Tools/Torture",
             swiftSettings: settings

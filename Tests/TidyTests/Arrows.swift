@@ -3,7 +3,7 @@ enum Arrows {
     /// Modules without a socket, file, clock, task, lock or logger.
     static let pure: Set<String> = [
         "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMerkle", "GyreMessages",
-        "GyreStorage", "GyreNode", "GyreData", "GyreRedis", "GyreSimulator",
+        "GyreStorage", "GyreNode", "GyreData", "GyreRedis", "GyreHistory", "GyreSimulator",
     ]
 
     /// What a module may import besides the standard library.
@@ -20,6 +20,7 @@ enum Arrows {
         ),
         "GyreData": words("GyreBase GyreCausality GyreMessages NIOCore"),
         "GyreRedis": words("GyreBase GyreCausality GyreMessages GyreData NIOCore RealModule"),
+        "GyreHistory": words("GyreBase BitCollections HeapModule"),
         "GyreInquiries": words("GyreBase GyreMessages NIOCore FoundationEssentials"),
         "GyreWire": words("GyreBase GyreCausality GyreMembership GyreMessages NIOCore"),
         "GyreLevelDB": words(
@@ -55,7 +56,7 @@ enum Arrows {
         ).union(platform),
         "GyreSimulator": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreStorage GyreNode GyreWire"
-                + " GyreData GyreRedis NIOCore BitCollections HeapModule"
+                + " GyreData GyreRedis GyreHistory NIOCore BitCollections HeapModule"
         ),
         "gyre": words(
             "GyreBase GyreCausality GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics GyreHTTP"

@@ -1,0 +1,68 @@
+import GyreBase
+
+/// Checks that a history of Redis commands is linearizable, and that its transactions are strictly serializable.
+///
+/// Keys that appear in one operation are checked together, and the cost grows quickly with the number of concurrent
+/// writes in such a group. A workload should therefore use small groups of keys and write each value only once.
+package struct HistoryChecker: Sendable {
+    package static let defaultStepsMax = 2_000_000
+
+    /// Most correct histories need fewer steps than this for each operation.
+    private static let usualStepsPerOperation = 50
+    /// The steps that are spent on a history, or a suffix of it, before a different approach is tried.
+    private static let attemptStepsMax = 20_000
+
+    private let initialValues: [String: HistoryValue]
+    private let stepsMax: Int
+
+    /// - Parameters:
+    ///   - initialValues: The keys that exist before the first operation.
+    ///   - stepsMax: Limits the time and memory of the search for each group of keys.
+    package init(initialValues: [String: HistoryValue] = [:], stepsMax: Int = HistoryChecker.defaultStepsMax) {
+        self.initialValues = initialValues
+        self.stepsMax = stepsMax
+    }
+
+    /// Returns one finding for each group of keys that is incorrect or undecided. The result is empty only if a valid
+    /// order was found for every group.
+    package func check(_ history: [HistoryOperation]) -> [HistoryFinding] {
+        KeyGroup.split(history, initialValues: self.initialValues).compactMap(self.check)
+    }
+
+    private func check(_ group: KeyGroup) -> HistoryFinding? {
+        var search = OrderSearch(group)
+        let usualSteps = Self.attemptStepsMax + Self.usualStepsPerOperation * group.operations.count
+        for stepsMax in [min(usualSteps, self.stepsMax), self.stepsMax] {
+            switch search.run(stepsMax: stepsMax) {
+            case .found:
+                return nil
+            case .impossible(let blocked):
+                return self.refuteSuffix(of: group, before: blocked)
+                    ?? HistoryFinding(.violation, in: group, blocked: blocked)
+            case .gaveUp(let blocked):
+                if let finding = self.refuteSuffix(of: group, before: blocked) { return finding }
+                if stepsMax == self.stepsMax { return HistoryFinding(.undecided, in: group, blocked: blocked) }
+            }
+        }
+        preconditionFailure("the last attempt always returns")
+    }
+
+    /// Looks for a violation that starts shortly before `blocked`. Refuting a whole history means trying every use of
+    /// its unknown operations, whereas a short suffix is refuted quickly and makes a better counterexample.
+    private func refuteSuffix(of group: KeyGroup, before blocked: HistoryOperation) -> HistoryFinding? {
+        let nearby = group.truncated(at: blocked.ended)
+        let anchors = nearby.anchors(before: blocked.began)
+        var distance = 1
+        while distance <= anchors.count {
+            let anchor = anchors[distance - 1]
+            var search = OrderSearch(nearby.suffix(after: anchor))
+            switch search.run(stepsMax: min(Self.attemptStepsMax, self.stepsMax)) {
+            case .found: distance *= 2
+            case .impossible(let blocked):
+                return HistoryFinding(.violation, in: group, blocked: blocked, anchor: anchor)
+            case .gaveUp: return nil
+            }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,87 @@
+package import GyreBase
+
+/// One request of a client and its outcome. The commands of an operation take effect in one step.
+package struct HistoryOperation: Equatable, Sendable {
+    package enum Outcome: Equatable, Sendable {
+        /// The operation took effect between `began` and `ended`. There is one result for each command.
+        case completed([HistoryResult])
+        /// The operation was refused or aborted, and has no effect.
+        case failed
+        /// The operation may take effect at any time after `began`, or never.
+        ///
+        /// If it is fenced, it does not take effect after a completed operation that began after `ended` and wrote one
+        /// of the keys that this operation may write.
+        case unknown(isFenced: Bool)
+    }
+
+    /// Identifies the client and its node in a counterexample. It does not affect the verdict.
+    package var client: String
+    package var commands: [HistoryCommand]
+    /// No later than the moment at which the client sent the request.
+    package var began: Instant
+    /// No earlier than the moment at which the client received the reply or gave up. An operation precedes another
+    /// only if it ended strictly before the other began.
+    package var ended: Instant
+    package var outcome: Outcome
+
+    package init(client: String, commands: [HistoryCommand], began: Instant, ended: Instant, outcome: Outcome) {
+        precondition(began <= ended, "an operation cannot end before it begins")
+        self.client = client
+        self.commands = commands
+        self.began = began
+        self.ended = ended
+        self.outcome = outcome
+    }
+
+    /// The results, if the operation completed.
+    package var results: [HistoryResult]? {
+        guard case .completed(let results) = self.outcome else { return nil }
+        return results
+    }
+
+    /// The operation as if its reply had been lost.
+    var withUnknownOutcome: HistoryOperation {
+        var operation = self
+        operation.outcome = .unknown(isFenced: false)
+        return operation
+    }
+
+    /// The keys that a completed operation wrote, or that an operation with an unknown outcome may write.
+    var writtenKeys: [String] {
+        switch self.outcome {
+        case .completed(let results): zip(self.commands, results).filter { $0.action.wrote($1) }.map { $0.0.key }
+        case .failed: []
+        case .unknown: self.commands.filter(\.action.mayWrite).map(\.key)
+        }
+    }
+
+    /// Whether the operation constrains the order of the others or can change what they see.
+    var isRelevant: Bool { self.results == nil ? !self.writtenKeys.isEmpty : !self.commands.isEmpty }
+
+    /// Whether `write` is a completed operation after which this operation can no longer take effect.
+    func isFenced(by write: HistoryOperation) -> Bool {
+        guard self.outcome == .unknown(isFenced: true), write.results != nil, self.ended < write.began else {
+            return false
+        }
+        return write.writtenKeys.contains(where: self.writtenKeys.contains)
+    }
+}
+
+extension HistoryOperation: CustomStringConvertible {
+    package var description: String {
+        let outcome =
+            switch self.outcome {
+            case .completed(let results): results.map(\.description).joined(separator: "; ")
+            case .failed: "failed"
+            case .unknown(let isFenced): isFenced ? "unknown (fenced)" : "unknown"
+            }
+        let time = "\(Self.milliseconds(self.began))–\(Self.milliseconds(self.ended)) ms"
+        return "[\(time)] \(self.client): \(self.commands.map(\.description).joined(separator: "; ")) -> \(outcome)"
+    }
+
+    private static func milliseconds(_ instant: Instant) -> String {
+        let microseconds = instant.nanoseconds / 1_000
+        let fraction = String(1_000 + microseconds.magnitude % 1_000).dropFirst()
+        return "\(microseconds / 1_000).\(fraction)"
+    }
+}

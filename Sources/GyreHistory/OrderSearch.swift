@@ -1,0 +1,151 @@
+import BitCollections
+import GyreBase
+import HeapModule
+
+/// Searches for an order of a group's operations that respects real time and explains every result.
+///
+/// This is the search of Wing and Gong with Lowe's memoization. It extends a prefix of the order by one operation at a
+/// time. Operations with an unknown outcome never have to be ordered, so the search is best-first: it prefers prefixes
+/// with many completed operations and few unknown ones.
+struct OrderSearch {
+    enum Result {
+        case found
+        /// No order exists. No valid prefix contains this operation and all that ended before it.
+        case impossible(blocked: HistoryOperation)
+        /// The search reached its limit before it found a prefix with this operation and all that ended before it.
+        case gaveUp(blocked: HistoryOperation)
+    }
+
+    /// The completed operations of a prefix, and the values that the prefix leaves.
+    private struct Position: Hashable {
+        /// All completed operations below this index are in the prefix, and this one is not.
+        var frontier = 0
+        /// The completed operations above the frontier that are in the prefix, in ascending order.
+        var ahead: [Int] = []
+        var values: [HistoryValue?]
+    }
+
+    private struct Prefix {
+        var position: Position
+        /// The unknown operations that are in the prefix or fenced by it.
+        var spent = BitSet()
+        var score = 0
+    }
+
+    /// A prefix that remains to be extended, either by completed operations or by unknown ones.
+    private struct Extension: Comparable {
+        let score: Int
+        let prefixIndex: Int
+        let usesUnknown: Bool
+
+        static func < (left: Extension, right: Extension) -> Bool {
+            left.score == right.score ? left.prefixIndex < right.prefixIndex : left.score < right.score
+        }
+    }
+
+    /// A completed operation adds 1 to the score, and an unknown one subtracts this. It affects only the speed.
+    private static let unknownPenalty = 4
+
+    private let plan: SearchPlan
+    private var prefixes: [Prefix] = []
+    private var queue = Heap<Extension>()
+    /// For each position, the minimal sets of spent operations with which it was reached.
+    private var visited: [Position: [BitSet]] = [:]
+    private var furthestFrontier = 0
+    private var stepCount = 0
+
+    init(_ group: KeyGroup) {
+        self.plan = SearchPlan(group)
+        self.visit(Prefix(position: Position(values: self.plan.initialValues)))
+    }
+
+    /// Continues until the search has taken `stepsMax` steps in total. A step tries one operation or compares two
+    /// prefixes.
+    mutating func run(stepsMax: Int) -> Result {
+        while self.furthestFrontier < self.plan.completed.count {
+            guard self.stepCount < stepsMax else { return .gaveUp(blocked: self.blocked) }
+            guard let next = self.queue.popMax() else { return .impossible(blocked: self.blocked) }
+            if next.usesUnknown {
+                self.extendByUnknown(self.prefixes[next.prefixIndex])
+            } else {
+                self.extendByCompleted(prefixIndex: next.prefixIndex)
+            }
+        }
+        return .found
+    }
+
+    private var blocked: HistoryOperation { self.plan.completed[self.furthestFrontier].operation }
+
+    private mutating func extendByCompleted(prefixIndex: Int) {
+        let prefix = self.prefixes[prefixIndex]
+        var successors: [Prefix] = []
+        for index in self.plan.completed[prefix.position.frontier].candidates {
+            guard !prefix.position.ahead.contains(index) else { continue }
+            self.stepCount += 1
+            guard let successor = self.appending(completed: index, to: prefix) else { continue }
+            if self.plan.completed[index].writtenKeys.isEmpty {
+                // A read that is valid now can be moved here in any valid order, so no alternative needs to be tried.
+                self.visit(successor)
+                return
+            }
+            successors.append(successor)
+        }
+        // Among equal scores the last prefix is extended first, and the operation that ended first is the best guess.
+        for successor in successors.reversed() { self.visit(successor) }
+        if !self.plan.unknownClasses.isEmpty {
+            let score = prefix.score - Self.unknownPenalty
+            self.queue.insert(Extension(score: score, prefixIndex: prefixIndex, usesUnknown: true))
+        }
+    }
+
+    private func appending(completed index: Int, to prefix: Prefix) -> Prefix? {
+        let completed = self.plan.completed[index]
+        var successor = prefix
+        guard Self.apply(completed.steps, to: &successor.position.values) == completed.results else { return nil }
+        successor.position.ahead.append(index)
+        successor.position.ahead.sort()
+        while successor.position.ahead.first == successor.position.frontier {
+            successor.position.ahead.removeFirst()
+            successor.position.frontier += 1
+        }
+        if !completed.fences.isEmpty { successor.spent.formUnion(completed.fences) }
+        successor.score += 1
+        return successor
+    }
+
+    private mutating func extendByUnknown(_ prefix: Prefix) {
+        let deadline = self.plan.completed[prefix.position.frontier].operation.ended
+        for unknown in self.plan.unknownClasses {
+            let member = unknown.members.first { $0.began <= deadline && !prefix.spent.contains($0.number) }
+            guard let member else { continue }
+            self.stepCount += 1
+            var successor = prefix
+            guard Self.apply(unknown.steps, to: &successor.position.values) != nil else { continue }
+            successor.spent.insert(member.number)
+            successor.score -= Self.unknownPenalty
+            self.visit(successor)
+        }
+    }
+
+    /// Queues a prefix, unless its position was reached before with a subset of its spent operations. Whatever can
+    /// follow this prefix can also follow that one.
+    private mutating func visit(_ prefix: Prefix) {
+        let known = self.visited[prefix.position] ?? []
+        self.stepCount += known.count
+        guard !known.contains(where: { $0.isSubset(of: prefix.spent) }) else { return }
+        self.visited[prefix.position] = known.filter { !prefix.spent.isSubset(of: $0) } + [prefix.spent]
+        self.furthestFrontier = max(self.furthestFrontier, prefix.position.frontier)
+        self.queue.insert(Extension(score: prefix.score, prefixIndex: self.prefixes.count, usesUnknown: false))
+        self.prefixes.append(prefix)
+    }
+
+    /// Returns nil if a `require` does not hold.
+    private static func apply(_ steps: [SearchPlan.Step], to values: inout [HistoryValue?]) -> [HistoryResult]? {
+        var results: [HistoryResult] = []
+        for step in steps {
+            guard let result = step.action.apply(to: &values[step.slot]) else { return nil }
+            results.append(result)
+        }
+        return results
+    }
+}

@@ -1,0 +1,104 @@
+import BitCollections
+import GyreBase
+
+/// The operations of a group of keys, indexed for the search.
+struct SearchPlan {
+    /// A command whose key is an index into the values of the group.
+    struct Step: Hashable {
+        let slot: Int
+        let action: HistoryCommand.Action
+    }
+
+    struct Completed {
+        let operation: HistoryOperation
+        let steps: [Step]
+        let results: [HistoryResult]
+        let writtenKeys: [String]
+        /// The operations that can be ordered next while this is the first completed operation that is not ordered.
+        var candidates: [Int] = []
+        /// The numbers of the unknown operations that cannot take effect after this operation.
+        var fences = BitSet()
+    }
+
+    /// Unknown operations with equal commands. Of those that are available, the search needs to try only the first.
+    struct UnknownClass {
+        let steps: [Step]
+        /// Ordered so that a member is fenced no later than the members after it.
+        var members: [(number: Int, began: Instant)] = []
+    }
+
+    let initialValues: [HistoryValue?]
+    /// In the order in which they ended.
+    private(set) var completed: [Completed] = []
+    private(set) var unknownClasses: [UnknownClass] = []
+
+    init(_ group: KeyGroup) {
+        self.initialValues = group.keys.map { group.initialValues[$0] }
+        let slots = Dictionary(uniqueKeysWithValues: zip(group.keys, 0...))
+        let unobserved = UnobservedValues(group.operations)
+        func steps(_ operation: HistoryOperation) -> [Step] {
+            operation.commands.map { command in
+                guard let slot = slots[command.key] else { preconditionFailure("a group has all keys of its commands") }
+                return Step(slot: slot, action: unobserved.simplify(command))
+            }
+        }
+
+        let operations = group.operations.sorted { $0.ended < $1.ended }
+        for operation in operations {
+            guard let results = operation.results else { continue }
+            self.completed.append(
+                Completed(
+                    operation: operation, steps: steps(operation), results: results,
+                    writtenKeys: operation.writtenKeys))
+        }
+
+        let fenced = operations.filter { $0.outcome == .unknown(isFenced: true) }
+        let unfenced = operations.filter { $0.outcome == .unknown(isFenced: false) }
+        var classIndexes: [[Step]: Int] = [:]
+        for (number, operation) in (fenced + unfenced).enumerated() {
+            let classSteps = steps(operation)
+            let index = classIndexes[classSteps] ?? self.unknownClasses.count
+            if index == self.unknownClasses.count {
+                classIndexes[classSteps] = index
+                self.unknownClasses.append(UnknownClass(steps: classSteps))
+            }
+            self.unknownClasses[index].members.append((number, operation.began))
+        }
+
+        let starts = self.completed.map(\.operation.began)
+        let startOrder = starts.indices.sorted { starts[$0] < starts[$1] }
+        self.findCandidates(startOrder: startOrder)
+        self.findFences(of: fenced, startOrder: startOrder)
+    }
+
+    /// The candidates of an operation are those that are in progress at the moment at which it ends.
+    private mutating func findCandidates(startOrder: [Int]) {
+        var waiting = startOrder[...]
+        var inProgress: [Int] = []
+        for index in self.completed.indices {
+            let ended = self.completed[index].operation.ended
+            while let next = waiting.first, self.completed[next].operation.began <= ended {
+                inProgress.append(waiting.removeFirst())
+            }
+            inProgress.sort()
+            self.completed[index].candidates = inProgress
+            precondition(inProgress.first == index, "all operations that ended earlier were removed")
+            inProgress.removeFirst()
+        }
+    }
+
+    /// `fenced` is in the order in which the operations ended, and an index into it is the operation's number.
+    private mutating func findFences(of fenced: [HistoryOperation], startOrder: [Int]) {
+        var endedByKey: [String: BitSet] = [:]
+        var number = 0
+        for index in startOrder {
+            while number < fenced.count, fenced[number].ended < self.completed[index].operation.began {
+                for key in fenced[number].writtenKeys { endedByKey[key, default: BitSet()].insert(number) }
+                number += 1
+            }
+            for key in self.completed[index].writtenKeys {
+                if let ended = endedByKey[key] { self.completed[index].fences.formUnion(ended) }
+            }
+        }
+    }
+}
