@@ -247,6 +247,7 @@ let package = Package(
         .executableTarget(
             name: "gyre-swim", dependencies: ["GyreBase", "GyreRing", "GyreMembership", "SwimWorld"],
             path: "Tests/Tools/Swim", swiftSettings: settings),
+        tests("GyreHistoryTests", ["GyreBase", "GyreHistory", "TestSize"]),
         tests("GyreMerkleTests", ["GyreBase", "GyreMerkle", nioCore]),
         tests(
             "GyreNodeTests",

@@ -7,10 +7,8 @@ import GyreBase
 package struct HistoryChecker: Sendable {
     package static let defaultStepsMax = 2_000_000
 
-    /// Most correct histories need fewer steps than this for each operation.
-    private static let usualStepsPerOperation = 50
-    /// The steps that are spent on a history, or a suffix of it, before a different approach is tried.
-    private static let attemptStepsMax = 20_000
+    /// After this many steps without progress, the checker first looks for a violation near the blocked operation.
+    private static let firstStalledStepsMax = 20_000
 
     private let initialValues: [String: HistoryValue]
     private let stepsMax: Int
@@ -31,32 +29,36 @@ package struct HistoryChecker: Sendable {
 
     private func check(_ group: KeyGroup) -> HistoryFinding? {
         var search = OrderSearch(group)
-        let usualSteps = Self.attemptStepsMax + Self.usualStepsPerOperation * group.operations.count
-        for stepsMax in [min(usualSteps, self.stepsMax), self.stepsMax] {
-            switch search.run(stepsMax: stepsMax) {
+        var stalledStepsMax = min(Self.firstStalledStepsMax, self.stepsMax)
+        while true {
+            switch search.run(stepsMax: self.stepsMax, stalledStepsMax: stalledStepsMax) {
             case .found:
                 return nil
             case .impossible(let blocked):
-                return self.refuteSuffix(of: group, before: blocked)
+                return Self.refuteSuffix(of: group, before: blocked, stepsMax: stalledStepsMax)
                     ?? HistoryFinding(.violation, in: group, blocked: blocked)
             case .gaveUp(let blocked):
-                if let finding = self.refuteSuffix(of: group, before: blocked) { return finding }
-                if stepsMax == self.stepsMax { return HistoryFinding(.undecided, in: group, blocked: blocked) }
+                if let finding = Self.refuteSuffix(of: group, before: blocked, stepsMax: stalledStepsMax) {
+                    return finding
+                }
+                if search.stepCount >= self.stepsMax { return HistoryFinding(.undecided, in: group, blocked: blocked) }
+                stalledStepsMax = min(4 * stalledStepsMax, self.stepsMax)
             }
         }
-        preconditionFailure("the last attempt always returns")
     }
 
     /// Looks for a violation that starts shortly before `blocked`. Refuting a whole history means trying every use of
     /// its unknown operations, whereas a short suffix is refuted quickly and makes a better counterexample.
-    private func refuteSuffix(of group: KeyGroup, before blocked: HistoryOperation) -> HistoryFinding? {
+    private static func refuteSuffix(of group: KeyGroup, before blocked: HistoryOperation, stepsMax: Int)
+        -> HistoryFinding?
+    {
         let nearby = group.truncated(at: blocked.ended)
         let anchors = nearby.anchors(before: blocked.began)
         var distance = 1
         while distance <= anchors.count {
             let anchor = anchors[distance - 1]
             var search = OrderSearch(nearby.suffix(after: anchor))
-            switch search.run(stepsMax: min(Self.attemptStepsMax, self.stepsMax)) {
+            switch search.run(stepsMax: stepsMax) {
             case .found: distance *= 2
             case .impossible(let blocked):
                 return HistoryFinding(.violation, in: group, blocked: blocked, anchor: anchor)

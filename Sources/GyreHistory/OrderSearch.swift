@@ -52,18 +52,23 @@ struct OrderSearch {
     /// For each position, the minimal sets of spent operations with which it was reached.
     private var visited: [Position: [BitSet]] = [:]
     private var furthestFrontier = 0
-    private var stepCount = 0
+    /// The value of `stepCount` when the furthest frontier last advanced.
+    private var stepCountAtAdvance = 0
+    /// A step tries one operation or compares two prefixes.
+    private(set) var stepCount = 0
 
     init(_ group: KeyGroup) {
         self.plan = SearchPlan(group)
         self.visit(Prefix(position: Position(values: self.plan.initialValues)))
     }
 
-    /// Continues until the search has taken `stepsMax` steps in total. A step tries one operation or compares two
-    /// prefixes.
-    mutating func run(stepsMax: Int) -> Result {
+    /// Continues until the search has taken `stepsMax` steps in total, or `stalledStepsMax` without progress.
+    mutating func run(stepsMax: Int, stalledStepsMax: Int = .max) -> Result {
         while self.furthestFrontier < self.plan.completed.count {
-            guard self.stepCount < stepsMax else { return .gaveUp(blocked: self.blocked) }
+            let stalledSteps = self.stepCount - self.stepCountAtAdvance
+            guard self.stepCount < stepsMax, stalledSteps < stalledStepsMax else {
+                return .gaveUp(blocked: self.blocked)
+            }
             guard let next = self.queue.popMax() else { return .impossible(blocked: self.blocked) }
             if next.usesUnknown {
                 self.extendByUnknown(self.prefixes[next.prefixIndex])
@@ -134,7 +139,10 @@ struct OrderSearch {
         self.stepCount += known.count
         guard !known.contains(where: { $0.isSubset(of: prefix.spent) }) else { return }
         self.visited[prefix.position] = known.filter { !prefix.spent.isSubset(of: $0) } + [prefix.spent]
-        self.furthestFrontier = max(self.furthestFrontier, prefix.position.frontier)
+        if prefix.position.frontier > self.furthestFrontier {
+            self.furthestFrontier = prefix.position.frontier
+            self.stepCountAtAdvance = self.stepCount
+        }
         self.queue.insert(Extension(score: prefix.score, prefixIndex: self.prefixes.count, usesUnknown: false))
         self.prefixes.append(prefix)
     }
