@@ -67,8 +67,10 @@ extension FormatVersion {
     package static let keyOperations = Self(rawValue: 18)
     /// The ring and the handshake carry a cluster ID. An older program would exchange data with other clusters.
     package static let clusterIdentity = Self(rawValue: 19)
+    /// Records of strict buckets carry ballots. An older program would treat them as corrupt.
+    package static let ballots = Self(rawValue: 20)
     /// The format that this program reads, and writes once all members read it.
-    package static let newest = Self.clusterIdentity
+    package static let newest = Self.ballots
 
     /// Every format, oldest first. `FormatTableTests` compares it with docs/operating/upgrade.md.
     package static let table = [
@@ -91,6 +93,7 @@ extension FormatVersion {
         Row(.safeguards, firstRelease: "0.11.0", diskUpgrade: .never),
         Row(.keyOperations, firstRelease: "0.12.0", diskUpgrade: .never),
         Row(.clusterIdentity, firstRelease: "0.13.0", diskUpgrade: .automatic),
+        Row(.ballots, firstRelease: "0.15.0", diskUpgrade: .automatic),
     ]
 }
 

@@ -160,6 +160,6 @@ extension Siblings {
 
     /// One journal, with other entries of it.
     package func with(entries: ByteBuffer) -> Siblings {
-        Siblings(context: self.context, sorted: self.versions.map { $0.with(metadata: $0.metadata, value: entries) })
+        self.with(versions: self.versions.map { $0.with(metadata: $0.metadata, value: entries) })
     }
 }

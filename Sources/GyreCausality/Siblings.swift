@@ -13,6 +13,8 @@ package struct Siblings: Hashable, Sendable {
     package private(set) var context: VersionVector
     /// The concurrent values, sorted by dot; empty with a context is a tombstone.
     package private(set) var versions: [Version]
+    /// The ballots of a strict key; empty for all others.
+    package internal(set) var ballots = Ballots()
 
     /// Above this many siblings, new client data is refused; merge and repair never are.
     package static let siblingsMax = 100
@@ -30,6 +32,21 @@ package struct Siblings: Hashable, Sendable {
         self.context = context
         self.versions = versions
         self.checkInvariants()
+    }
+
+    /// The same with ballots, which pin only versions among `versions`.
+    init(context: VersionVector, sorted versions: [Version], ballots: Ballots) {
+        self.context = context
+        self.versions = versions
+        self.ballots = ballots
+        self.checkInvariants()
+    }
+
+    /// The same context and ballots with these versions: some or all of the present ones, possibly in another form.
+    package func with(versions: [Version]) -> Siblings {
+        var ballots = self.ballots
+        ballots.retain(versions)
+        return Siblings(context: self.context, sorted: versions, ballots: ballots)
     }
 
     /// Puts together what a checker or a test made up; nil when it breaks an invariant of the type.
@@ -79,6 +96,7 @@ package struct Siblings: Hashable, Sendable {
         guard self.versions.contains(where: isHidden) else { return self }
         var copy = self
         copy.versions.removeAll(where: isHidden)
+        copy.ballots.retain(copy.versions)
         return copy
     }
 
@@ -102,6 +120,7 @@ package struct Siblings: Hashable, Sendable {
                     ? [Counter.joined(latest, with: self.versions)]
                     : [Collection.joined(latest, with: self.versions, living: living)]
             } ?? []
+        copy.ballots.retain(copy.versions)
         return copy
     }
 
@@ -152,11 +171,15 @@ package struct Siblings: Hashable, Sendable {
         case .blind:
             break
         }
+        if !self.ballots.isEmpty { self.ballots.retain(self.versions) }
     }
 
     private func checkInvariants() {
         invariant(self.versions.allSatisfy { self.context.covers($0.dot) }, "a live version is outside the context")
         invariant(zip(self.versions, self.versions.dropFirst()).allSatisfy { $0.dot < $1.dot }, "versions unsorted")
+        invariant(
+            self.ballots.entries.allSatisfy { Set($0.pinned).isSubset(of: self.versions.lazy.map(\.dot)) },
+            "a ballot pins a version that the record does not have")
     }
 }
 
@@ -192,6 +215,7 @@ extension Siblings {
             self = other
             return MergeOutcome(changed: true)
         }
+        if !self.ballots.isEmpty || !other.ballots.isEmpty { return self.mergeWithBallots(other) }
         if self.context.descends(from: other.context) { return self.dropSuperseded(by: other) }
         if other.context.descends(from: self.context) {
             var result = other
@@ -225,18 +249,7 @@ extension Siblings {
             let dot = self.versions[index].dot
             while cursor < other.versions.count, other.versions[cursor].dot < dot { cursor += 1 }
             if cursor < other.versions.count, other.versions[cursor].dot == dot {
-                if self.versions[index].isEnded != other.versions[cursor].isEnded {
-                    // One side has retired it.
-                    if other.versions[cursor].isEnded {
-                        (self.versions[index], outcome.changed) = (other.versions[cursor], true)
-                    }
-                } else if self.versions[index] != other.versions[cursor] {
-                    outcome.clashed = true
-                    if self.versions[index].contentPrecedes(other.versions[cursor]) {
-                        self.versions[index] = other.versions[cursor]
-                        outcome.changed = true
-                    }
-                }
+                self.versions[index].reconcile(with: other.versions[cursor], &outcome)
             } else if other.context.covers(dot) {
                 outcome.changed = true
                 continue
@@ -249,7 +262,7 @@ extension Siblings {
     }
 
     /// Both lists in one, sorted by dot; of a dot in both, the one in `a`.
-    private static func united(_ a: [Version], _ b: [Version]) -> [Version] {
+    static func united(_ a: [Version], _ b: [Version]) -> [Version] {
         if b.isEmpty { return a }
         if a.isEmpty { return b }
         var result: [Version] = []
@@ -272,5 +285,20 @@ extension Siblings {
         result.append(contentsOf: a[i...])
         result.append(contentsOf: b[j...])
         return result
+    }
+}
+
+extension Version {
+    /// Chooses between two forms of the version with one dot. The retired form wins; any other difference is a clash.
+    mutating func reconcile(with other: Version, _ outcome: inout MergeOutcome) {
+        if self.isEnded == other.isEnded {
+            guard self != other else { return }
+            outcome.clashed = true
+            guard self.contentPrecedes(other) else { return }
+        } else if self.isEnded {
+            return
+        }
+        self = other
+        outcome.changed = true
     }
 }

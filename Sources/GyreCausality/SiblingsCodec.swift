@@ -46,7 +46,7 @@ extension Siblings {
 
     /// The first byte, and the most bytes of all.
     private var head: (flags: UInt8, bytes: Int) {
-        var bytes = 11 + self.context.encodedBytesMax
+        var bytes = 11 + self.context.encodedBytesMax + self.ballots.entries.count * Ballots.usualPrefixBytes
         var flags = Format.version
         for version in self.versions {
             bytes += version.encodedBytesMax
@@ -57,6 +57,7 @@ extension Siblings {
     }
 
     private func encode(_ flags: UInt8, into buffer: inout ByteWriter) {
+        self.ballots.encode(within: self.versions, into: &buffer)
         buffer.writeInteger(flags)
         buffer.writeVarint(UInt64(self.versions.count))
         self.context.encode(into: &buffer)
@@ -83,6 +84,7 @@ extension Siblings {
     /// Refuses every other form: an unknown format, versions unsorted or outside the context, flags that say something
     /// else than the versions, anything above its limit.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        var start = buffer
         let summary = try Self.readSummary(from: &buffer)
         let context = try VersionVector(decoding: &buffer)
         // A forged count must not reserve more memory than the bytes behind it could fill.
@@ -101,7 +103,9 @@ extension Siblings {
         guard hasExpiry == summary.hasExpiry, hasJournal == summary.hasJournal else {
             throw .invalid(field: "siblings flags")
         }
-        self.init(context: context, sorted: versions)
+        let ballots = try Ballots(decoding: &start, within: versions)
+        guard ballots.isEmpty || !context.isEmpty else { throw .invalid(field: "ballots") }
+        self.init(context: context, sorted: versions, ballots: ballots)
     }
 
     /// The context of encoded siblings, without a look at the versions behind it, which may still be malformed.
@@ -113,9 +117,19 @@ extension Siblings {
 
     /// The usual put, without a look at the value that it replaces: what is left of `record`, and its context. Nil unless that has one version,
     /// which is earlier and was seen, and neither has metadata.
-    package static func replacing(_ record: ByteBuffer, by version: Version, seen: Seen) -> (ByteBuffer, VersionVector)?
-    {
+    ///
+    /// A record with ballots takes this path only if its version is marked, and `proposal` has a higher ballot of the same cluster.
+    package static func replacing(
+        _ record: ByteBuffer, by version: Version, seen: Seen, proposal: WriteProposal? = nil
+    ) -> (ByteBuffer, VersionVector)? {
         guard version.metadata.isEmpty else { return nil }
+        if let proposal {
+            guard let held = Ballots.usual(in: record), held.cluster == proposal.cluster.rawValue,
+                held.ballot < proposal.ballot
+            else { return nil }
+        } else if self.hasBallots(record) {
+            return nil
+        }
         var reader = ByteReader(record)
         guard (try? self.readSummary(from: &reader))?.versionCount == 1,
             var context = try? VersionVector(decoding: &reader),
@@ -126,7 +140,9 @@ extension Siblings {
         if case .given(let given) = seen { context.merge(given) }
         context.reset(to: version.dot)
         guard context.entries.count <= VersionVector.actorsMax else { return nil }
-        var writer = ByteWriter(capacity: 2 + context.encodedBytesMax + version.encodedBytesMax)
+        let prefixBytes = proposal == nil ? 0 : Ballots.usualPrefixBytes
+        var writer = ByteWriter(capacity: prefixBytes + 2 + context.encodedBytesMax + version.encodedBytesMax)
+        if let proposal { Ballots.encodeUsual(proposal.ballot, of: proposal.cluster, into: &writer) }
         writer.writeInteger(Format.version | (version.expiry == nil ? 0 : Format.someExpiry))
         writer.writeVarint(1)
         context.encode(into: &writer)
@@ -145,7 +161,8 @@ extension Siblings {
 
     /// The same for plain bytes.
     package static func isJournal(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        bytes.count > 1 && bytes[0] & Format.someJournal != 0 && bytes[1] == 1
+        let start = Ballots.prefixBytes(of: bytes)
+        return bytes.count > start + 1 && bytes[start] & Format.someJournal != 0 && bytes[start + 1] == 1
     }
 
     /// The hash of encoded siblings. That of one journal leaves out the entries, for which its mark stands: each tail has the hash of the whole.
@@ -214,7 +231,11 @@ extension Siblings {
     }
 
     private static func readSummary(from buffer: inout ByteReader) throws(DecodeError) -> SiblingsSummary {
-        let flags = try buffer.readFixed(as: UInt8.self)
+        var flags = try buffer.readFixed(as: UInt8.self)
+        if flags == Ballots.firstByte {
+            _ = try buffer.skipCounted(bytesMax: Ballots.bytesMax)
+            flags = try buffer.readFixed(as: UInt8.self)
+        }
         guard flags & ~(Format.someExpiry | Format.someJournal) == Format.version else {
             throw .invalid(field: "siblings format")
         }

@@ -73,6 +73,16 @@ package struct VersionVector: Hashable, Sendable {
         invariant(self.descends(from: other), "join of \(other) lost an entry")
     }
 
+    /// Covers what both cover.
+    package func intersection(_ other: VersionVector) -> VersionVector {
+        if other.descends(from: self) { return self }
+        let common = self.entries.compactMap { entry -> Dot? in
+            let counter = min(entry.counter, other.counter(of: entry.node))
+            return counter == 0 ? nil : Dot(node: entry.node, counter: counter)
+        }
+        return VersionVector(sorted: common)
+    }
+
     /// Raises the entry of the dot's node to the dot; covers it afterwards.
     package mutating func record(_ dot: Dot) {
         let index = self.position(of: dot.node)

@@ -64,6 +64,6 @@ extension Siblings {
             let value = isPlain ? first?.bytes : Collection(version, isStored: false)?.encoded
             return version.with(metadata: version.metadata.with([]), value: value ?? version.value)
         }
-        return Siblings(context: self.context, sorted: versions)
+        return self.with(versions: versions)
     }
 }

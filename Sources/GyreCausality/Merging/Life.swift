@@ -88,9 +88,8 @@ extension Siblings {
 
     /// As `hidingExpired`, but these versions stay, retired.
     package func retiringExpired(at wall: WallTime, datedSince date: WallTime?) -> Siblings {
-        Siblings(
-            context: self.context,
-            sorted: self.versions.map { !$0.isEnded && $0.isExpired(at: wall, datedSince: date) ? $0.retired : $0 })
+        self.with(
+            versions: self.versions.map { !$0.isEnded && $0.isExpired(at: wall, datedSince: date) ? $0.retired : $0 })
     }
 
     /// Whether encoded siblings are a tombstone, or have only end marks and retired versions.

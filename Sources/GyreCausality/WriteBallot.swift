@@ -1,0 +1,63 @@
+package import GyreBase
+
+/// The position of a write in the order of all writes to a strict key (docs/internals/strict-keys.md). Pure value.
+package struct WriteBallot: Hashable, Comparable, Sendable {
+    /// Lower than every ballot that a node issues. It stands for a record without a ballot.
+    package static let zero = WriteBallot(number: 0, proposer: 0)
+
+    /// A reading of the proposer's ballot counter.
+    package let number: UInt64
+    /// Identifies one life of one node. The lowest bit is set in the second ballot of a lock.
+    package let proposer: UInt64
+
+    /// Joins the two.
+    package init(number: UInt64, proposer: UInt64) {
+        self.number = number
+        self.proposer = proposer
+    }
+
+    /// The ballot that the owners promised to the lock which uses this one.
+    package var first: WriteBallot { WriteBallot(number: self.number, proposer: self.proposer & ~1) }
+
+    /// The ballot of the write under a lock. No other ballot lies between it and `first`.
+    package var second: WriteBallot { WriteBallot(number: self.number, proposer: self.proposer | 1) }
+
+    /// Orders by number, then by proposer.
+    package static func < (a: Self, b: Self) -> Bool {
+        a.number == b.number ? a.proposer < b.proposer : a.number < b.number
+    }
+
+    /// Appends the number and the proposer, 8 bytes each.
+    package func encode(into writer: inout ByteWriter) {
+        writer.writeInteger(self.number)
+        writer.writeInteger(self.proposer)
+    }
+
+    /// Reads what `encode` wrote.
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        self.number = try reader.readFixed()
+        self.proposer = try reader.readFixed()
+    }
+}
+
+/// The ballot under which a put is written. Pure value.
+package struct WriteProposal: Hashable, Sendable {
+    /// The cluster in which the ballot was issued.
+    package let cluster: ClusterID
+    /// The ballot.
+    package let ballot: WriteBallot
+    /// Whether the put is a plain `SET`, for which no owner has made a promise.
+    package let isPlainSet: Bool
+
+    /// Joins the parts.
+    package init(cluster: ClusterID, ballot: WriteBallot, isPlainSet: Bool) {
+        self.cluster = cluster
+        self.ballot = ballot
+        self.isPlainSet = isPlainSet
+    }
+}
+
+extension VersionMetadata {
+    /// Whether a put with this metadata stores a string that does not depend on the previous value.
+    package var isOfPlainValue: Bool { self.isEmpty || !self.hasControls && Collection.Kind(self) == nil }
+}
