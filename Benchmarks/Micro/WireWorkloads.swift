@@ -37,7 +37,7 @@ let wireWorkloads: [Workload] = [
                 decoder.append(batch)
                 while let frame = try decoder.next() {
                     decoded += 1
-                    if case .peer(.replicate(let tag, let name, _, _)) = frame {
+                    if case .peer(.replicate(let tag, let name, _, _, _)) = frame {
                         hash.record(tag)
                         hash.record(name.token.rawValue)
                     }

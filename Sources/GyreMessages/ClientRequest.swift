@@ -61,6 +61,8 @@ package struct PutRequest: Hashable, Sendable {
     package var skipsClientLimits = false
     /// How much of a full disk's reserve it may use.
     package var diskNeed = DiskNeed.addition
+    /// The ballot of a write to a strict key. Only nodes set it, from `FormatVersion.ballots` on.
+    package var proposal: WriteProposal?
 
     /// A put with the cluster's default quorum.
     package init(
@@ -165,6 +167,19 @@ package indirect enum WriteRequest: Hashable, Sendable {
         switch self {
         case .put(let put): put.seen
         case .delete(let delete): delete.seen
+        }
+    }
+
+    /// The ballot that a node has given it.
+    package var proposal: WriteProposal? {
+        @inline(never) get { if case .put(let put) = self { put.proposal } else { nil } }
+    }
+
+    /// Whether it replaces the value by a string, whatever the value is.
+    package var isPlainSet: Bool {
+        @inline(never) get {
+            guard case .put(let put) = self, case .overwrite = put.seen else { return false }
+            return !put.ifAbsent && put.time == nil && !put.skipsClientLimits && put.metadata.isOfPlainValue
         }
     }
 

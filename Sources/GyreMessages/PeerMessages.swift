@@ -16,6 +16,23 @@ package enum ReplicateOutcome: UInt8, Hashable, Sendable {
     case malformed = 4
     /// The hints kept there have reached their limit; none is dropped to make room.
     case hintsFull = 5
+    /// The proposal was not stored: the replica stores a higher ballot, and has never seen the proposed versions.
+    case superseded = 6
+    /// The proposal was not stored for another reason that concerns its ballot, such as a higher promise.
+    case outbid = 7
+    /// The proposal is on the replica's disk, but does not count, because the replica is still being rebuilt.
+    case uncounted = 8
+}
+
+/// What the sender of a record expects from the replica (docs/internals/strict-keys.md).
+package enum RecordRole: UInt8, Hashable, Sendable {
+    // On the wire; never renumber.
+    /// To merge it. All records of buckets that are not strict have this role, and so do hints and repairs.
+    case copy = 0
+    /// To accept its ballot.
+    case proposal = 1
+    /// To accept its ballot, but only while the lock stands to which the replica has promised that ballot.
+    case confirmation = 2
 }
 
 /// How a replica answered a read of another coordinator.
@@ -37,7 +54,8 @@ package enum FetchOutcome: Hashable, Sendable {
 /// Messages may be lost, repeated and reordered; every one of them is safe to receive twice.
 package enum PeerMessage: Hashable, Sendable {
     /// Merge this canonical record and say when it is durable.
-    case replicate(tag: UInt64, name: ObjectName, record: ByteBuffer, need: DiskNeed = .addition)
+    case replicate(
+        tag: UInt64, name: ObjectName, record: ByteBuffer, need: DiskNeed = .addition, role: RecordRole = .copy)
     /// The answer to `replicate`.
     case replicated(tag: UInt64, ReplicateOutcome)
     /// Read an object; `whole` asks for the record, otherwise for the digest.
@@ -97,7 +115,7 @@ package enum PeerMessage: Hashable, Sendable {
     /// The tag of a question that a trace may follow to other nodes: those that puts, gets and their forwards ask.
     package var tracedTag: UInt64? {
         switch self {
-        case .replicate(let tag, _, _, _), .fetch(let tag, _, _), .forward(let tag, _, _), .hint(let tag, _, _, _),
+        case .replicate(let tag, _, _, _, _), .fetch(let tag, _, _), .forward(let tag, _, _), .hint(let tag, _, _, _),
             .fetchHint(let tag, _, _, _), .fetchTail(let tag, _, _):
             tag
         default: nil
@@ -123,6 +141,54 @@ package enum LockMessage: Hashable, Sendable {
     case renew(tag: UInt64, round: UInt32, name: ObjectName)
     /// The object has been held without a break, and is held for another lease.
     case renewed(tag: UInt64, round: UInt32)
+    /// Read a strict key under its lock, and promise a ballot. Answered by `fetched` or `outbid`, or as `acquireAndRead` is.
+    case promise(PromiseRequest)
+    /// The ballot was too low; `counter` is the sender's ballot counter. With tag 0, the message only reports the counter.
+    case outbid(tag: UInt64, counter: UInt64)
+    /// The same as `release`, from a holder that has proposed nothing. It ends the promise too.
+    case withdraw(tag: UInt64, name: ObjectName)
+}
+
+/// A locked read of a strict key, which is the prepare phase of its next write.
+package struct PromiseRequest: Hashable, Sendable {
+    /// The lock under which the key is read.
+    package enum Grant: Hashable, Sendable {
+        /// The sender holds the lock under this number.
+        case held(UInt64)
+        /// The owner grants the lock under the request's tag if it is free, for at most this long.
+        case wanted(milliseconds: UInt32)
+    }
+
+    /// How much of the record the sender wants.
+    package enum Depth: Hashable, Sendable {
+        case digest
+        case record
+        /// The record, but of a journal only the entries after the mark.
+        case tail(after: JournalMark)
+    }
+
+    /// The sender's number for the request.
+    package let tag: UInt64
+    /// The key.
+    package let name: ObjectName
+    /// The ballot to promise.
+    package var ballot: WriteBallot
+    /// The lock.
+    package let grant: Grant
+    /// What the answer contains.
+    package let depth: Depth
+    /// Whether the promise outlives the lock. A transaction needs no such promise, because it commits only under its locks.
+    package var isFirm: Bool
+
+    /// Joins the parts.
+    package init(tag: UInt64, name: ObjectName, ballot: WriteBallot, grant: Grant, depth: Depth, isFirm: Bool) {
+        self.tag = tag
+        self.name = name
+        self.ballot = ballot
+        self.grant = grant
+        self.depth = depth
+        self.isFirm = isFirm
+    }
 }
 
 /// The first frame of every connection, from the side that dialled.

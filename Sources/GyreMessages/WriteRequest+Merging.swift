@@ -1,6 +1,6 @@
 package import GyreBase
 package import GyreCausality
-import NIOCore
+package import NIOCore
 
 extension WriteRequest {
     /// The same in a bucket that merges by the rules, where a delete puts an end mark.
@@ -12,6 +12,19 @@ extension WriteRequest {
                 id: delete.id, name: delete.name, seen: delete.seen, value: ByteBuffer(), metadata: Counter.ending,
                 writes: delete.writes, primaryWrites: delete.primaryWrites)
         }
+    }
+
+    /// That put, superseding no more than the `record` that was read under its lock. A higher ballot may drop the put, and
+    /// must then find every other version intact.
+    package func asPut(limitedTo record: ByteBuffer) -> PutRequest {
+        var put = self.asPut
+        let read = (try? Siblings.context(of: record)) ?? VersionVector()
+        switch put.seen {
+        case .overwrite: put.seen = .given(read)
+        case .given(let context): put.seen = .given(context.intersection(read))
+        case .blind: break
+        }
+        return put
     }
 
     /// That put, dated after the siblings that its writer has read, and with all that it carries on from them.

@@ -9,6 +9,7 @@ extension Node {
             try self.checkWriteTotals()
             try self.checkIdentityInvariants()
             try self.checkLockInvariants()
+            try self.checkBallotInvariants()
             try self.checkTransactionInvariants()
             try self.checkRegionInvariants()
             return nil
@@ -38,7 +39,8 @@ extension Node {
         var logTrims = 0
         self.diskWork.visit { work in
             switch work {
-            case .merge(_, _, _, let bytes), .hint(.kept(_, _, _, let bytes)): sums.recordBytes += bytes
+            case .merge(_, _, _, let bytes), .proposal(_, _, _, let bytes), .hint(.kept(_, _, _, let bytes)):
+                sums.recordBytes += bytes
             case .served(.merge): servedMerges += 1
             case .buckets: bucketTables += 1
             case .access: userTables += 1

@@ -46,6 +46,7 @@ package struct Node: ~Copyable {
     var explains: SlotTable<ExplainOperation>
     var inspections: SlotTable<InspectOperation>
     var locks: LockTable
+    var ballots: BallotState
     var transactions: TransactionState
     var clears: SlotTable<ClearOperation>
     /// Answers to what clears have asked for, until the end of the step.
@@ -162,6 +163,9 @@ package struct Node: ~Copyable {
             entriesMax: options.requestLogMax, age: options.requestLogAge, ageLeast: options.resendMost * 2)
         self.transactions = TransactionState(
             life: StableHash.xxh3(life, seed: me.node.rawValue), format: me.format, at: now.instant)
+        self.ballots = BallotState(
+            counter: BallotCounter(
+                document: recovered.ballots, life: StableHash.xxh3(life, seed: me.node.rawValue), at: now.instant))
         self.recoverTrees(recovered)
         self.recoverTransactions(open)
         self.recoverMissedWrites(recovered.missedWrites)
@@ -249,7 +253,9 @@ package struct Node: ~Copyable {
             if self.transactions.hasWork { self.settleTransactions() }
             if !self.locks.writes.isEmpty { self.endLockedWrites() }
             if !self.clearAnswers.isEmpty { self.continueClears() }
-        } while self.transactions.hasWork
+            if !self.ballots.deferred.isEmpty { self.continueBallots() }
+        } while self.transactions.hasWork || !self.ballots.deferred.isEmpty || !self.locks.writes.isEmpty
+            || !self.clearAnswers.isEmpty
         if self.draining { self.noticeDrained() }
         if !self.traces.isEmpty { self.traces.mark(&self.effects, from: first) }
     }
@@ -268,8 +274,8 @@ package struct Node: ~Copyable {
             guard case .membership = message else { return }
         }
         switch message {
-        case .replicate(let tag, let name, let record, let need):
-            self.onReplicate(from: node, tag, name, record, need: need)
+        case .replicate(let tag, let name, let record, let need, let role):
+            self.onReplicate(from: node, tag, name, record, need: need, role: role)
         case .replicated(let tag, let outcome):
             self.onReplicated(from: node, tag, outcome)
         case .fetch(let tag, let name, let whole):
@@ -320,11 +326,18 @@ package struct Node: ~Copyable {
         }
     }
 
-    private mutating func onStorage(_ reply: StorageReply) {
+    mutating func onStorage(_ reply: StorageReply) {
         let tag = reply.tag.rawValue
         if reply.outcome.hasWritten, tag != self.regions.keeping { self.dots.hasWritten = true }
         if reply.outcome.hasStoredObject { self.identity.hasStoredObjects = true }
-        self.dispatchStorageReply(tag, reply.outcome)
+        if !self.ballots.pendingWrites.isEmpty, let write = self.ballots.pendingWrites.remove(tag) {
+            self.onPendingWrite(write, reply.outcome)
+        }
+        if self.ballots.verifications.doubted.isEmpty {
+            self.dispatchStorageReply(tag, reply.outcome)
+        } else if let outcome = self.outcomeAfterDoubt(tag, reply.outcome) {
+            self.dispatchStorageReply(tag, outcome)
+        }
         if !self.transactions.awaited.isEmpty { self.noteStored(tag) }
     }
 
@@ -382,6 +395,7 @@ package struct Node: ~Copyable {
     /// Asks the disk.
     @inline(__always)
     mutating func store(_ request: StorageRequest) {
+        if self.ballots.sets.lockingCount > 0, self.waitsForSet(request) { return }
         if self.transactions.prepared.isEmpty || !self.waitsForTransaction(request) {
             self.effects.append(.store(request))
         }
@@ -399,6 +413,10 @@ package struct Node: ~Copyable {
             self.clearAnswers.append(ClearAnswer(tag: tag, place: place, response: response))
         case .region(let tag, let place): self.onInboxAnswer(tag, place, response)
         case .survey(let number): self.regions.connections[number]?.survey?.onResponse(response)
+        case .setQueue(let number): self.ballots.deferred.append(.batchEnded(number, response))
+        case .verification(let tag):
+            let record: ByteBuffer? = if case .found(let record) = response { record } else { nil }
+            self.ballots.deferred.append(.verified(tag, record))
         case .client(let address):
             if case .failed(.diskFull) = response { self.counters.diskFull += 1 }
             self.effects.append(.reply(address, response))

@@ -203,6 +203,14 @@ package struct NodeCounters: Sendable, Equatable {
     package var transactionsNotAtomic: UInt64 = 0
     /// Open transactions that plain reads and writes have stopped waiting for.
     package var transactionsBypassed: UInt64 = 0
+    /// Batches of `SET`s of strict keys that took the lock instead of the short path.
+    package var strictLockedSets: UInt64 = 0
+    /// Gets of strict keys that took the lock, because the owners differed or were changing.
+    package var strictLockedReads: UInt64 = 0
+    /// Records of strict keys that were stored again before a locked read returned them, because the owners differed.
+    package var strictConfirmations: UInt64 = 0
+    /// Hints and repairs of strict keys that were checked with the other owners before they were stored.
+    package var strictVerifications: UInt64 = 0
 
     /// All zero.
     package init() {}
@@ -225,6 +233,10 @@ package struct NodeCounters: Sendable, Equatable {
             ("read_repairs", self.readRepairs), ("reads_answered", self.readsAnswered),
             ("replica_reads", self.replicaReads), ("replica_writes", self.replicaWrites),
             ("stand_ins", self.fallbacks),
+            ("strict_confirmations", self.strictConfirmations),
+            ("strict_locked_reads", self.strictLockedReads),
+            ("strict_locked_sets", self.strictLockedSets),
+            ("strict_verifications", self.strictVerifications),
             ("timeouts", self.timeouts), ("tombstones_collected", self.tombstonesCollected),
             ("transactions_bypassed", self.transactionsBypassed),
             ("transactions_committed", self.transactionsCommitted),

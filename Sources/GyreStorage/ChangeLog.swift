@@ -126,12 +126,12 @@ package struct ChangeLog: Sendable {
     /// A request of the commit under way was done.
     package mutating func follow(_ request: StorageRequest, _ outcome: StorageOutcome) {
         guard self.extent.epoch != 0 else { return }
-        if case .merge(_, let name, _, _, let now?) = request, case .merged = outcome {
+        if case .merge(_, let name, _, _, let now?, _) = request, case .merged = outcome {
             self.add(LoggedName(name, .received), at: now)
         }
         guard case .updated(_, _, _, .some) = outcome else { return }
         switch request {
-        case .update(_, let name, .put(_, _, _, let now, _, _, _, _)), .update(_, let name, .delete(_, let now)):
+        case .update(_, let name, .put(_, _, _, let now, _, _, _, _, _)), .update(_, let name, .delete(_, let now)):
             self.add(LoggedName(name, .own), at: now)
         case .hint(_, .update(let target, let name, _, let now)): self.add(LoggedName(name, .fallback(target)), at: now)
         default: break

@@ -30,8 +30,10 @@ extension RecordRules {
                     && $0.journal == version.journal
             }) {
                 versions.append(version.with(metadata: version.metadata, value: same.value))
-            } else if mine.context.covers(version.dot), !mine.versions.contains(where: { $0.dot == version.dot }) {
-                continue
+            } else if !mine.versions.contains(where: { $0.dot == version.dot }), !mine.adopts(version.dot, from: theirs)
+            {
+                // The merge drops it, so its missing entries do not matter.
+                versions.append(version)
             } else if let only, let longer = version.joined(behind: only) {
                 versions.append(longer)
             } else if version.bytesMissing == 0 {
@@ -40,7 +42,7 @@ extension RecordRules {
                 return RecordDecision(.refused(.behind(only?.journal ?? .start)))
             }
         }
-        let result = mine.merge(Siblings(context: theirs.context, sorted: versions))
+        let result = mine.merge(theirs.with(versions: versions))
         guard result.changed else { return RecordDecision(.merged(record.digest, clash: result.clashed, change: nil)) }
         let merged = self.record(of: mine, name: name)
         return RecordDecision(

@@ -23,6 +23,7 @@ package struct MemoryEngine: Sendable {
     private var transactions: [ByteBuffer: ByteBuffer] = [:]
     private var regions: ByteBuffer?
     private var missedWrites: ByteBuffer?
+    private var ballots: ByteBuffer?
     private var log = ChangeLog(LogExtent())
     private var logEntries: [UInt64: ByteBuffer] = [:]
     private var totals = StoreTotals()
@@ -54,6 +55,7 @@ package struct MemoryEngine: Sendable {
         var transactions: [(key: ByteBuffer, value: ByteBuffer?)] = []
         var regions: ByteBuffer?
         var missedWrites: ByteBuffer?
+        var ballots: ByteBuffer?
         var logEntries: [(position: UInt64, value: ByteBuffer?)] = []
         var writes: UInt64 = 0
     }
@@ -122,6 +124,7 @@ package struct MemoryEngine: Sendable {
         state.access = self.access
         state.usage = self.usage
         state.missedWrites = self.missedWrites
+        state.ballots = self.ballots
         (state.regions, state.changes) = (self.regions, self.totals.log)
         state.transactions = self.transactions.sorted {
             $0.key.readableBytesView.lexicographicallyPrecedes($1.key.readableBytesView)
@@ -192,9 +195,9 @@ package struct MemoryEngine: Sendable {
             return self.read(RecordPlace(name), depth)
         case .update(_, let name, let update):
             return self.change(RecordPlace(name), &changes) { RecordRules.update($0, update, name: name) }
-        case .merge(_, let name, let record, _, _):
+        case .merge(_, let name, let record, _, _, let check):
             return self.change(RecordPlace(name), &changes) {
-                RecordRules.merge($0, record, name: name, heals: false)
+                RecordRules.merge($0, record, name: name, check: check)
             }
         case .heal(_, let name, let record):
             return self.change(RecordPlace(name), &changes) { RecordRules.merge($0, record, name: name, heals: true) }
@@ -235,6 +238,7 @@ package struct MemoryEngine: Sendable {
             case .usage: changes.usage = body
             case .regions: changes.regions = body
             case .missedWrites: changes.missedWrites = body
+            case .ballots: changes.ballots = body
             }
             changes.writes += 1
             return .kept
@@ -417,6 +421,7 @@ package struct MemoryEngine: Sendable {
             for (key, value) in batch.transactions { self.transactions[key] = value }
             if let regions = batch.regions { self.regions = regions }
             if let missedWrites = batch.missedWrites { self.missedWrites = missedWrites }
+            if let ballots = batch.ballots { self.ballots = ballots }
             for (position, value) in batch.logEntries { self.logEntries[position] = value }
             self.totals = batch.totalsAfter
             self.figures.committedWrites += batch.writes

@@ -137,6 +137,8 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case regions = 0x1B
     /// The document `missedWrites`. Programs before `FormatVersion.safeguards` ignore it.
     case missedWrites = 0x1C
+    /// The document `ballots`.
+    case ballots = 0x1D
 
     /// Where a document is kept.
     package init(_ document: StorageRequest.Document) {
@@ -153,6 +155,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
         case .usage: self = .usage
         case .regions: self = .regions
         case .missedWrites: self = .missedWrites
+        case .ballots: self = .ballots
         }
     }
 

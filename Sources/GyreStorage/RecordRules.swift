@@ -40,9 +40,10 @@ package enum RecordRules {
     /// Refused over a corrupt record, since a coordinator that forgot what it stored would name a new value with a context
     /// that is too narrow. The sibling limit binds only a put that makes matters worse.
     package static func update(_ held: HeldRecord, _ update: Update, name: ObjectName) -> RecordDecision {
-        guard case .put(let version, let seen, ifAbsent: false, _, _, let isDated, let byRules, _) = update,
+        guard
+            case .put(let version, let seen, ifAbsent: false, _, _, let isDated, let byRules, _, let proposal) = update,
             !(isDated && byRules), case .held(let old) = held,
-            let (body, context) = Siblings.replacing(old.body, by: version, seen: seen)
+            let (body, context) = Siblings.replacing(old.body, by: version, seen: seen, proposal: proposal)
         else { return self.updateDecoded(held, update, name: name) }
         let record = ObjectRecord(
             body: body, digest: RecordDigest(of: body, name: name), versionCount: 1, hasExpiry: version.expiry != nil)
@@ -90,12 +91,17 @@ package enum RecordRules {
         var entry: ByteBuffer?
         switch update {
         case .put(
-            var version, var seen, let ifAbsent, let now, let collecting, let isDated, let byRules, let skipsLimits):
+            var version, var seen, let ifAbsent, let now, let collecting, let isDated, let byRules, let skipsLimits,
+            let proposal):
+            if let proposal, !self.admits(proposal, over: siblings) { return RecordDecision(.refused(.outbid)) }
             if !isDated { self.date(&version, after: siblings) }
             if byRules {
                 // Expired siblings wait for a round, which a key that never rests does not get. A `SET` ends them all anyway.
                 if siblings.versions.count >= Siblings.siblingsMax, version.isSet { seen = .overwrite }
                 guard let stored = siblings.stored(version, seen: seen, at: now, isDated: isDated) else {
+                    if let proposal, !siblings.isEmpty {
+                        return self.unchanged(siblings, under: proposal, held, name: name)
+                    }
                     return self.updateDecoded(held, .delete(seen: .blind), name: name)
                 }
                 version = stored
@@ -118,6 +124,7 @@ package enum RecordRules {
                 if mark != nil { version = version.entry(after: .start) ?? version }
             }
             siblings.put(version, seen: seen)
+            if let proposal { siblings.propose(proposal.ballot, of: proposal.cluster, adding: version.dot) }
             // What has expired waits to be collected, and is no sibling that anybody could merge.
             let after = self.liveCount(siblings, at: now)
             if after > Siblings.siblingsMax, after > before, !skipsLimits {
@@ -133,6 +140,14 @@ package enum RecordRules {
                 return RecordDecision(.updated(record.body, record.digest, context: shown, change: nil))
             }
         }
+        return self.decision(for: siblings, after: held, update, shown: shown, entry: entry, name: name)
+    }
+
+    /// Stores the result of an update if it is within the limits. `entry` is what a put has appended to a journal.
+    private static func decision(
+        for siblings: Siblings, after held: HeldRecord, _ update: Update, shown: VersionVector, entry: ByteBuffer?,
+        name: ObjectName
+    ) -> RecordDecision {
         if self.isUnreadable(siblings) {
             return RecordDecision(.refused(.tooManySiblings(limit: Siblings.siblingsDecodedMax)))
         }
@@ -201,7 +216,7 @@ package enum RecordRules {
         if case .held(let record) = held {
             // The usual case: all is news to this side and known to the other, whose bytes are stored as they came. The versions
             // that they replace are not read.
-            if let theirs = decoded, let known = try? Siblings.context(of: record.body), theirs.replacesAll(of: known) {
+            if let theirs = decoded, theirs.replacesAll(ofRecord: record.body) {
                 let record = self.record(of: theirs, as: incoming, digest)
                 return RecordDecision(
                     .merged(digest, clash: false, change: RecordChange(held, after: record)), write: record)
@@ -262,7 +277,7 @@ package enum RecordRules {
     private static func refusal(ofSize record: ObjectRecord, after held: HeldRecord, _ update: Update)
         -> StorageRefusal?
     {
-        guard case .put(_, _, _, _, _, _, _, let skipsClientLimits) = update, record.versionCount > 1 else {
+        guard case .put(_, _, _, _, _, _, _, let skipsClientLimits, _) = update, record.versionCount > 1 else {
             return nil
         }
         let bytesMax = skipsClientLimits ? Siblings.restoredBytesMax : ObjectRecord.siblingBytesMax
@@ -275,6 +290,7 @@ package enum RecordRules {
     private static func isUnreadable(_ siblings: Siblings) -> Bool {
         siblings.versions.count > Siblings.siblingsDecodedMax
             || siblings.context.entries.count > VersionVector.actorsMax
+            || siblings.ballots.entries.count > Ballots.clustersMax
     }
 
     static func decoded(_ body: ByteBuffer) -> Siblings? {

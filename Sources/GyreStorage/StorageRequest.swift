@@ -33,9 +33,10 @@ package enum Update: Sendable {
     /// before `collecting` is taken out with it; nil to leave that to the scrub. Unless it `isDated` by whoever asks for it, a version
     /// that is not later than all that is held is dated anew. `byRules` where siblings are read as `Heads`.
     /// With `skipsClientLimits`, the sibling limits for clients do not apply, so that a restore can write a merged record.
+    /// With a `proposal`, the new version is marked and the record gets that ballot.
     case put(
         Version, seen: Seen, ifAbsent: Bool, now: WallTime = WallTime(milliseconds: 0), collecting: WallTime? = nil,
-        isDated: Bool = false, byRules: Bool = false, skipsClientLimits: Bool = false)
+        isDated: Bool = false, byRules: Bool = false, skipsClientLimits: Bool = false, proposal: WriteProposal? = nil)
     /// Removes what `seen` covers; issues no dot.
     case delete(seen: Seen, now: WallTime = WallTime(milliseconds: 0))
 }
@@ -62,7 +63,9 @@ package enum StorageRequest: Sendable {
     indirect case update(StorageTag, ObjectName, Update)
     /// Reads, merges canonical `Siblings` bytes from a replica, writes, as one step; a background request where no client waits for it.
     /// A record of another region has `receivedAt`, and goes into the change log. Replies: `merged`, `refused`.
-    case merge(StorageTag, ObjectName, record: ByteBuffer, isBackground: Bool = false, receivedAt: WallTime? = nil)
+    case merge(
+        StorageTag, ObjectName, record: ByteBuffer, isBackground: Bool = false, receivedAt: WallTime? = nil,
+        check: BallotCheck? = nil)
     /// As `merge`, but over a record that is corrupt: the old bytes are replaced. Replies: `merged`, `refused`.
     case heal(StorageTag, ObjectName, record: ByteBuffer)
     /// Makes sure that after any crash the dot counter restarts at `ceiling` or above.
@@ -119,12 +122,14 @@ package enum StorageRequest: Sendable {
         case regions = 11
         /// The owners that have missed writes which no hint covers, as the node encodes them.
         case missedWrites = 12
+        /// The leased ceiling of ballot numbers: 8 bytes, big-endian.
+        case ballots = 13
     }
 
     /// The request's number.
     package var tag: StorageTag {
         switch self {
-        case .read(let tag, _, _), .update(let tag, _, _), .merge(let tag, _, _, _, _), .heal(let tag, _, _),
+        case .read(let tag, _, _), .update(let tag, _, _), .merge(let tag, _, _, _, _, _), .heal(let tag, _, _),
             .lease(let tag, _), .keep(let tag, _, _), .figures(let tag), .hint(let tag, _), .list(let tag, _),
             .collect(let tag, _, _, _, _), .checkpoint(let tag, _), .remove(let tag, _), .endings(let tag, _),
             .transactions(let tag, _), .changes(let tag, _):
@@ -147,7 +152,7 @@ package enum StorageRequest: Sendable {
     /// and it is done in pieces of `pieceMax`.
     package var isBackground: Bool {
         switch self {
-        case .merge(_, _, _, let isBackground, _): isBackground
+        case .merge(_, _, _, let isBackground, _, _): isBackground
         case .list(_, let range): range.isOrdered || range.shape != .heads
         case .remove, .collect, .endings: true
         case .read, .update, .heal, .lease, .keep, .figures, .checkpoint, .hint, .transactions, .changes: false
@@ -178,7 +183,7 @@ package enum StorageRequest: Sendable {
     /// The object that a client's write, or a replica's copy of it, changes.
     package var written: ObjectName? {
         switch self {
-        case .update(_, let name, _), .merge(_, let name, _, _, _), .heal(_, let name, _): name
+        case .update(_, let name, _), .merge(_, let name, _, _, _, _), .heal(_, let name, _): name
         case .hint(_, .keep(_, let name, _, _)), .hint(_, .update(_, let name, _, _)), .hint(_, .drop(_, let name, _)):
             name
         default: nil
@@ -188,10 +193,10 @@ package enum StorageRequest: Sendable {
     /// How many bytes of values or records the request brings, about.
     package var writtenBytes: Int {
         switch self {
-        case .update(_, _, .put(let version, _, _, _, _, _, _, _)),
-            .hint(_, .update(_, _, .put(let version, _, _, _, _, _, _, _), _)):
+        case .update(_, _, .put(let version, _, _, _, _, _, _, _, _)),
+            .hint(_, .update(_, _, .put(let version, _, _, _, _, _, _, _, _), _)):
             version.value.readableBytes
-        case .merge(_, _, let record, _, _), .heal(_, _, let record), .hint(_, .keep(_, _, let record, _)):
+        case .merge(_, _, let record, _, _, _), .heal(_, _, let record), .hint(_, .keep(_, _, let record, _)):
             record.readableBytes
         default: 0
         }
@@ -242,6 +247,12 @@ package enum StorageRefusal: Hashable, Sendable {
     case dotCovered
     /// An open transaction appends to the record, which has to stay as it is until then.
     case prepared
+    /// The put has a ballot that is too low, or it is a plain `SET` and the record has an unmarked version.
+    case outbid
+    /// The record to merge has a lower ballot than this owner has promised.
+    case promised
+    /// The proposal has a lower ballot than the stored record, whose context may or may not cover the proposed versions.
+    case superseded(wasSeen: Bool)
     /// One more sibling would exceed the limit for new client data.
     case tooManySiblings(limit: Int)
     /// Several siblings would make the record longer than `limit` bytes.
@@ -347,6 +358,8 @@ package struct RecoveredState: Sendable {
     package var regions: ByteBuffer?
     /// The document `missedWrites`, if there is one.
     package var missedWrites: ByteBuffer?
+    /// The document `ballots`, if there is one.
+    package var ballots: ByteBuffer?
     /// The change log.
     package var changes = LogExtent()
     /// Whether the last life may have sent writes to other nodes that this disk does not have.

@@ -49,7 +49,7 @@ struct CatchUpTests {
         // A write that changes nothing sends what the engine holds, and the one in memory keeps no entries apart.
         guard isWrittenAgain else { return }
         #expect(cluster.sent.contains { if case .behind = $0.message { true } else { false } })
-        for case .replicate(_, _, let record, _) in cluster.sent.map(\.message) {
+        for case .replicate(_, _, let record, _, _) in cluster.sent.map(\.message) {
             #expect(record.readableBytes < 1_000)
         }
     }

@@ -144,7 +144,7 @@ import Testing
             let (_, node, message) = cluster.sent[refused]
             refused += 1
             switch message {
-            case .replicate(let tag, _, _, _), .hint(let tag, _, _, _):
+            case .replicate(let tag, _, _, _, _), .hint(let tag, _, _, _):
                 cluster.deliver(owners[0], .peer(node, .replicated(tag: tag, .overloaded)))
             default: continue
             }

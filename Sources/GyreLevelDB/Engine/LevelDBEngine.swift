@@ -380,6 +380,7 @@ package final class LevelDBEngine: Sendable {
         state.access = try self.body(.access, database, "the users")
         state.regions = try self.body(.regions, database, "the regions")
         state.missedWrites = try self.body(.missedWrites, database, "the missed writes")
+        state.ballots = try self.body(.ballots, database, "the ballot lease")
         if let body = try self.body(.changes, database, "the change log") {
             state.changes = try LogExtent(decoding: body)
         }

@@ -202,9 +202,9 @@ package struct CommitWriter: ~Copyable {
             return try self.engine.read(name, depth)
         case .update(_, let name, let update):
             return try self.change(RecordPlace(name)) { RecordRules.update($0, update, name: name) }
-        case .merge(_, let name, let record, let isBackground, _):
+        case .merge(_, let name, let record, let isBackground, _, let check):
             if isBackground { self.mayWalk = true }
-            return try self.change(RecordPlace(name)) { RecordRules.merge($0, record, name: name, heals: false) }
+            return try self.change(RecordPlace(name)) { RecordRules.merge($0, record, name: name, check: check) }
         case .heal(_, let name, let record):
             if self.runsChanged.contains(name) { return nil }
             let current = try self.current(RecordPlace(name))

@@ -39,9 +39,9 @@ extension CommitWriter {
         for request in requests {
             switch request {
             case .update(_, let name, .delete): names.append(name)
-            case .update(_, let name, .put(let version, _, _, _, _, _, _, _)) where version.metadata.isEnding:
+            case .update(_, let name, .put(let version, _, _, _, _, _, _, _, _)) where version.metadata.isEnding:
                 names.append(name)
-            case .merge(_, let name, let record, isBackground: false, _)
+            case .merge(_, let name, let record, isBackground: false, _, _)
             where record.readableBytes <= Self.tombstoneBytesMost && Siblings.isEnded(record):
                 names.append(name)
             default: break

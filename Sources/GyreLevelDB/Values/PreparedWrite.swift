@@ -80,8 +80,8 @@ struct WritePreparer: ~Copyable {
     private static func rule(of request: StorageRequest) -> (RecordPlace, (HeldRecord) -> RecordDecision)? {
         switch request {
         case .update(_, let name, let update): (RecordPlace(name), { RecordRules.update($0, update, name: name) })
-        case .merge(_, let name, let record, _, _):
-            (RecordPlace(name), { RecordRules.merge($0, record, name: name, heals: false) })
+        case .merge(_, let name, let record, _, _, let check):
+            (RecordPlace(name), { RecordRules.merge($0, record, name: name, check: check) })
         case .hint(_, .keep(let target, let name, let record, _)):
             (RecordPlace(name, hintFor: target), { RecordRules.merge($0, record, name: name, heals: false) })
         default: nil

@@ -4,12 +4,18 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// A write that the node makes by itself, under a lock and without a notification.
+/// Work that the node does by itself under a lock. Its writes cause no notification.
 enum Chore {
     /// Deletes a key that has been there since before the moment of a flush.
     case clear(Moment)
     /// Joins the record that all owners had alike in a round, if it is unchanged.
     case settle(RecordDigest)
+    /// Answers a get of a strict key.
+    case get
+    /// Finds a record of a strict key that a majority has accepted, with at least the ballot of this copy.
+    case verify(ByteBuffer)
+
+    var isGet: Bool { if case .get = self { true } else { false } }
 }
 
 extension Node {
@@ -25,6 +31,7 @@ extension Node {
         let heads = Heads(siblings.versions, at: read.at)
         var write = WriteRequest.delete(DeleteRequest(id: id, name: name, seen: .given(siblings.context)))
         switch chore {
+        case .get, .verify: preconditionFailure("a chore that only reads has reached its write")
         case .clear(let moment):
             // A key that is gone gets an end mark too: its delete may have missed its quorum.
             guard !heads.exists || heads.predates(moment) else {

@@ -35,9 +35,9 @@ extension Node {
             case .write(let write) = request
         else { return }
         switch target {
-        case .lock(let tag) where self.locks.index(of: tag).flatMap({ self.locks[$0].chore }) != nil: break
+        case .lock(let tag) where self.locks.index(of: tag).map({ !self.locks[$0].announcesWrite }) ?? false: break
         case .client, .lock: self.event(.changed(Change(write)))
-        case .peer, .clear, .region, .survey, .nobody: break
+        case .peer, .clear, .region, .survey, .setQueue, .verification, .nobody: break
         }
     }
 

@@ -92,6 +92,7 @@ extension Node {
         guard siblings.hasRested(at: hasOnlyHidden ? self.collectedBefore(self.now) : self.now.wall),
             self.believesExpiries(of: siblings)
         else { return nil }
+        if isDropped { self.noteRemovable(siblings) }
         // Who watches a missing key knows its context, and no more.
         let mark =
             isDropped ? RecordDigest(of: Siblings(context: siblings.context, sorted: []).encoded, name: name) : digest

@@ -33,6 +33,7 @@ struct CatchUps {
 extension Node {
     /// An owner cannot use the tail of a put: it gets all that it lacks from this node's disk, as part of the same put.
     mutating func onBehind(_ node: NodeID, _ tag: UInt64, _ mark: JournalMark) {
+        if let lock = self.locks.index(of: tag) { return self.onConfirmed(lock, by: node, .overloaded) }
         guard let index = self.puts.index(of: tag), let place = self.puts[index].replicas.place(of: node),
             self.puts[index].machine.waiting.contains(place), let stored = self.puts[index].stored
         else { return }
@@ -63,7 +64,15 @@ extension Node {
             return self.readForCatchUp(lag, tag, after: nil)
         }
         let need = self.puts.index(of: tag).map { self.puts[$0].request.diskNeed } ?? .addition
-        self.send(lag.node, .replicate(tag: tag, name: lag.name, record: record, need: need))
+        var role = RecordRole.copy
+        if let ballot = self.puts.index(of: tag).flatMap({ self.puts[$0].ballot }) {
+            // A later ballot may have dropped the put, so its acceptance proves nothing.
+            guard self.clusterID.map({ Siblings.ballot(of: $0, in: record) }) == ballot else {
+                return self.onReplicated(from: lag.node, tag, .outbid)
+            }
+            role = .proposal
+        }
+        self.send(lag.node, .replicate(tag: tag, name: lag.name, record: record, need: need, role: role))
     }
 
     /// Notes that an owner has missed the tail of a journal.

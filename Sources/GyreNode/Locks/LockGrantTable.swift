@@ -32,6 +32,18 @@ struct LockGrantTable {
     /// How many objects are locked.
     var count: Int { self.lines.count }
 
+    /// Whether nobody locks this object.
+    func isFree(_ name: ObjectName) -> Bool { self.lines.isEmpty || self.lines[name] == nil }
+
+    /// The grant that locks an object.
+    func first(for name: ObjectName) -> LockGrant? { self.lines[name]?.first }
+
+    /// The grants outside transactions that lock objects with these tokens, in no particular order.
+    func leases(in tokens: ClosedRange<Token>) -> [(name: ObjectName, grant: LockGrant)] {
+        self.lines.compactMap { name, line in tokens.contains(name.token) && line[0].part == nil ? (name, line[0]) : nil
+        }
+    }
+
     /// The transaction that locks an object.
     func holder(of name: ObjectName) -> Participation? { self.lines[name]?.first?.part }
 
@@ -94,14 +106,14 @@ struct LockGrantTable {
         return place == 0 ? first : nil
     }
 
-    /// Ends what is past its time; returns who locks something from now on.
-    mutating func expire(at now: Instant) -> [LockGrant] {
+    /// Ends what is past its time; returns the objects concerned, each with its new holder if it has one.
+    mutating func expire(at now: Instant) -> [(name: ObjectName, next: LockGrant?)] {
         // The order of a dictionary must reach nobody.
         let late = self.lines.filter { $0.value.contains { now >= $0.until } }.keys.sorted()
-        return late.compactMap { name in
+        return late.map { name in
             let wasHeld = self.lines[name]?.first.map { now < $0.until } ?? false
             self.lines[name]?.removeAll { now >= $0.until }
-            return self.next(name, after: wasHeld ? 1 : 0)
+            return (name, self.next(name, after: wasHeld ? 1 : 0))
         }
     }
 

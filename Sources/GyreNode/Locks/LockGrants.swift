@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 import GyreStorage
 import NIOCore
@@ -9,11 +10,7 @@ extension Node {
     mutating func onLockMessage(from node: NodeID, _ message: LockMessage) {
         switch message {
         case .acquire(let tag, let milliseconds, let name), .acquireAndRead(let tag, let milliseconds, let name):
-            guard !self.draining, self.now.instant >= self.locks.from else {
-                return self.send(node, .lock(.refused(tag: tag)))
-            }
-            let span = min(.milliseconds(Int64(milliseconds)), self.options.timeoutMost)
-            let grant = LockGrantTable.LockGrant(holder: node, tag: tag, until: self.now.instant.advanced(by: span))
+            guard let grant = self.grant(tag, to: node, milliseconds: milliseconds) else { return }
             if case .acquireAndRead = message {
                 guard self.locks.grants.take(grant, for: name) else { return self.send(node, .lock(.waits(tag: tag))) }
                 return self.onFetch(from: node, tag, name, .digest)
@@ -26,6 +23,18 @@ extension Node {
                 }
             self.send(node, .lock(answer))
         case .release(let tag, let name): self.endGrant(tag, of: node, for: name)
+        case .promise(let request):
+            if case .wanted(let milliseconds) = request.grant {
+                guard let grant = self.grant(request.tag, to: node, milliseconds: milliseconds) else { return }
+                guard self.locks.grants.take(grant, for: request.name) else {
+                    return self.send(node, .lock(.waits(tag: request.tag)))
+                }
+            }
+            self.onPromise(from: node, request)
+        case .withdraw(let tag, let name): self.withdrawGrant(tag, of: node, for: name)
+        case .outbid(let tag, let counter):
+            self.ballots.counter.observe(counter, at: self.now.instant)
+            self.onOutbid(tag)
         case .waits(let tag): self.onLockAnswer(from: node, tag, .waits)
         case .granted(let tag): self.onLockAnswer(from: node, tag, .granted)
         case .refused(let tag): self.onLockAnswer(from: node, tag, .refused)
@@ -34,6 +43,16 @@ extension Node {
             self.send(node, .lock(.renewed(tag: tag, round: round)))
         case .renewed(let tag, let round): self.onRenewed(from: node, tag, round)
         }
+    }
+
+    /// The grant that a peer asks for; nil, after a refusal, if this node grants none now.
+    private mutating func grant(_ tag: UInt64, to node: NodeID, milliseconds: UInt32) -> LockGrantTable.LockGrant? {
+        guard !self.draining, self.now.instant >= self.locks.from else {
+            self.send(node, .lock(.refused(tag: tag)))
+            return nil
+        }
+        let span = min(.milliseconds(Int64(milliseconds)), self.options.timeoutMost)
+        return LockGrantTable.LockGrant(holder: node, tag: tag, until: self.now.instant.advanced(by: span))
     }
 
     /// Puts a grant in line. One that asks again is refused behind a holder that has said nothing for a second: that one may still write, and keeps the object
@@ -63,14 +82,17 @@ extension Node {
 
     /// Lets go of an object; whoever is next in line has it now.
     mutating func endGrant(_ tag: UInt64, of holder: NodeID, for name: ObjectName) {
-        guard let next = self.locks.grants.end(tag, of: holder, for: name) else { return }
-        self.grant(next)
+        let next = self.locks.grants.end(tag, of: holder, for: name)
+        self.closePromise(of: name)
+        if let next { self.grant(next) }
     }
 
     /// Ends grants of holders that never said that they are done.
     mutating func expireGrants() {
         guard !self.locks.grants.isEmpty else { return }
-        for grant in self.locks.grants.expire(at: self.now.instant) { self.grant(grant) }
+        let expired = self.locks.grants.expire(at: self.now.instant)
+        for (name, _) in expired { self.closePromise(of: name) }
+        for case (_, let next?) in expired { self.grant(next) }
     }
 
     private mutating func grant(_ grant: LockGrantTable.LockGrant) {

@@ -135,6 +135,8 @@ struct LockOperation {
     var chore: Chore?
     /// Owners that lack something of what was read.
     var stale: [NodeID] = []
+    /// Nil unless the key is strict.
+    var strict: StrictLock?
 }
 
 extension LockOperation {
@@ -154,6 +156,31 @@ extension LockOperation {
         switch self.phase {
         case .locked, .writing: !self.owners.isEmpty
         case .looking, .asking, .reading: false
+        }
+    }
+
+    /// Whether it waits for an answer of its owners.
+    var isAwaitingOwners: Bool {
+        switch self.phase {
+        case .asking, .reading: true
+        case .looking, .locked, .writing: false
+        }
+    }
+
+    /// Whether no owner has been asked for the record whose value it will show.
+    var hasYetToRead: Bool {
+        switch self.phase {
+        case .looking: true
+        case .asking: self.isQuick != true
+        case .reading, .locked, .writing: false
+        }
+    }
+
+    /// Whether its write is reported as a change. A flush reports nothing, and a batch of `SET`s reports each of them.
+    var announcesWrite: Bool {
+        switch self.target {
+        case .clear, .setQueue: false
+        case .client, .peer, .lock, .region, .survey, .verification, .nobody: self.chore == nil
         }
     }
 

@@ -12,6 +12,7 @@ extension Node {
         (self.locks[index].readers, self.locks[index].standIns) = (owners, [])
         let needs = self.locks[index].needs
         guard owners.count < needs.all else { return true }
+        guard self.locks[index].strict == nil else { return false }
         let name = self.locks[index].name
         let replicas = self.replicaSet(of: name.token, isSloppy: self.allowsFallbacks(in: name.bucket), isRead: true)
         for place in replicas.replaced {
@@ -27,6 +28,7 @@ extension Node {
     /// them only.
     mutating func readLocked(_ index: Int) {
         let readers = self.locks[index].readers
+        self.locks[index].strict?.confirming = nil
         self.locks[index].phase = .reading(since: self.now.instant)
         self.locks[index].answers = Array(repeating: nil, count: readers.count)
         // This node is the first, if it is an owner.
@@ -39,7 +41,7 @@ extension Node {
         let (tag, name) = (self.locks.tag(index), self.locks[index].name)
         let until = self.locks[index].deadline.advanced(by: self.options.lockFarewell)
         guard self.locks[index].owners.count == 2, let own = self.locks[index].owners.firstIndex(of: self.me),
-            self.locks[index].chore == nil, self.otherRing == nil, self.diskFormat >= .quickLocks,
+            self.locks[index].chore?.isGet ?? true, self.otherRing == nil, self.diskFormat >= .quickLocks,
             self.locks.grants.take(LockGrantTable.LockGrant(holder: self.me, tag: tag, until: until), for: name)
         else { return false }
         self.locks[index].owners.swapAt(0, own)
@@ -56,7 +58,9 @@ extension Node {
         self.locks[index].answers = Array(repeating: nil, count: self.locks[index].readers.count)
         let milliseconds = UInt32(clamping: until.since(self.now.instant).wholeMilliseconds)
         for node in self.locks[index].readers.dropFirst() {
-            if node == self.locks[index].owners[1] {
+            if self.locks[index].strict != nil {
+                self.askForPromise(index, of: node, whole: false, grant: .wanted(milliseconds: milliseconds))
+            } else if node == self.locks[index].owners[1] {
                 self.send(node, .lock(.acquireAndRead(tag: tag, milliseconds: milliseconds, name: name)))
             } else {
                 self.fetchLocked(index, from: node, whole: false)
@@ -66,6 +70,7 @@ extension Node {
     }
 
     private mutating func fetchLocked(_ index: Int, from node: NodeID, whole: Bool) {
+        guard self.locks[index].strict == nil else { return self.askForPromise(index, of: node, whole: whole) }
         let (tag, name, wish) = (self.locks.tag(index), self.locks[index].name, self.locks[index].wish)
         switch (self.locks[index].owner(replacedBy: node), node == self.me) {
         case (nil, true): self.store(.read(StorageTag(rawValue: tag), name, wish.depth))
@@ -83,6 +88,7 @@ extension Node {
             case .absent: .absent
             default: .corrupt
             }
+        if case .refused(.prepared) = outcome { return self.onHeld(from: self.me, tag, .overloaded) }
         if case .corrupt = answer, let index = self.locks.index(of: tag),
             self.locks[index].owner(replacedBy: self.me) == nil
         {
@@ -93,19 +99,26 @@ extension Node {
 
     /// An owner has said what it has.
     mutating func onHeld(from node: NodeID, _ tag: UInt64, _ outcome: FetchOutcome) {
-        guard let index = self.locks.index(of: tag) else { return }
+        guard let index = self.locks.index(of: tag), self.locks[index].strict?.confirming == nil else { return }
         switch self.locks[index].phase {
         case .asking where self.locks[index].isQuick == true:
             guard node == self.locks[index].owners[1] else { break }
             self.locks[index].granted = 2
             self.locks[index].phase = .reading(since: self.now.instant)
             self.beginLease(index)
+            guard outcome.isReading else { break }
             self.fetchLocked(index, from: self.me, whole: true)
         // It speaks an older version of the protocol, without grants.
         case .asking: return self.onLockAnswer(from: node, tag, .granted)
         case .reading: break
         case .looking, .locked, .writing: return
         }
+        self.noteAnswer(index, from: node, outcome)
+    }
+
+    /// Counts the first answer of a reader, and continues when it was the last one.
+    mutating func noteAnswer(_ index: Int, from node: NodeID, _ outcome: FetchOutcome) {
+        let tag = self.locks.tag(index)
         guard let place = self.locks[index].readers.firstIndex(of: node),
             case .none = self.locks[index].answers[place]
         else { return }
@@ -149,12 +162,14 @@ extension Node {
             self.counters.malformedMessages += 1
             return self.endLock(index, .failed(.corrupt))
         }
-        let (name, wish, target) = (self.locks[index].name, self.locks[index].wish, self.locks[index].target)
+        let name = self.locks[index].name
+        let wish = self.locks[index].wish
         let stale =
             doDiffer || self.locks[index].answers.contains(.absent) ? self.locks[index].differing(from: record) : []
         // A holder that cannot be repaired by a tail could prepare no later one.
         let canRepair =
-            transaction == nil || wish.headOnly || wish.after == nil || !Siblings.isTail(record)
+            transaction == nil || self.locks[index].strict != nil || wish.headOnly || wish.after == nil
+            || !Siblings.isTail(record)
             || stale.allSatisfy { RecordRules.fits(record, onto: $0.held, name: name) }
         guard wish.isMet(by: record), canRepair, !wish.lacksNumbers(of: record, at: self.now.wall) else {
             self.locks[index].wish.after = nil
@@ -163,6 +178,12 @@ extension Node {
             self.locks[index].rounds += 3
             return self.readLocked(index)
         }
+        if self.locks[index].strict != nil {
+            guard self.isConfirmed(index, record, stale: stale) else { return }
+            // The promises protect the write, so the time that the read took need not count against it.
+            self.beginLease(index)
+        }
+        if case .verify = self.locks[index].chore { return self.endLock(index, .found(record: record)) }
         let response = self.found(record, name, wish, self.now.wall)
         self.locks[index].phase = .locked
         self.locks[index].answers = []
@@ -175,8 +196,20 @@ extension Node {
             self.noteRead(index, in: transaction)
             return self.endLock(index, response)
         }
+        self.useLock(index, response)
+    }
+
+    /// Does what the lock was taken for. `response` shows what was read.
+    private mutating func useLock(_ index: Int, _ response: ClientResponse) {
+        let target = self.locks[index].target
+        if case .get = self.locks[index].chore {
+            self.counters.readsAnswered += 1
+            self.repairStale(index)
+            return self.endLock(index, response)
+        }
         if let chore = self.locks[index].chore { return self.finish(chore, index) }
         guard case .put(var put) = self.locks[index].put else { return self.answer(target, response) }
+        guard put.ifAbsent else { return self.writeLocked(index, .put(put), target) }
         guard case .notFound(let context) = response else {
             let isUndecided = response == .failed(.corrupt) || response == .failed(.clocksDisagree)
             return self.endLock(index, isUndecided ? response : .failed(.exists))

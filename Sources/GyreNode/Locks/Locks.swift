@@ -62,6 +62,7 @@ extension Node {
                 deadline: deadline,
                 trace: self.traces.incoming))
         self.locks[index].chore = chore
+        self.locks[index].strict = self.strictLock(in: get.name.bucket, isFirm: true)
         self.chooseOwners(index)
     }
 
@@ -86,6 +87,10 @@ extension Node {
         if readers.count > 1 { readers.sort { (Self.rank($0, token), $0) < (Self.rank($1, token), $1) } }
         var owners = readers
         if let own = readers.firstIndex(of: self.me), own > 0 { readers.insert(readers.remove(at: own), at: 0) }
+        let isStrict = self.locks[index].strict != nil
+        if isStrict { self.moveSlowOwnersLast(in: &readers, for: index) }
+        // Only the owners that lock a strict key are read, so they must be at least R.
+        let least = isStrict ? overlap.raised(to: Needed(self.locks[index].needs.all, 0)) : overlap
         var (chosen, suffices) = (SlotSet(), false)
         for node in readers {
             guard !suffices, let place = replicas.owners.slot(of: node) else {
@@ -93,11 +98,15 @@ extension Node {
                 continue
             }
             chosen.insert(place)
-            suffices = replicas.suffices(chosen, overlap: overlap)
+            suffices = replicas.suffices(chosen, overlap: least)
+        }
+        if isStrict, suffices {
+            readers.removeAll { !owners.contains($0) }
+            if let own = readers.firstIndex(of: self.me) { readers.swapAt(0, own) }
         }
         // Owners that everybody takes for dead decide nothing. What they still do, if they are not, is merged later.
         let mayBeFew =
-            !suffices && isLonely && !chosen.isEmpty
+            !isStrict && !suffices && isLonely && !chosen.isEmpty
             && (replicas.suffices(chosen, overlap: 0) || self.allowsFallbacks(in: self.locks[index].name.bucket))
         guard suffices || mayBeFew, self.chooseReaders(index, among: readers) else {
             if isLonely { return self.failLock(index, got: readers.count) }
@@ -115,6 +124,14 @@ extension Node {
         (self.locks[index].owners, self.locks[index].generation) = (owners, self.ringChange.generation)
         self.locks[index].isQuick = self.locks[index].isQuick == nil && self.lockQuickly(index)
         if self.locks[index].isQuick == false { self.askNext(index) }
+    }
+
+    /// Puts silent owners last. So it does with this node if its copy is known to be out of date.
+    private mutating func moveSlowOwnersLast(in owners: inout [NodeID], for index: Int) {
+        if case .verify = self.locks[index].chore, owners.first == self.me { owners.append(owners.removeFirst()) }
+        let quiet = self.peers.quiet
+        guard !quiet.isEmpty else { return }
+        owners = owners.filter { !quiet.contains($0) } + owners.filter { quiet.contains($0) }
     }
 
     /// All owners have granted the lock. They count from the deadline, however late their word is read.
@@ -190,9 +207,8 @@ extension Node {
         var sizes = request.sizes
         if needs.all.isBelow(standard) { sizes.all = .standard }
         if !mayCountFallbacks { sizes.primaries = .matching }
-        let read = self.locks[index].read
         let write: WriteRequest
-        switch self.prepared(request, after: read.record, at: read.at, latest: self.locks[index].latest) {
+        switch self.lockedWrite(index, request) {
         case .put(var put):
             (put.writes, put.primaryWrites) = sizes
             write = .put(put)
@@ -205,20 +221,46 @@ extension Node {
         self.onRequest(.write(write), .lock(self.locks.tag(index)), timeout: timeout)
     }
 
+    /// The write with everything that it takes from the locked read.
+    private mutating func lockedWrite(_ index: Int, _ request: WriteRequest) -> WriteRequest {
+        let read = self.locks[index].read
+        let latest = self.locks[index].latest
+        guard let strict = self.locks[index].strict, let ballot = strict.ballot else {
+            if case .put(let put) = self.locks[index].put, !put.ifAbsent { return request }
+            return self.prepared(request, after: read.record, at: read.at, latest: latest)
+        }
+        self.locks[index].strict?.hasProposed = true
+        var put = request.asPut(limitedTo: read.record)
+        put.proposal = WriteProposal(cluster: strict.cluster, ballot: ballot.second, isPlainSet: false)
+        // A write that came without a lock keeps its meaning. Its coordinator has the versions that were read.
+        if case .put(let own) = self.locks[index].put, !own.ifAbsent { return .put(put) }
+        return self.prepared(.put(put), after: read.record, at: read.at, latest: latest)
+    }
+
     /// Ends the writes that were done under locks and have their answer.
     mutating func endLockedWrites() {
         while !self.locks.writes.isEmpty {
             let (tag, answer) = self.locks.writes.removeFirst()
             guard let index = self.locks.index(of: tag) else { continue }
-            if self.locks[index].isAppending, answer.refusesAppending {
+            if self.locks[index].isAppending, self.locks[index].put == nil, answer.refusesAppending {
                 self.locks[index].phase = .locked
                 self.answer(self.locks[index].target, answer)
                 continue
             }
             let id = self.locks[index].id
             var response = answer
+            let isStrict = self.locks[index].strict != nil
+            if isStrict, !self.locks[index].isAppending, case .failed(let failure) = answer, failure.isRetryableConflict
+            {
+                // The lock had ended at the coordinator, and nothing was written.
+                if self.locks[index].put != nil, self.now.instant < self.locks[index].deadline {
+                    self.chooseOthers(index, than: nil)
+                    continue
+                }
+                response = .failed(.overloaded)
+            }
             if case .stored(_, let acks, let needed) = answer {
-                if self.now.instant >= self.locks[index].writeBy {
+                if !isStrict, self.now.instant >= self.locks[index].writeBy {
                     // An owner may have let somebody else in, who did not see this write.
                     response = .failed(.unknown(needed: needed, got: acks))
                 } else if self.requestLog[id] == nil {
@@ -246,6 +288,7 @@ extension Node {
     mutating func endLock(_ index: Int, _ response: ClientResponse?) {
         self.letGo(index)
         let operation = self.locks.remove(index)
+        if case .get = operation.chore { self.forgetSharedGet(operation.id, of: operation.name) }
         guard let response else { return }
         self.answer(operation.target, response)
         for target in operation.followers { self.answer(target, response) }
@@ -262,11 +305,14 @@ extension Node {
         }
         self.locks[index].owners = []
         self.locks[index].granted = 0
+        let withdraws = self.locks[index].strict?.hasProposed == false
         for node in asked {
-            if node == self.me {
+            if node == self.me, withdraws {
+                self.withdrawGrant(tag, of: self.me, for: name)
+            } else if node == self.me {
                 self.endGrant(tag, of: self.me, for: name)
             } else if self.peers.connected.contains(node) {
-                self.send(node, .lock(.release(tag: tag, name: name)))
+                self.send(node, .lock(withdraws ? .withdraw(tag: tag, name: name) : .release(tag: tag, name: name)))
             } else {
                 // It may hear us no longer, and yet think that we hear it.
                 self.locks.releasesOwed.append(
@@ -291,6 +337,7 @@ extension Node {
         var operation = self.locks.remove(index)
         if let node { operation.unfit.append(node) }
         operation.isQuick = false
+        operation.strict?.restart()
         let index = self.locks.place(operation)
         self.chooseOwners(index)
     }

@@ -110,7 +110,7 @@ extension Node {
         case .diskWork: self.diskWork.count
         case .heal: self.healing.heals.count
         case .list: self.lists.count
-        case .lock: self.locks.count
+        case .lock: self.locks.count + self.ballots.sets.count
         case .transaction: self.transactions.count
         // These count through the disk requests and the puts that they start.
         case .delivery, .exchange, .served, .inspection, .explain, .clear, .region: 0
@@ -128,7 +128,7 @@ extension Node {
         case .get: self.gets.count > 0
         case .forward: self.forwards.count > 0
         case .list: self.lists.count > 0
-        case .lock: self.locks.count > 0
+        case .lock: self.locks.count > 0 || self.ballots.sets.count > 0
         case .clear: self.clears.count > 0
         case .transaction: self.transactions.count > 0
         case .explain: self.explains.count > 0

@@ -7,9 +7,11 @@ import NIOCore
 /// Where a record that is merged into the local disk came from, and who waits for the result.
 enum MergeSource {
     /// Another node replicates a write, repairs a read or delivers a hint. Tag 0 wants no answer.
-    case peer(NodeID, tag: UInt64, need: DiskNeed)
+    case peer(NodeID, tag: UInt64, need: DiskNeed, RecordRole)
     /// A read that this node coordinated found the local copy stale.
     case readRepair
+    /// A locked read has found that a majority has accepted the record of a strict key.
+    case verification
     /// This node stored a hint for a key that it now owns.
     case localHint(delivery: UInt64)
     /// An exchange that this node leads has fetched the record.
@@ -40,14 +42,14 @@ extension MergeSource {
     /// How much of a full disk's reserve the merge may use; nil if a full disk never refuses it.
     fileprivate var diskNeed: DiskNeed? {
         switch self {
-        case .peer(_, _, let need): need
+        case .peer(_, _, let need, _): need
         // A ring change may use the reserve, because adding a node is a way out of a full disk.
         case .exchange(_, let isRingChange): isRingChange ? .update : .addition
         case .servedExchange, .region: .addition
         // The space was checked when the transaction was prepared, and a commit cannot be refused.
         case .transaction: nil
         // A locked write builds on the repaired record, and a delivered hint frees as much space as it takes.
-        case .readRepair, .localHint: nil
+        case .readRepair, .verification, .localHint: nil
         }
     }
 
@@ -56,17 +58,17 @@ extension MergeSource {
         case .peer: .always
         case .transaction, .region: .ifAccepted
         // The clock advanced when the record was fetched, or when the hint was stored.
-        case .readRepair, .localHint: .never
+        case .readRepair, .verification, .localHint: .never
         // Exchanges copy old records in bulk. Nodes learn recent timestamps from each other's clock reports.
         case .exchange, .servedExchange: .never
         }
     }
 
     /// Whether the disk serves the requests of clients first.
-    fileprivate var isBackground: Bool {
+    var isBackground: Bool {
         switch self {
         case .exchange, .servedExchange: true
-        case .peer, .readRepair, .localHint, .transaction, .region: false
+        case .peer, .readRepair, .verification, .localHint, .transaction, .region: false
         }
     }
 
@@ -74,16 +76,18 @@ extension MergeSource {
     fileprivate var countsTowardLoad: Bool {
         switch self {
         case .peer: true
-        case .readRepair, .localHint, .exchange, .servedExchange, .transaction, .region: false
+        case .readRepair, .verification, .localHint, .exchange, .servedExchange, .transaction, .region: false
         }
     }
 
     /// What happens when the disk has answered.
     fileprivate func work(for entry: NamedRecord, at me: NodeID) -> DiskWork {
         switch self {
-        case .peer(let node, let tag, _):
+        case .peer(let node, let tag, _, .copy):
             .merge(from: node, tag: tag, name: entry.name, bytes: entry.record.readableBytes)
-        case .readRepair: .readRepair(entry.name)
+        case .peer(let node, let tag, _, _):
+            .proposal(from: node, tag: tag, name: entry.name, bytes: entry.record.readableBytes)
+        case .readRepair, .verification: .readRepair(entry.name)
         case .localHint(let delivery): .merge(from: me, tag: delivery, name: entry.name, bytes: 0)
         case .exchange(let tag, _):
             .exchange(.merge(tag, entry.name, sent: RecordDigest(of: entry.record, name: entry.name)))
@@ -109,16 +113,14 @@ extension Node {
         for entry in records {
             if source.countsTowardLoad { self.writes.recordBytes += entry.record.readableBytes }
             let tag = self.diskTag(source.work(for: entry, at: self.me))
+            self.noteFormat(of: entry.record)
             switch source {
-            case .peer, .readRepair, .localHint, .exchange, .servedExchange:
-                self.store(.merge(tag, entry.name, record: entry.record, isBackground: source.isBackground))
+            case .peer, .readRepair, .verification, .localHint, .exchange, .servedExchange:
+                self.merge(entry, tag: tag, from: source, receivedAt: nil)
             case .region:
                 // The disk adds the name to the change log in the same commit.
                 self.changeLog.noteWrite()
-                self.store(
-                    .merge(
-                        tag, entry.name, record: entry.record, isBackground: source.isBackground,
-                        receivedAt: self.now.wall))
+                self.merge(entry, tag: tag, from: source, receivedAt: self.now.wall)
             case .transaction(let part):
                 // `store` would hold the request back until this very transaction has ended.
                 self.wait(for: tag.rawValue, part)
@@ -133,6 +135,13 @@ extension Node {
     @discardableResult
     mutating func mergeRecord(_ record: ByteBuffer, of name: ObjectName, from source: MergeSource) -> MergeAdmission {
         self.mergeRecords(CollectionOfOne(NamedRecord(name: name, record: record)), from: source)
+    }
+
+    private mutating func merge(_ entry: NamedRecord, tag: StorageTag, from source: MergeSource, receivedAt: WallTime?)
+    {
+        if self.mergesUnderBallot(entry, tag: tag, from: source, receivedAt: receivedAt) { return }
+        self.store(
+            .merge(tag, entry.name, record: entry.record, isBackground: source.isBackground, receivedAt: receivedAt))
     }
 
     private mutating func admission(

@@ -73,18 +73,39 @@ extension Node {
         }
         guard let needs, !self.locksFirst(request, target, timeout: timeout) else { return }
         let deadline = self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), self.options.timeoutMost))
+        var route = Route(target: target, needed: needs.all, primariesNeeded: needs.primaries, deadline: deadline)
+        switch request {
+        case .write(let write): if self.writesStrictly(write, route) { return }
+        case .get(let get):
+            route.isStrict = self.isStrict(needs.all, in: name.bucket)
+            // While the owners change, only the lock reaches a majority of both rings.
+            if route.isStrict, self.otherRing != nil,
+                self.replicaSet(of: name.token, isSloppy: false, isRead: false).lists != nil
+            {
+                return self.getUnderLock(get, target, deadline: deadline)
+            }
+        case .list, .admin: break
+        }
+        self.dispatch(request, name, route)
+    }
+
+    /// Chooses the replicas of an admitted request, and begins it here or forwards it.
+    mutating func dispatch(_ request: ClientRequest, _ name: ObjectName, _ route: Route) {
+        let target = route.target
+        let deadline = route.deadline
         // A fallback has nothing to append to.
-        let isSloppy = !request.isAppending && self.allowsFallbacks(in: name.bucket)
+        let isSloppy = !route.isStrict && !request.isAppending && self.allowsFallbacks(in: name.bucket)
         let isRead = if case .get = request { true } else { false }
         let replicas = self.replicaSet(of: name.token, isSloppy: isSloppy, isRead: isRead)
-        guard let ownPlace = self.ownPlace(in: replicas, for: name.token, lacksRoom: self.disk.refuses(request))
+        guard route.mayCoordinate,
+            let ownPlace = self.ownPlace(in: replicas, for: name.token, lacksRoom: self.disk.refuses(request))
         else {
             return self.forward(
-                request, target, replicas: replicas, needed: UInt8(needs.all.most), deadline: deadline)
+                request, target, replicas: replicas, needed: UInt8(route.needed.most), deadline: deadline)
         }
         let reachable = self.reachablePlaces(replicas)
-        let all = needs.all.tally(reachable, in: replicas.lists)
-        let primaries = needs.primaries.tally(reachable.intersection(replicas.primaries), in: replicas.lists)
+        let all = route.needed.tally(reachable, in: replicas.lists)
+        let primaries = route.primariesNeeded.tally(reachable.intersection(replicas.primaries), in: replicas.lists)
         guard all.isEnough, primaries.isEnough else {
             self.counters.unavailable += 1
             return self.answer(target, .failed((all.isEnough ? primaries : all).failure))
@@ -99,13 +120,14 @@ extension Node {
                     generation: self.ringChange.generation, started: self.now.instant, deadline: deadline,
                     machine: GetMachine(
                         reachable: reachable, needed: all.needed, primaries: replicas.primaries,
-                        primariesNeeded: primaries.needed)))
+                        primariesNeeded: primaries.needed), strictRequest: route.isStrict ? request : nil))
         case .write(let write):
             self.beginWrite(
                 request, write,
                 Admission(
-                    target: target, replicas: replicas, ownPlace: ownPlace, isSloppy: isSloppy, needed: needs.all,
-                    primariesNeeded: needs.primaries, deadline: deadline))
+                    target: target, replicas: replicas, ownPlace: ownPlace, isSloppy: isSloppy, needed: route.needed,
+                    primariesNeeded: route.primariesNeeded, deadline: deadline, isStrict: route.isStrict,
+                    proposal: route.proposal))
         case .list, .admin: break
         }
     }
@@ -143,7 +165,9 @@ extension Node {
         if case .lock(let tag) = target, let index = self.locks.index(of: tag) {
             // At any other owner it might wait for a transaction that waits for its lock.
             let owners = self.locks[index].owners
-            candidates = candidates.filter(owners.contains) + candidates.filter { !owners.contains($0) }
+            // A write with a ballot is first stored only where its lock stands.
+            let others = self.locks[index].strict == nil ? candidates.filter { !owners.contains($0) } : []
+            candidates = candidates.filter(owners.contains) + others
         }
         let now = self.now.instant
         guard let owner = candidates.first(where: { !self.peers.quiet.contains($0) }) ?? candidates.first else {

@@ -55,6 +55,11 @@ package struct GetMachine: Sendable {
     /// Replicas that still owe an answer.
     package var waiting: SlotSet { self.digestAsked.union(self.recordAsked) }
 
+    /// Whether two replicas have shown different digests.
+    package var hasDifferences: Bool {
+        self.answered.first.map { !self.stale(against: self.digests[$0]).isEmpty } ?? false
+    }
+
     /// Starts with the whole record of `own` (the coordinator's slot) and digests of others; `own` is read by the caller.
     package mutating func start(own: Int) -> Step {
         invariant(self.idle.contains(own), "the coordinator's slot \(own) is not reachable")

@@ -39,8 +39,8 @@ extension Node {
             step = self.gets[index].machine.onRecord(slot, record, digest.rawValue)
         case .absent:
             step = self.gets[index].machine.onRecord(slot, ByteBuffer(), 0)
-        case .refused:
-            if self.gets[index].replicas.target(at: slot) == nil {
+        case .refused(let refusal):
+            if refusal != .prepared, self.gets[index].replicas.target(at: slot) == nil {
                 self.beginHeal(self.gets[index].name)
             }
             step = self.gets[index].machine.onFailure(slot)
@@ -83,6 +83,10 @@ extension Node {
 
     /// Does what the machine says.
     private mutating func follow(_ index: Int, _ step: GetMachine.Step) {
+        if step != .wait, self.gets[index].machine.hasDifferences, case .get(let get) = self.gets[index].strictRequest {
+            let operation = self.gets.remove(index)
+            return self.getUnderLock(get, operation.target, deadline: operation.deadline)
+        }
         switch step {
         case .wait:
             return
@@ -178,6 +182,7 @@ extension Node {
     mutating func found(
         _ record: ByteBuffer, _ name: ObjectName, _ wish: ReadOptions, _ wall: WallTime
     ) -> ClientResponse {
+        let record = Siblings.withoutBallots(record)
         guard record.readableBytes > 0 else { return .notFound(context: VersionVector()) }
         guard let summary = try? Siblings.peek(record) else { return .failed(.corrupt) }
         if summary.hasExpiry, self.isTimeDisputed, Self.dependsOnTime(record) { return .failed(.clocksDisagree) }

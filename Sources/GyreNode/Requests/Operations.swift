@@ -19,6 +19,10 @@ enum ReplyTarget: Sendable {
     case region(UInt64, place: Int)
     /// The `ClusterSurvey` of a connection to another region.
     case survey(connection: UInt64)
+    /// The `SetQueue` with this number, whose batch is being written.
+    case setQueue(UInt64)
+    /// The verification of the merge with this tag.
+    case verification(UInt64)
     /// The node itself, which does not wait for it.
     case nobody
 
@@ -28,10 +32,25 @@ enum ReplyTarget: Sendable {
     /// Whether the operation may still be forwarded; once is enough.
     var mayForward: Bool {
         switch self {
-        case .client, .lock, .clear, .survey, .nobody: true
+        case .client, .lock, .clear, .survey, .setQueue, .verification, .nobody: true
         case .peer, .region: false
         }
     }
+}
+
+/// What is known about a request before its replicas are chosen.
+struct Route {
+    let target: ReplyTarget
+    /// R or W.
+    let needed: Needed
+    /// PR or PW.
+    let primariesNeeded: Needed
+    let deadline: Instant
+    /// Whether it is linearizable, and the ballot of a write that has one.
+    var isStrict = false
+    var proposal: WriteProposal?
+    /// False if this node must forward it even as an owner.
+    var mayCoordinate = true
 }
 
 /// What was settled about an operation when it was let in.
@@ -47,6 +66,9 @@ struct Admission {
     /// PW.
     let primariesNeeded: Needed
     let deadline: Instant
+    /// As in `Route`.
+    var isStrict = false
+    var proposal: WriteProposal?
 }
 
 /// A put or delete coordinated here.
@@ -78,6 +100,14 @@ struct PutOperation {
     var stored: (record: ByteBuffer, context: VersionVector)?
     /// How long the own disk took, once it has answered.
     var ownDisk: TimeSpan?
+    /// The ballot of a write to a strict key.
+    let ballot: WriteBallot?
+    /// Whether it is a plain `SET` that holds the local lock of its key.
+    var holdsLock: Bool
+    /// The owners that store a higher ballot and have never seen the write.
+    var superseded = SlotSet()
+    /// The owners that were asked again because they had promised a higher ballot.
+    var askedAgain = SlotSet()
 }
 
 /// A get coordinated here.
@@ -96,6 +126,8 @@ struct GetOperation {
     /// How long the own disk took, once it has answered.
     var ownDisk: TimeSpan?
     var machine: GetMachine
+    /// The request if the key is strict. It is repeated under the lock if the replicas differ.
+    let strictRequest: ClientRequest?
 
     var lookAt: Instant { (self.lookedAt ?? self.started).advanced(by: QuietPeers.patience) }
 }

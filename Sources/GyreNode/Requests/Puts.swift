@@ -19,13 +19,18 @@ extension Node {
         if !self.disk.keepsValueFiles, request.valueBytes > ObjectRecord.largeBytes {
             self.disk.keepsValueFiles = self.mayWrite(.valueFiles)
         }
-        guard let update = self.update(for: write, asFallbackFor: hintTarget) else {
+        guard let update = self.update(for: write, asFallbackFor: hintTarget, proposal: admission.proposal) else {
             self.counters.overloaded += 1
             return self.answer(admission.target, .failed(.overloaded))
         }
         let tag = self.insertPut(request, write, admission)
         self.traces.keep(tag)
         self.requestLog.begin(id, tag: tag)
+        if admission.isStrict {
+            let ballot = admission.proposal?.ballot ?? .zero
+            self.ballots.pendingWrites.insert(PendingWrites.Write(tag: tag, name: name, ballot: ballot))
+            if admission.proposal?.isPlainSet ?? false { self.lockForSet(tag, name) }
+        }
         if admission.replicas.lists != nil { self.visit(.writeToBothBegun) }
         if let hintTarget {
             let hint = HintRequest.update(target: hintTarget, name, consume update, at: self.now.wall)
@@ -46,7 +51,8 @@ extension Node {
                 machine: PutMachine(
                     replicas: admission.replicas.all, needed: admission.needed,
                     primaries: admission.replicas.primaries, primariesNeeded: admission.primariesNeeded,
-                    lists: admission.replicas.lists), generation: self.ringChange.generation))
+                    lists: admission.replicas.lists), generation: self.ringChange.generation,
+                ballot: admission.proposal?.ballot, holdsLock: admission.proposal?.isPlainSet ?? false))
     }
 
     /// Answers a write that this coordinator knows already, whatever else it would say today: it may have lost the key since, or
@@ -69,16 +75,18 @@ extension Node {
         return true
     }
 
-    private mutating func update(for write: WriteRequest, asFallbackFor target: NodeID?) -> Update? {
+    private mutating func update(for write: WriteRequest, asFallbackFor target: NodeID?, proposal: WriteProposal?)
+        -> Update?
+    {
         if case .delete(let delete) = write, delete.seen == .blind || !self.mergesByRules(in: delete.name.bucket) {
             return .delete(seen: delete.seen, now: self.now.wall)
         }
         guard let dot = self.dots.issue(as: target.map { self.fallbackAuthor(for: $0) }) else { return nil }
-        return self.update(for: write.asPut, dot)
+        return self.update(for: write.asPut, dot, proposal: proposal)
     }
 
     /// What a put does to a record, under that dot.
-    mutating func update(for put: PutRequest, _ dot: Dot) -> Update {
+    mutating func update(for put: PutRequest, _ dot: Dot, proposal: WriteProposal?) -> Update {
         let standard = self.buckets.table.properties(of: put.name.bucket)?.timeToLiveMilliseconds
         let expiry = (put.timeToLiveMilliseconds ?? standard).flatMap { span -> WallTime? in
             guard span != PutRequest.forever else { return nil }
@@ -100,7 +108,7 @@ extension Node {
             collecting: self.clocks.watch.isSteady(at: self.now) ? self.collectedBefore(self.now) : nil,
             isDated: put.time != nil,
             byRules: self.mergesByRules(in: put.name.bucket) ? !put.metadata.carriesRead : put.metadata.intent != nil,
-            skipsClientLimits: put.skipsClientLimits)
+            skipsClientLimits: put.skipsClientLimits, proposal: proposal)
     }
 
     /// Sends the record to the other owners while the own disk syncs it. Not a tail: for an owner that is behind, the own disk must have the rest.
@@ -171,7 +179,10 @@ extension Node {
 
     private mutating func sendCopy(_ index: Int, _ record: ByteBuffer, to owner: NodeID) {
         let need = self.puts[index].request.diskNeed
-        self.send(owner, .replicate(tag: self.puts.tag(index), name: self.puts[index].name, record: record, need: need))
+        let role: RecordRole = self.puts[index].ballot == nil ? .copy : .proposal
+        self.send(
+            owner,
+            .replicate(tag: self.puts.tag(index), name: self.puts[index].name, record: record, need: need, role: role))
     }
 
     /// Whoever was asked for `place` will not acknowledge: another node stands in if there is one, and otherwise this node keeps
@@ -238,6 +249,7 @@ extension Node {
     }
 
     private mutating func onOwnRefusal(_ index: Int, _ refusal: StorageRefusal) {
+        if self.puts[index].holdsLock { return self.repeatSetUnderLock(index) }
         let operation = self.puts.remove(index)
         if operation.machine.isAnswered {
             self.noteSilent(operation, -1)
@@ -248,7 +260,7 @@ extension Node {
         let failure: Failure
         switch refusal {
         case .exists: failure = .exists
-        case .journalChanged, .behind: failure = .conflict
+        case .journalChanged, .behind, .outbid, .promised, .superseded: failure = .conflict
         case .prepared: failure = .overloaded
         case .hintsFull:
             self.counters.hintsRefused += 1
@@ -274,6 +286,7 @@ extension Node {
     /// Another replica has answered a coordinated write.
     mutating func onReplicated(from node: NodeID, _ tag: UInt64, _ outcome: ReplicateOutcome) {
         guard let index = self.puts.index(of: tag), let place = self.puts[index].replicas.place(of: node) else {
+            if let lock = self.locks.index(of: tag) { return self.onConfirmed(lock, by: node, outcome) }
             return self.onHintDelivered(to: node, tag, outcome)
         }
         guard self.puts[index].stored != nil else {
@@ -282,10 +295,15 @@ extension Node {
             if outcome == .durable { self.puts[index].early.acked.insert(place) }
             return
         }
-        if outcome == .durable {
-            self.conclude(index, self.puts[index].machine.onAck(place))
-        } else {
-            self.onPlaceFailed(index, place)
+        switch outcome {
+        case .durable: self.conclude(index, self.puts[index].machine.onAck(place))
+        case .superseded, .outbid, .uncounted:
+            guard self.puts[index].machine.waiting.contains(place) else { return }
+            if outcome == .superseded { self.puts[index].superseded.insert(place) }
+            if self.handlesRefusalOfSet(index, at: place, outcome) { return }
+            if outcome == .outbid { self.leaveHint(index, place) }
+            self.conclude(index, self.puts[index].machine.onFailure(place))
+        case .overloaded, .corrupt, .malformed, .hintsFull: self.onPlaceFailed(index, place)
         }
         self.endIfComplete(index)
     }
@@ -305,6 +323,11 @@ extension Node {
             self.writes.answeredBytes += stored.record.readableBytes
         } else {
             self.noteSilent(self.puts[index], 1)
+        }
+        if case .stored = verdict {
+            self.unlockSet(index, hasFailed: false)
+        } else {
+            self.unlockSet(index, hasFailed: true)
         }
     }
 
@@ -353,6 +376,7 @@ extension Node {
 
     private mutating func end(_ index: Int) {
         for place in self.puts[index].machine.waiting { self.leaveHint(index, place) }
+        self.copyToSuperseded(index)
         self.writes.answered -= 1
         self.writes.answeredBytes -= self.puts[index].stored?.record.readableBytes ?? 0
         _ = self.puts.remove(index)

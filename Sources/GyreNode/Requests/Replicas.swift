@@ -10,9 +10,14 @@ import NIOCore
 extension Node {
     /// Merges a record another node coordinated or repaired. Tag 0 wants no answer.
     mutating func onReplicate(
-        from node: NodeID, _ tag: UInt64, _ name: ObjectName, _ record: ByteBuffer, need: DiskNeed = .addition
+        from node: NodeID, _ tag: UInt64, _ name: ObjectName, _ record: ByteBuffer, need: DiskNeed = .addition,
+        role: RecordRole = .copy
     ) {
-        switch self.mergeRecord(record, of: name, from: .peer(node, tag: tag, need: need)) {
+        // The successor of a lost disk may have been filled without this proposal.
+        if role != .copy, self.ringChange.whoActs(for: node) != node || self.clusterID == nil {
+            return self.send(node, .replicated(tag: tag, .overloaded))
+        }
+        switch self.mergeRecord(record, of: name, from: .peer(node, tag: tag, need: need, role)) {
         case .accepted: return
         case .diskFull: self.counters.diskFull += 1
         case .overloaded: self.counters.overloaded += 1
@@ -41,7 +46,11 @@ extension Node {
     ) {
         self.writes.recordBytes -= bytes
         if case .refused(.behind(let mark)) = outcome {
-            if tag != 0 { self.send(node, .behind(tag: tag, mark)) }
+            if node == self.me {
+                self.onBehind(node, tag, mark)
+            } else if tag != 0 {
+                self.send(node, .behind(tag: tag, mark))
+            }
             return
         }
         let answer = self.replicateOutcome(outcome, name)
@@ -74,6 +83,7 @@ extension Node {
         case .record(let record, _): return .record(record)
         case .digest(let digest): return .digest(digest.rawValue)
         case .absent: return .absent
+        case .refused(.prepared): return .overloaded
         default:
             self.beginHeal(name)
             return .corrupt
@@ -192,6 +202,7 @@ extension Node {
         // Where no other owner has anything, nothing is known to put in its place: the record stays set aside.
         guard !heal.merged.isEmpty else { return }
         let record = heal.merged.encoded
+        self.noteFormat(of: record)
         // The record that is gone may have held dots of this node that only a hint somewhere has by now. A context entry for
         // later ones would claim them, so later ones get another name, and that is on the disk before the record is.
         self.dots.renew()

@@ -16,6 +16,7 @@ extension Node {
         let (wall, hybrid) = self.clocks.cluster.told(at: self.now)
         let others = self.clocks.cluster.readings(onlyDisconnected: false, at: self.now)
         self.send(node, .clocks(wall: wall, hybrid: hybrid, others: others))
+        self.shareBallotCounter(with: node)
     }
 
     /// A new peer has said something: its clocks, or, where it speaks an older version of the protocol, anything else.
@@ -42,6 +43,7 @@ extension Node {
         let others = self.clocks.cluster.readings(onlyDisconnected: true, at: self.now)
         for node in self.peers.connected where node != self.me {
             self.send(node, .clocks(wall: wall, hybrid: hybrid, others: others))
+            self.shareBallotCounter(with: node)
         }
         guard self.now.instant >= self.clocks.tellAt else { return }
         // The first round comes when peers have had the time to speak.

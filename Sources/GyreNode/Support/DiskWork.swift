@@ -10,6 +10,10 @@ import NIOCore
 enum DiskWork {
     /// Merging a record for its coordinator; `bytes` are its own.
     case merge(from: NodeID, tag: UInt64, name: ObjectName, bytes: Int)
+    /// The same for a proposal or a confirmation, whose answer says whether its ballot was accepted.
+    case proposal(from: NodeID, tag: UInt64, name: ObjectName, bytes: Int)
+    /// Leasing ballots.
+    case ballotLease(ceiling: UInt64)
     /// Reading for another coordinator.
     case fetch(from: NodeID, tag: UInt64, name: ObjectName)
     /// Merging what a read found to be newer elsewhere.
@@ -127,6 +131,9 @@ extension Node {
         switch self.diskWork.remove(index) {
         case .merge(let node, let tag, let name, let bytes):
             self.onReplicaMerged(from: node, tag, name, bytes: bytes, outcome)
+        case .proposal(let node, let tag, let name, let bytes):
+            self.onProposalMerged(from: node, tag, name, bytes: bytes, outcome)
+        case .ballotLease(let ceiling): self.onBallotsLeased(ceiling)
         case .fetch(let node, let tag, let name):
             self.counters.replicaReads += 1
             self.send(node, .fetched(tag: tag, self.fetchOutcome(outcome, name)))

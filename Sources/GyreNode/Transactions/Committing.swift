@@ -49,7 +49,9 @@ extension Node {
         guard tally.isEnough else { throw tally.failure }
         own.keys[place].least = own.keys[place].least.raised(to: needed)
         var update = Update.delete(seen: write.seen)
-        if case .put(let put) = self.prepared(write, after: read.record, at: read.at, latest: read.latest) {
+        let proposal = own.keys[place].proposal
+        let limited = proposal == nil ? write : .put(write.asPut(limitedTo: read.record))
+        if case .put(let put) = self.prepared(limited, after: read.record, at: read.at, latest: read.latest) {
             let isEnding = put.metadata.isEnding
             if !isEnding { own.diskNeed = min(own.diskNeed, put.diskNeed) }
             let holders = replicas.readPlaces.compactMap { own.holder(replicas.node(at: $0)) }.filter {
@@ -58,13 +60,13 @@ extension Node {
             }
             if let author = holders.first(where: { $0.node == self.me }) ?? holders.first, let dot = author.dot {
                 if !own.authors.contains(author.node) { own.authors.append(author.node) }
-                update = self.update(for: put, dot)
+                update = self.update(for: put, dot, proposal: proposal)
             } else {
                 // Older programs give no dots when their disks are full, and must still delete.
                 // A name that is used once claims no other write.
                 let name = NodeID(rawValue: StableHash.xxh3(self.dots.unissued, seed: ~self.me.rawValue) | 1)
                 guard isEnding, let dot = self.dots.issue(as: name) else { throw .diskFull }
-                update = self.update(for: put, dot)
+                update = self.update(for: put, dot, proposal: proposal)
             }
         }
         // Fails where the author's lock has ended, and a later dot of it was read.

@@ -28,6 +28,8 @@ final class Coordination {
         var least: Needed
         /// What was read, when, and the date of the value that was shown. Long values are left out.
         var read: (record: ByteBuffer, at: WallTime, latest: HybridTime?)?
+        /// The ballot of its write, if the key is strict.
+        var proposal: WriteProposal?
         /// What is written.
         var record: ByteBuffer?
     }

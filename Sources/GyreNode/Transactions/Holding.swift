@@ -85,7 +85,10 @@ extension Node {
         self.puts.indices(into: &puts) { $0.stored == nil && grants.holder(of: $0.name) === part }
         if includingMerges { self.diskWork.indices(into: &merges) { $0.changed.flatMap(grants.holder) === part } }
         for index in puts { self.wait(for: self.puts.tag(index), part) }
-        for index in merges { self.wait(for: self.diskWork.tag(index), part) }
+        // A record that waits for this very lock does not reach the disk before the transaction has ended.
+        for index in merges where !self.isHeldBack(self.diskWork.tag(index), of: self.diskWork[index].changed) {
+            self.wait(for: self.diskWork.tag(index), part)
+        }
         self.proceed(part)
     }
 
@@ -153,6 +156,7 @@ extension Node {
             self.hasRoom(for: records, need: need), self.disk.fits(transaction: records),
             records.allSatisfy({ self.locks.grants.holder(of: $0.name) === part })
         else { return self.refuse(part) }
+        for one in records { self.noteFormat(of: one.record) }
         part.phase = .checking
         part.parties = parties
         part.since = self.now.instant
@@ -261,7 +265,8 @@ extension DiskWork {
     /// The object whose record it may change.
     fileprivate var changed: ObjectName? {
         switch self {
-        case .merge(_, _, let name, _), .readRepair(let name), .heal(let name), .exchange(.merge(_, let name, _)),
+        case .merge(_, _, let name, _), .proposal(_, _, let name, _), .readRepair(let name), .heal(let name),
+            .exchange(.merge(_, let name, _)),
             .served(.merge(_, let name)), .deletion(.collect(let name)):
             name
         case .region(.merge(let arrival, let place)): arrival.records[place].name

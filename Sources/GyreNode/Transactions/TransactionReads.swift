@@ -20,6 +20,7 @@ extension Node {
             needs: self.needed(by: get) ?? (self.quorum.reads, 0), began: self.now.instant,
             deadline: self.now.instant.advanced(by: Self.waitMost), trace: nil)
         operation.transaction = own
+        operation.strict = self.strictLock(in: get.name.bucket, isFirm: false)
         operation.readers = own.keys[place].replicas.owners.filter { own.holder($0) != nil }
         if let mine = operation.readers.firstIndex(of: self.me) { operation.readers.swapAt(0, mine) }
         self.readLocked(self.locks.place(operation))
@@ -56,8 +57,11 @@ extension Node {
             let versions = zip(siblings.versions, siblings.withoutValues().versions).map {
                 Counter.number($0.value) == nil ? $1 : $0
             }
-            record = Siblings(context: siblings.context, sorted: versions).encoded
+            record = siblings.with(versions: versions).encoded
         }
         own.keys[place].read = (record, self.locks[index].read.at, self.locks[index].latest)
+        own.keys[place].proposal = self.locks[index].strict.flatMap { strict in
+            strict.ballot.map { WriteProposal(cluster: strict.cluster, ballot: $0.second, isPlainSet: false) }
+        }
     }
 }

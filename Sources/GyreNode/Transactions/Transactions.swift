@@ -15,6 +15,7 @@ extension Node {
     package mutating func commitsAtomically(_ names: [ObjectName]) -> Bool {
         guard self.expectsTransactions else { return false }
         if self.otherRing == nil, self.ring.members.allSatisfy({ self.isReachable($0.node) }) { return true }
+        if names.contains(where: { self.usesBallots(in: $0.bucket) }) { return true }
         var hasMajorities = true
         for name in names {
             let owners = self.replicaSet(of: name.token, isSloppy: false, isRead: false)

@@ -21,6 +21,8 @@ struct Gate {
 
     let question: Question
     let parts: [Participation]
+    /// What else it waits for, if it comes from a node that is filling the partition.
+    var filling: FillingGate?
     let deadline: Instant
 }
 
@@ -77,9 +79,10 @@ extension Node {
     mutating func waitsForTransaction(_ request: StorageRequest) -> Bool {
         switch request {
         case .read(_, let name, _):
-            guard let part = self.transactions.prepared[name]?.part, !part.isBypassed else { return false }
+            guard let part = self.transactions.prepared[name]?.part, !part.isBypassed || self.isStrictRead(request)
+            else { return false }
             part.diskRequests.append(request)
-        case .merge(_, let name, _, _, _), .collect(_, let name, _, _, _):
+        case .merge(_, let name, _, _, _, _), .collect(_, let name, _, _, _):
             guard let (part, record) = self.transactions.prepared[name], Siblings.isTail(record) else { return false }
             part.diskRequests.append(request)
         default: return false
@@ -87,11 +90,23 @@ extension Node {
         return true
     }
 
+    /// Whether a client's reply depends on this read of a strict key. Such a read never bypasses a prepared transaction.
+    private mutating func isStrictRead(_ request: StorageRequest) -> Bool {
+        guard case .read(let tag, let name, _) = request else { return false }
+        if let index = self.gets.index(of: tag.rawValue) { return self.gets[index].strictRequest != nil }
+        guard let index = self.diskWork.index(of: tag.rawValue), case .fetch = self.diskWork[index] else {
+            return false
+        }
+        return self.usesBallots(in: name.bucket)
+    }
+
     mutating func resumeDiskRequests(of part: Participation) {
         let requests = part.diskRequests
         part.diskRequests = []
         for request in requests {
-            if request.isRead || part.phase == .unlocked {
+            if part.phase != .unlocked, self.isStrictRead(request) {
+                self.ballots.deferred.append(.storage(request.tag.rawValue, .prepared))
+            } else if request.isRead || part.phase == .unlocked {
                 self.store(request)
             } else {
                 self.onDiskWork(request.tag.rawValue, .refused(.prepared))
@@ -105,9 +120,14 @@ extension Node {
             let voters = part.parties.map({ self.voters(of: $0) })
         {
             let isBypassed = voters.nodes.count(where: { self.answers($0) }) < voters.needed
-            if isBypassed, !part.isBypassed { self.counters.transactionsBypassed += 1 }
+            if isBypassed, !part.isBypassed, part.names.contains(where: { !self.usesBallots(in: $0.bucket) }) {
+                self.counters.transactionsBypassed += 1
+            }
             part.isBypassed = isBypassed
-            if isBypassed { self.resumeDiskRequests(of: part) }
+            if isBypassed {
+                self.resumeDiskRequests(of: part)
+                self.refuseMerges(waitingFor: part)
+            }
         }
         self.resumeWrites(of: part)
     }
@@ -123,17 +143,24 @@ extension Node {
                 ? part.names.contains { tokens.contains($0.token) }
                 : !part.isBypassed && part.records.contains { tokens.contains($0.name.token) }
         }
-        guard !parts.isEmpty else { return self.answer(question, isLate: false) }
+        var filling: FillingGate?
+        if case .exchange(_, _, .node(let node, _, _)) = question {
+            filling = self.fillingGate(for: node, about: tokens)
+        }
+        guard !parts.isEmpty || filling != nil else { return self.answer(question, isLate: false) }
         guard self.inFlight < self.options.inFlightMax else { return self.answer(question, isLate: true) }
         self.transactions.gates.append(
-            Gate(question: question, parts: parts, deadline: self.now.instant.advanced(by: QuietPeers.most)))
+            Gate(
+                question: question, parts: parts, filling: filling,
+                deadline: self.now.instant.advanced(by: QuietPeers.most)))
     }
 
     mutating func openGates() {
         let gates = self.transactions.gates
         self.transactions.gates = []
-        for gate in gates {
-            let isOpen = gate.parts.allSatisfy { $0.phase == .unlocked }
+        for var gate in gates {
+            if var filling = gate.filling { gate.filling = self.isOpen(&filling) ? nil : filling }
+            let isOpen = gate.filling == nil && gate.parts.allSatisfy { $0.phase == .unlocked }
             // One that merges is committed, and about to end.
             if isOpen || self.now.instant >= gate.deadline && !gate.parts.contains(where: { $0.phase == .merging }) {
                 self.answer(gate.question, isLate: !isOpen)

@@ -328,7 +328,7 @@ final class PeerLink: ChannelInboundHandler {
 
     private func write(_ message: PeerMessage) -> Bool {
         do throws(WireError) {
-            if case .replicate(_, _, let record, _) = message, record.readableBytes > 4 << 20 {
+            if case .replicate(_, _, let record, _, _) = message, record.readableBytes > 4 << 20 {
                 try self.write(long: message)
             } else {
                 try FrameEncoder.encode(message, into: &self.output.bytes)

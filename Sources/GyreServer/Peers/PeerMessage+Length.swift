@@ -5,7 +5,7 @@ extension PeerMessage {
     /// Whether it belongs to a client's request or to membership, and carries no long value.
     var isShort: Bool {
         switch self {
-        case .replicate(_, _, let record, _), .hint(_, _, _, let record), .fetched(_, .record(let record)),
+        case .replicate(_, _, let record, _, _), .hint(_, _, _, let record), .fetched(_, .record(let record)),
             .forwarded(_, .found(let record)):
             record.readableBytes < WaitingValues.bytesLeast
         case .forward(_, _, let request): request.valueBytes < WaitingValues.bytesLeast

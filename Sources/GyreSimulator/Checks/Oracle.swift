@@ -87,7 +87,7 @@ struct Oracle: Sendable {
                 self.twins[node][place] = nil
                 self.unsynced[node].append((place, batch, nil))
             }
-        case (.merge(_, let name, let record, _, _), .merged):
+        case (.merge(_, let name, let record, _, _, _), .merged):
             try self.onMerged(record, self.place(name, nil), node: node, batch: batch, heals: false)
         case (.heal(_, let name, let record), .merged(_, _, let change)):
             // A record that was written anew since is merged with, like any other.
@@ -144,7 +144,7 @@ struct Oracle: Sendable {
         let key = place.key
         let before = self.twin(node, place)
         switch update {
-        case .put(let version, let seen, _, _, _, _, _, _):
+        case .put(let version, let seen, _, _, _, _, _, _, _):
             guard self.issued.insert(version.dot).inserted else {
                 throw Violation("INV 3", "dot \(version.dot) was issued a second time, for \(self.keys[key].text)")
             }

@@ -36,7 +36,8 @@ extension SimWorld {
         let tag: UInt64
         let name: ObjectName
         switch message {
-        case .replicate(let number, let object, _, _), .fetch(let number, let object, _): (tag, name) = (number, object)
+        case .replicate(let number, let object, _, _, _), .fetch(let number, let object, _):
+            (tag, name) = (number, object)
         default: return intended
         }
         guard let ring = self.nodes[index].life?.node.ring else { return intended }

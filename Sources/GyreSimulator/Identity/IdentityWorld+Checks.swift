@@ -32,7 +32,7 @@ extension IdentityWorld {
     func checkStored(_ request: StorageRequest, at machine: IdentityMachine) throws(Violation) {
         let name: ObjectName
         switch request {
-        case .update(_, let object, _), .merge(_, let object, _, _, _), .hint(_, .keep(_, let object, _, _)):
+        case .update(_, let object, _), .merge(_, let object, _, _, _, _), .hint(_, .keep(_, let object, _, _)):
             name = object
         default: return
         }

@@ -11,7 +11,7 @@ extension SimWorld {
     /// Puts a message on its way, as the bytes that a socket would carry.
     func send(_ message: PeerMessage, from index: Int, to node: NodeID) throws(Violation) {
         guard let intended = self.nodes.firstIndex(where: { $0.id == node }), intended != index else { return }
-        if case .replicate(let tag, _, _, _) = message, tag == 0 { self.marks[.readRepaired, default: 0] += 1 }
+        if case .replicate(let tag, _, _, _, _) = message, tag == 0 { self.marks[.readRepaired, default: 0] += 1 }
         if case .exchange(_, _, _, let question) = message { self.noteExchange(question) }
         if case .forward = message { self.marks[.forwarded, default: 0] += 1 }
         if case .transaction(_, .recover) = message { self.mark(.recovered) }
@@ -74,7 +74,7 @@ extension SimWorld {
         if case .published(let channel, let text) = message {
             return self.nodes[to].life?.redis?.service.receive(text, on: channel, from: self.nodes[from].id) ?? ()
         }
-        if case .replicate(let tag, let name, let record, _) = message, tag == 0 {
+        if case .replicate(let tag, let name, let record, _, _) = message, tag == 0 {
             self.nodes[to].disk.noteRepair(record, of: name)
         }
         try self.feed(to, .peer(self.apparentSender(of: message, from: from, to: to), message))

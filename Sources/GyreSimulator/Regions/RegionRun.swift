@@ -166,7 +166,7 @@ final class RegionRun {
                 self.dropped[name, default: VersionVector()].merge(world.nodes[node].disk.siblings(name).context)
                 for other in self.worlds { refuse(other.joined(name), of: name, other.plan.regions.name) }
             }
-        case (.merge(_, let name, let record, _, _), .merged) where self.dropped[name] != nil:
+        case (.merge(_, let name, let record, _, _, _), .merged) where self.dropped[name] != nil:
             refuse((try? Siblings(encoded: record)) ?? Siblings(), of: name, "a merge in \(world.plan.regions.name)")
         default: break
         }

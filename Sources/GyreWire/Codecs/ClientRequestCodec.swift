@@ -185,10 +185,12 @@ extension PutRequest {
         static let skipsClientLimits: UInt8 = 0x20
         /// The two bits of the `DiskNeed`, from `FormatVersion.safeguards` on.
         static let diskNeed: UInt8 = 0x18
-        static let all = Self.ifAbsent | Self.timeToLive | Self.time | Self.diskNeed | Self.skipsClientLimits
+        /// Only from node to node, from `FormatVersion.ballots` on. `plainSet` needs `proposal`.
+        static let proposal: UInt8 = 0x40
+        static let plainSet: UInt8 = 0x80
     }
 
-    /// Appends id, name, seen, flags, W, PW, time to live in milliseconds and hybrid time if their flags are set, metadata, value.
+    /// Appends id, name, seen, flags, W, PW, time to live in milliseconds, hybrid time, cluster and ballot if their flags are set, metadata, value.
     func encode(into buffer: inout ByteWriter) {
         self.id.encode(into: &buffer)
         self.name.encode(into: &buffer)
@@ -197,12 +199,17 @@ extension PutRequest {
         if self.timeToLiveMilliseconds != nil { flags |= Flag.timeToLive }
         if self.time != nil { flags |= Flag.time }
         if self.skipsClientLimits { flags |= Flag.skipsClientLimits }
+        if let proposal = self.proposal { flags |= Flag.proposal | (proposal.isPlainSet ? Flag.plainSet : 0) }
         flags |= self.diskNeed.rawValue << Flag.diskNeed.trailingZeroBitCount
         buffer.writeInteger(flags)
         self.writes.encode(into: &buffer)
         self.primaryWrites.encode(into: &buffer)
         if let milliseconds = self.timeToLiveMilliseconds { buffer.writeVarint(milliseconds) }
         if let time = self.time { buffer.writeInteger(time.rawValue) }
+        if let proposal = self.proposal {
+            buffer.writeInteger(proposal.cluster.rawValue)
+            proposal.ballot.encode(into: &buffer)
+        }
         self.metadata.encode(into: &buffer)
         buffer.writeCounted(self.value)
     }
@@ -213,7 +220,7 @@ extension PutRequest {
         let name = try ObjectName(decoding: &buffer)
         let seen = try Seen(decoding: &buffer)
         let flags = try buffer.readFixed(as: UInt8.self)
-        guard flags & ~Flag.all == 0,
+        guard flags & (Flag.proposal | Flag.plainSet) != Flag.plainSet,
             let diskNeed = DiskNeed(rawValue: (flags & Flag.diskNeed) >> Flag.diskNeed.trailingZeroBitCount)
         else { throw .invalid(field: "put flags") }
         let writes = try QuorumSize(decoding: &buffer)
@@ -221,6 +228,12 @@ extension PutRequest {
         var timeToLive: UInt64?
         if flags & Flag.timeToLive != 0 { timeToLive = try buffer.readVarint() }
         let time = flags & Flag.time != 0 ? HybridTime(rawValue: try buffer.readFixed()) : nil
+        var proposal: WriteProposal?
+        if flags & Flag.proposal != 0 {
+            guard let cluster = ClusterID(rawValue: try buffer.readFixed()) else { throw .invalid(field: "cluster ID") }
+            let ballot = try WriteBallot(decoding: &buffer)
+            proposal = WriteProposal(cluster: cluster, ballot: ballot, isPlainSet: flags & Flag.plainSet != 0)
+        }
         let metadata = try VersionMetadata(decoding: &buffer)
         let value = try buffer.readCounted(bytesMax: WireLimits.recordFrameBytesMax)
         self.init(
@@ -230,6 +243,7 @@ extension PutRequest {
         self.time = time
         self.skipsClientLimits = flags & Flag.skipsClientLimits != 0
         self.diskNeed = diskNeed
+        self.proposal = proposal
     }
 }
 

@@ -43,10 +43,10 @@ extension PeerMessage {
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         if let tag = self.tag { buffer.writeInteger(tag) }
         switch self {
-        case .replicate(_, let name, let record, let need):
+        case .replicate(_, let name, let record, let need, let role):
             name.encode(into: &buffer)
             buffer.writeCounted(record)
-            need.encodeLast(into: &buffer)
+            role.encodeLast(with: need, into: &buffer)
         case .replicated(_, let outcome):
             buffer.writeInteger(outcome.rawValue)
         case .fetch(_, let name, let whole):
@@ -109,7 +109,7 @@ extension PeerMessage {
 
     private var tag: UInt64? {
         switch self {
-        case .replicate(let tag, _, _, _), .replicated(let tag, _), .fetch(let tag, _, _), .fetchTail(let tag, _, _),
+        case .replicate(let tag, _, _, _, _), .replicated(let tag, _), .fetch(let tag, _, _), .fetchTail(let tag, _, _),
             .behind(let tag, _), .fetched(let tag, _), .forward(let tag, _, _), .forwarded(let tag, _),
             .hint(let tag, _, _, _), .fetchHint(let tag, _, _, _), .exchange(let tag, _, _, _),
             .exchanged(let tag, _, _), .inspect(let tag, _), .inspected(let tag, _), .list(let tag, _),
@@ -167,7 +167,8 @@ extension PeerMessage {
         case .replicate:
             let name = try ObjectName(decoding: &buffer)
             let record = try buffer.readCounted(bytesMax: WireLimits.recordFrameBytesMax)
-            return .replicate(tag: tag, name: name, record: record, need: try DiskNeed(decodingLast: &buffer))
+            let (role, need) = try RecordRole.decodeLast(from: &buffer)
+            return .replicate(tag: tag, name: name, record: record, need: need, role: role)
         case .replicated:
             guard let outcome = ReplicateOutcome(rawValue: try buffer.readFixed()) else {
                 throw .invalid(field: "replicate outcome")
@@ -225,6 +226,9 @@ extension LockMessage {
         static let renew: UInt8 = 6
         static let renewed: UInt8 = 7
         static let holdAndRead: UInt8 = 8
+        static let promise: UInt8 = 9
+        static let outbid: UInt8 = 10
+        static let withdraw: UInt8 = 11
     }
 
     /// Appends the kind, then the parts in the order of the declaration.
@@ -242,6 +246,15 @@ extension LockMessage {
         case .release(let tag, let name):
             buffer.writeInteger(Kind.release)
             buffer.writeInteger(tag)
+            name.encode(into: &buffer)
+        case .promise(let request):
+            Self.encode(Kind.promise, request.tag, into: &buffer)
+            request.encodeAfterTag(into: &buffer)
+        case .outbid(let tag, let counter):
+            Self.encode(Kind.outbid, tag, into: &buffer)
+            buffer.writeInteger(counter)
+        case .withdraw(let tag, let name):
+            Self.encode(Kind.withdraw, tag, into: &buffer)
             name.encode(into: &buffer)
         case .waits(let tag): Self.encode(Kind.waits, tag, into: &buffer)
         case .granted(let tag): Self.encode(Kind.granted, tag, into: &buffer)
@@ -272,6 +285,9 @@ extension LockMessage {
         case Kind.holdAndRead:
             self = try .acquireAndRead(tag: tag, milliseconds: buffer.readFixed(), name: ObjectName(decoding: &buffer))
         case Kind.release: self = .release(tag: tag, name: try ObjectName(decoding: &buffer))
+        case Kind.promise: self = .promise(try PromiseRequest(tag: tag, decoding: &buffer))
+        case Kind.outbid: self = .outbid(tag: tag, counter: try buffer.readFixed())
+        case Kind.withdraw: self = .withdraw(tag: tag, name: try ObjectName(decoding: &buffer))
         case Kind.waits: self = .waits(tag: tag)
         case Kind.granted: self = .granted(tag: tag)
         case Kind.refused: self = .refused(tag: tag)

@@ -39,7 +39,7 @@ extension PeerMessage {
         case .transaction(let id, .prepare(let grant, let parties, let records, _))
         where format < .safeguards:
             return .transaction(id, .prepare(grant: grant, parties, records))
-        case .replicate(let tag, let name, let record, _) where format < .safeguards:
+        case .replicate(let tag, let name, let record, _, _) where format < .safeguards:
             return .replicate(tag: tag, name: name, record: record)
         case .forward(let tag, let milliseconds, let request)
         where format < .safeguards && request.dependsOnFormat:
@@ -47,6 +47,10 @@ extension PeerMessage {
             return Self.forward(tag: tag, timeoutMilliseconds: milliseconds, downgraded).downgraded(to: format)
         case .tombstones(.finishFor(let round, _)) where format < .transactions:
             return Self.tombstones(.finish(round: round)).downgraded(to: format)
+        case .lock(.promise) where format < .ballots,
+            .lock(.outbid) where format < .ballots,
+            .lock(.withdraw) where format < .ballots:
+            return nil
         case .lock(.renew) where format < .renewals: return nil
         case .tombstones where format < .tombstoneGC,
             .published where format < .messages:

@@ -1,0 +1,134 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// Issues a node's ballots, and keeps the lease that stands in for its promises after a restart. A value inside the node.
+///
+/// The counter is in nanoseconds. It exceeds every ballot that the node has seen, is never behind the cluster time, and
+/// advances with the monotonic clock. Safety does not depend on these clocks: a low ballot only costs a second attempt.
+struct BallotCounter {
+    /// How far a new ceiling lies above the ballot that needed it. It is renewed when half of that is left.
+    private static let leaseSpan: UInt64 = 2_000_000_000
+    /// The other nodes are told the counter if it is this far ahead of the cluster time.
+    private static let leadMax: UInt64 = 50_000_000
+    /// The cluster time counts up to the year 2262, which leaves half of the range after any wrong clock.
+    private static let wallMillisecondsMax = UInt64(Int64.max) / 1_000_000
+
+    private let proposer: UInt64
+    private var lastIssued: UInt64 = 0
+    /// The counter had this value at `anchoredAt`.
+    private var anchor: UInt64
+    private var anchoredAt: Instant
+
+    /// The disk guarantees that `promiseFloor` is at least this after a restart.
+    private(set) var ceiling: UInt64
+    private var requestedCeiling: UInt64
+    /// The promise for all keys, in place of those that this node has forgotten.
+    private(set) var promiseFloor: WriteBallot
+    /// A new ballot must exceed this, because the tombstone of a write with this ballot may have been removed.
+    private var tombstoneFloor = WriteBallot.zero
+
+    /// `document` is what `lease` returned last in an earlier life. `life` identifies this life of this node.
+    init(document: ByteBuffer?, life: UInt64, at now: Instant) {
+        let ceiling = document.flatMap { $0.getInteger(at: $0.readerIndex, as: UInt64.self) } ?? 0
+        self.proposer = life & ~1
+        self.anchor = ceiling
+        self.anchoredAt = now
+        self.ceiling = ceiling
+        self.requestedCeiling = ceiling
+        self.promiseFloor = ceiling == 0 ? .zero : WriteBallot(number: ceiling, proposer: .max)
+    }
+
+    /// The ballot that every new proposal must exceed.
+    var floor: WriteBallot { max(self.promiseFloor, self.tombstoneFloor) }
+
+    /// Whether this node has ever issued or promised a ballot.
+    var isInUse: Bool { self.lastIssued > 0 || self.requestedCeiling > 0 }
+
+    /// The present value.
+    mutating func reading(at now: Now) -> UInt64 {
+        self.observe(Self.nanoseconds(now.wall), at: now.instant)
+        return max(self.advanced(to: now.instant), self.lastIssued)
+    }
+
+    /// Whether the other nodes cannot tell the counter from the cluster time.
+    mutating func isAhead(at now: Now) -> Bool {
+        self.reading(at: now) > Self.nanoseconds(now.wall) + Self.leadMax
+    }
+
+    /// A ballot that is higher than all that this node has issued or seen.
+    mutating func issue(at now: Now) -> WriteBallot {
+        self.lastIssued = Self.sum(self.reading(at: now), 1)
+        return WriteBallot(number: self.lastIssued, proposer: self.proposer)
+    }
+
+    /// Advances the counter to a number that was seen elsewhere.
+    mutating func observe(_ number: UInt64, at now: Instant) {
+        guard number > self.advanced(to: now) else { return }
+        self.anchor = number
+        self.anchoredAt = now
+    }
+
+    /// The ceiling to store so that `ballot` and the next ones are covered; nil if the last one requested is high enough.
+    mutating func lease(for ballot: WriteBallot) -> UInt64? {
+        guard self.requestedCeiling < Self.sum(ballot.number, Self.leaseSpan / 2) else { return nil }
+        self.requestedCeiling = Self.sum(ballot.number, Self.leaseSpan)
+        return self.requestedCeiling
+    }
+
+    mutating func onLeased(_ ceiling: UInt64) { self.ceiling = max(self.ceiling, ceiling) }
+
+    mutating func raisePromiseFloor(to ballot: WriteBallot) { self.promiseFloor = max(self.promiseFloor, ballot) }
+
+    mutating func raiseTombstoneFloor(to ballot: WriteBallot) { self.tombstoneFloor = max(self.tombstoneFloor, ballot) }
+
+    private func advanced(to now: Instant) -> UInt64 {
+        Self.sum(self.anchor, UInt64(clamping: now.since(self.anchoredAt).nanoseconds))
+    }
+
+    private static func nanoseconds(_ wall: WallTime) -> UInt64 {
+        min(wall.milliseconds, Self.wallMillisecondsMax) * 1_000_000
+    }
+
+    private static func sum(_ a: UInt64, _ b: UInt64) -> UInt64 { a > .max - b ? .max : a + b }
+}
+
+extension Node {
+    /// Asks the disk for a ceiling above `ballot`, unless it has been asked already.
+    mutating func leaseBallots(upTo ballot: WriteBallot) {
+        guard let ceiling = self.ballots.counter.lease(for: ballot) else { return }
+        let tag = self.diskTag(.ballotLease(ceiling: ceiling))
+        self.store(.keep(tag, document: .ballots, ByteBuffer(integer: ceiling)))
+    }
+
+    /// The disk has stored a ceiling.
+    mutating func onBallotsLeased(_ ceiling: UInt64) {
+        self.ballots.counter.onLeased(ceiling)
+        for name in self.ballots.promises.filter({ !$0.value.reads.isEmpty }).keys.sorted() {
+            self.continuePromisedReads(of: name)
+        }
+    }
+
+    /// A tombstone may be removed here while another owner keeps it, so no later write may get a lower ballot.
+    mutating func noteRemovable(_ tombstone: Siblings) {
+        guard let cluster = self.clusterID, tombstone.ballots[cluster] > .zero else { return }
+        let ballot = tombstone.ballots[cluster]
+        self.ballots.counter.observe(ballot.number, at: self.now.instant)
+        self.ballots.counter.raiseTombstoneFloor(to: ballot)
+        self.leaseBallots(upTo: ballot)
+    }
+
+    /// Tells a peer the counter, so that its next ballots are high enough. `tag` is that of its locked read, if any.
+    mutating func tellBallotCounter(to node: NodeID, tag: UInt64 = 0) {
+        let counter = self.ballots.counter.reading(at: self.now)
+        self.send(node, .lock(.outbid(tag: tag, counter: counter)))
+    }
+
+    /// The same if the counter has run ahead of the cluster time, as it does after a quick restart.
+    mutating func shareBallotCounter(with node: NodeID) {
+        guard self.ballots.counter.isInUse, self.ballots.counter.isAhead(at: self.now) else { return }
+        self.tellBallotCounter(to: node)
+    }
+}

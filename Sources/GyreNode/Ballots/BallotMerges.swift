@@ -1,0 +1,169 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreRing
+import GyreStorage
+import NIOCore
+
+/// A received record of a strict key on its way to the disk.
+struct BallotMerge {
+    /// Why the record may be stored.
+    enum Standing {
+        /// Its sender counts the answer as the acceptance of its ballot.
+        case proposal
+        /// The holder of the lock sent it with this tag.
+        case confirmation(holder: NodeID, tag: UInt64)
+        /// A hint, a repair or a record of another region.
+        case copy
+        /// A copy for a partition that is compared with all its owners before this node counts for it.
+        case filling
+        /// A copy whose verification has stored a higher ballot here. It is not verified again.
+        case outdated
+        /// A majority has accepted its ballot, so no promise can be broken by storing it.
+        case chosen
+    }
+
+    /// The most records that wait for the lock of one key.
+    static let waitingMax = 256
+
+    let tag: StorageTag
+    let name: ObjectName
+    let record: ByteBuffer
+    let cluster: ClusterID
+    let ballot: WriteBallot
+    let isBackground: Bool
+    let receivedAt: WallTime?
+    var standing: Standing
+}
+
+/// The rules by which an owner accepts records of strict keys (docs/internals/strict-keys.md).
+extension Node {
+    /// Takes over the merge of a record if promises apply to it. Returns false for any other record.
+    mutating func mergesUnderBallot(
+        _ entry: NamedRecord, tag: StorageTag, from source: MergeSource, receivedAt: WallTime?
+    ) -> Bool {
+        var standing = BallotMerge.Standing.copy
+        switch source {
+        case .peer(_, _, _, .proposal): standing = .proposal
+        case .peer(let node, let tag, _, .confirmation): standing = .confirmation(holder: node, tag: tag)
+        case .verification: standing = .chosen
+        case .exchange(_, isRingChange: true):
+            let base = self.ringChange.baseRing
+            if !base.owners(of: base.partition(of: entry.name.token)).contains(self.me) { standing = .filling }
+        case .peer, .readRepair, .localHint, .exchange, .servedExchange, .transaction, .region: break
+        }
+        guard let cluster = self.clusterID else { return false }
+        let ballot = Siblings.ballot(of: cluster, in: entry.record)
+        if case .confirmation = standing {} else if ballot == .zero { return false }
+        self.ballots.counter.observe(ballot.number, at: self.now.instant)
+        // After a switch back, a copy must not need a majority.
+        if case .copy = standing, !self.usesBallots(in: entry.name.bucket), self.ballots.promises[entry.name] == nil {
+            return false
+        }
+        self.submit(
+            BallotMerge(
+                tag: tag, name: entry.name, record: entry.record, cluster: cluster, ballot: ballot,
+                isBackground: source.isBackground, receivedAt: receivedAt, standing: standing))
+        return true
+    }
+
+    /// Passes a record to the disk, or lets it wait for the lock of its key.
+    mutating func submit(_ merge: BallotMerge) {
+        let promise = self.ballots.promises.isEmpty ? nil : self.ballots.promises[merge.name]
+        if case .confirmation(let holder, let tag) = merge.standing {
+            guard let current = promise?.current, current.holder == holder, current.tag == tag else {
+                return self.ballots.deferred.append(.storage(merge.tag.rawValue, .promised))
+            }
+            return self.write(merge, isProposal: true, isBelowPromise: false)
+        }
+        let isProposal = if case .proposal = merge.standing { true } else { false }
+        if promise?.current?.ballot == merge.ballot.first {
+            return self.write(merge, isProposal: isProposal, isBelowPromise: false)
+        }
+        if promise?.current != nil || self.isPrepared(merge.name) { return self.holdBack(merge) }
+
+        var promised = promise?.earlier ?? .zero
+        switch merge.standing {
+        case .chosen: promised = .zero
+        case .filling: break
+        case .proposal, .confirmation, .copy, .outdated:
+            if !self.isRebuilding(merge.name.token) { promised = max(promised, self.ballots.counter.promiseFloor) }
+        }
+        self.write(merge, isProposal: isProposal, isBelowPromise: merge.ballot < promised)
+    }
+
+    /// Whether records of other senders have to wait for the lock of this key.
+    func holdsBackMerges(of name: ObjectName) -> Bool {
+        self.ballots.promises[name]?.current != nil || self.isPrepared(name)
+    }
+
+    /// Whether the merge with this tag waits for the lock of its key or for a verification, and not for the disk.
+    func isHeldBack(_ tag: UInt64, of name: ObjectName?) -> Bool {
+        guard let name else { return false }
+        let verifications = self.ballots.verifications
+        return self.ballots.promises[name]?.merges.contains { $0.tag.rawValue == tag } ?? false
+            || verifications.running[tag] != nil || verifications.queue.contains { $0.merge.tag.rawValue == tag }
+    }
+
+    /// Refuses the records that wait for the keys of a transaction which cannot be decided now.
+    mutating func refuseMerges(waitingFor part: Participation) {
+        for name in part.names {
+            guard var promise = self.ballots.promises[name], !promise.merges.isEmpty else { continue }
+            for merge in promise.merges { self.ballots.deferred.append(.storage(merge.tag.rawValue, .prepared)) }
+            promise.merges = []
+            self.ballots.promises[name] = promise.isEmpty ? nil : promise
+        }
+    }
+
+    /// The locks of a prepared transaction survive a restart, although its promises do not.
+    private func isPrepared(_ name: ObjectName) -> Bool {
+        !self.transactions.parts.isEmpty && (self.locks.grants.holder(of: name)?.phase ?? .locking) != .locking
+    }
+
+    private mutating func holdBack(_ merge: BallotMerge) {
+        guard (self.ballots.promises[merge.name]?.merges.count ?? 0) < BallotMerge.waitingMax else {
+            return self.ballots.deferred.append(.storage(merge.tag.rawValue, .prepared))
+        }
+        self.ballots.promises[merge.name, default: Promise()].merges.append(merge)
+    }
+
+    private mutating func write(_ merge: BallotMerge, isProposal: Bool, isBelowPromise: Bool) {
+        let tag = merge.tag.rawValue
+        if isBelowPromise, !isProposal { self.ballots.verifications.doubted[tag] = merge }
+        self.ballots.pendingWrites.insert(PendingWrites.Write(tag: tag, name: merge.name, ballot: merge.ballot))
+        let check =
+            isProposal || isBelowPromise
+            ? BallotCheck(cluster: merge.cluster, isProposal: isProposal, isBelowPromise: isBelowPromise) : nil
+        // No transaction can be prepared for the key, so `store` has nothing to hold the request back for.
+        self.effects.append(
+            .store(
+                .merge(
+                    merge.tag, merge.name, record: merge.record, isBackground: merge.isBackground,
+                    receivedAt: merge.receivedAt, check: check)))
+    }
+
+    /// The disk has answered a proposal or a confirmation of `node`, which may be this one.
+    mutating func onProposalMerged(
+        from node: NodeID, _ tag: UInt64, _ name: ObjectName, bytes: Int, _ outcome: StorageOutcome
+    ) {
+        // A lost disk may have had any record, so its successor can vouch for nothing.
+        let isRebuilding = self.isRebuilding(name.token)
+        let answer: ReplicateOutcome
+        switch outcome {
+        case .refused(.behind): return self.onReplicaMerged(from: node, tag, name, bytes: bytes, outcome)
+        case .refused(.superseded(let wasSeen)): answer = wasSeen || isRebuilding ? .outbid : .superseded
+        case .refused(.promised):
+            if node != self.me { self.tellBallotCounter(to: node) }
+            answer = .outbid
+        default:
+            let merged = self.replicateOutcome(outcome, name)
+            answer = merged == .durable && isRebuilding ? .uncounted : merged
+        }
+        self.writes.recordBytes -= bytes
+        if node == self.me {
+            self.onReplicated(from: node, tag, answer)
+        } else {
+            self.send(node, .replicated(tag: tag, answer))
+        }
+    }
+}

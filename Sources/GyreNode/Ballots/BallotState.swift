@@ -1,0 +1,72 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// Everything that a node keeps for strict keys (docs/internals/strict-keys.md). A value inside the node.
+struct BallotState {
+    /// Work for the end of the step, so that no handler runs within another.
+    enum Deferred {
+        /// A request that never reached the disk is refused.
+        case storage(UInt64, StorageRefusal)
+        /// This node, as an owner, cannot serve the locked read or the confirmation of its own lock.
+        case lockRefused(UInt64)
+        /// This node, as an owner, finds the ballot of its own lock too low.
+        case outbid(UInt64)
+        /// The `SET` that held the lock of this key has ended, with a failure or not.
+        case setEnded(ObjectName, hasFailed: Bool)
+        /// The batch of the `SetQueue` with this number has its answer.
+        case batchEnded(UInt64, ClientResponse)
+        /// The verification of the merge with this tag has ended; with the record that it read, if it succeeded.
+        case verified(UInt64, ByteBuffer?)
+    }
+
+    var counter: BallotCounter
+    var promises: [ObjectName: Promise] = [:]
+    var pendingWrites = PendingWrites()
+    var verifications = Verifications()
+    var sets = SetQueues()
+    /// By key, the lock that further gets may join.
+    var sharedGets: [ObjectName: SharedGet] = [:]
+    var deferred: [Deferred] = []
+}
+
+extension Node {
+    /// Does the deferred work.
+    mutating func continueBallots() {
+        let work = self.ballots.deferred
+        self.ballots.deferred = []
+        for item in work {
+            switch item {
+            case .storage(let tag, let refusal):
+                self.onStorage(StorageReply(tag: StorageTag(rawValue: tag), outcome: .refused(refusal)))
+            case .lockRefused(let tag): self.onLockRefused(by: self.me, tag)
+            case .outbid(let tag): self.onOutbid(tag)
+            case .setEnded(let name, let hasFailed): self.continueSets(of: name, afterFailure: hasFailed)
+            case .batchEnded(let number, let response): self.onBatchEnded(number, response)
+            case .verified(let tag, let record): self.onVerified(tag, record)
+            }
+        }
+    }
+
+    /// The invariants of strict keys.
+    mutating func checkBallotInvariants() throws(InvariantViolation) {
+        try require(self.ballots.deferred.isEmpty, "work for a strict key is left over at the end of a step")
+        try self.ballots.sets.checkInvariants()
+        var lockingSets = 0
+        self.puts.visit { if $0.holdsLock { lockingSets += 1 } }
+        try requireTotal("plain SETs that hold a lock", self.ballots.sets.lockingCount, recounted: lockingSets)
+        try require(lockingSets > 0 || self.ballots.sets.waitingReads.isEmpty, "a read waits for no SET")
+        guard self.ballots.promises.count <= InvariantViolation.scanMax else { return }
+        for (name, promise) in self.ballots.promises {
+            try require(!promise.isEmpty, "an empty promise is kept")
+            try require(promise.merges.isEmpty || self.holdsBackMerges(of: name), "a merge waits for no lock")
+            guard let current = promise.current else { continue }
+            try require(
+                self.locks.grants.isGranted(current.grant, of: current.holder, for: name),
+                "a promise is open although its lock has ended")
+            try require(current.ballot > promise.earlier, "a promise is lower than an earlier one")
+        }
+    }
+}

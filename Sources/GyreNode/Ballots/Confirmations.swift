@@ -1,0 +1,189 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// What a lock on a strict key has beyond an ordinary one.
+struct StrictLock {
+    /// The cluster whose ballots it uses.
+    let cluster: ClusterID
+    /// The ballot that its owners are asked to promise. It is issued when they are read.
+    var ballot: WriteBallot?
+    /// Whether the promises outlive the grants.
+    var isFirm: Bool
+    /// Whether a record with its ballot may have left this node.
+    var hasProposed = false
+    /// The record that its owners are storing before the value is shown.
+    var confirming: ByteBuffer?
+
+    /// Forgets everything about the grants that were given back.
+    mutating func restart() { self = StrictLock(cluster: self.cluster, isFirm: self.isFirm) }
+}
+
+/// The holder's side of a locked read of a strict key: promises, and the confirmation of a record on which the owners
+/// differ (docs/internals/strict-keys.md).
+extension Node {
+    /// The state for a new lock in this bucket; nil if the bucket is not strict.
+    mutating func strictLock(in bucket: ByteBuffer, isFirm: Bool) -> StrictLock? {
+        guard let cluster = self.clusterID, self.usesBallots(in: bucket) else { return nil }
+        return StrictLock(cluster: cluster, isFirm: isFirm)
+    }
+
+    /// Reads the key at one owner, and asks it for a promise.
+    mutating func askForPromise(_ index: Int, of node: NodeID, whole: Bool, grant: PromiseRequest.Grant? = nil) {
+        guard let strict = self.locks[index].strict else { preconditionFailure("the lock is not strict") }
+        let ballot = strict.ballot ?? self.ballots.counter.issue(at: self.now)
+        if strict.ballot == nil {
+            self.locks[index].strict?.ballot = ballot
+            // The local lease is renewed while the other owners are asked.
+            if self.locks[index].readers.first == self.me { self.leaseBallots(upTo: ballot) }
+        }
+        let tag = self.locks.tag(index)
+        let depth: PromiseRequest.Depth =
+            whole ? self.locks[index].wish.after.map { .tail(after: $0) } ?? .record : .digest
+        let request = PromiseRequest(
+            tag: tag, name: self.locks[index].name, ballot: ballot,
+            grant: grant ?? .held(self.locks[index].transaction?.id.number ?? tag), depth: depth, isFirm: strict.isFirm)
+        if node == self.me { self.onPromise(from: node, request) } else { self.send(node, .lock(.promise(request))) }
+    }
+
+    /// The lock's ballot is too low, and the counter has been raised. The read starts again.
+    mutating func onOutbid(_ tag: UInt64) {
+        guard let index = self.locks.index(of: tag), self.locks[index].isAwaitingOwners else { return }
+        guard self.now.instant < self.locks[index].deadline else { return self.failLock(index) }
+        guard self.locks[index].transaction != nil else { return self.chooseOthers(index, than: nil) }
+        self.locks[index].strict?.restart()
+        self.readAgain(index)
+    }
+
+    /// An owner cannot read the key or store its confirmation.
+    mutating func onLockRefused(by node: NodeID, _ tag: UInt64) {
+        guard let index = self.locks.index(of: tag) else { return }
+        if self.locks[index].strict?.confirming == nil { return self.onHeld(from: node, tag, .overloaded) }
+        self.onConfirmed(index, by: node, .overloaded)
+    }
+
+    /// Makes sure that all owners of the lock store `record`, which is the merge of their answers. Returns true if they
+    /// do. Otherwise the lock continues when they have answered again.
+    mutating func isConfirmed(
+        _ index: Int, _ record: ByteBuffer, stale: [(node: NodeID, held: ByteBuffer)]
+    ) -> Bool {
+        guard let strict = self.locks[index].strict, let ballot = strict.ballot else { return true }
+        if let confirmed = strict.confirming {
+            self.locks[index].strict?.confirming = nil
+            if strict.hasProposed { self.copyToOtherOwners(index, confirmed) }
+            return true
+        }
+        let stored = Siblings.ballot(of: strict.cluster, in: record)
+        guard stored < ballot else {
+            self.ballots.counter.observe(stored.number, at: self.now.instant)
+            self.onOutbid(self.locks.tag(index))
+            return false
+        }
+        var record = record
+        var needsBallot = stale.contains { Siblings.ballot(of: strict.cluster, in: $0.held) != stored }
+        if case .verify(let copy) = self.locks[index].chore, stored < Siblings.ballot(of: strict.cluster, in: copy) {
+            // A ballot cannot be stored without a record, so the copy takes effect if the owners have none.
+            if record.readableBytes == 0 { record = copy }
+            needsBallot = true
+        }
+        guard needsBallot || !stale.isEmpty else { return true }
+        guard var siblings = try? Siblings(encoded: record), !siblings.hasTail || self.locks[index].wish.after != nil
+        else {
+            self.endLock(index, .failed(.conflict))
+            return false
+        }
+        if !needsBallot, stale.allSatisfy({ (try? Siblings(encoded: $0.held))?.agrees(with: siblings) ?? false }) {
+            return true
+        }
+        // A `SET` replaces whatever the owners have, and its ballot drops what it does not cover.
+        if self.locks[index].put?.isPlainSet ?? false, siblings.dependsOnly(on: strict.cluster) { return true }
+        if needsBallot { siblings.propose(ballot, of: strict.cluster) }
+        self.confirm(index, siblings, isProposal: needsBallot, stale: stale)
+        return false
+    }
+
+    private mutating func confirm(
+        _ index: Int, _ siblings: Siblings, isProposal: Bool, stale: [(node: NodeID, held: ByteBuffer)]
+    ) {
+        let name = self.locks[index].name
+        let record = siblings.encoded
+        // Storing takes longer than reading, and a long journal takes its time.
+        self.locks[index].rounds = max(self.locks[index].rounds, 3)
+        let behind = siblings.hasTail ? stale.filter { !RecordRules.fits(record, onto: $0.held, name: name) } : []
+        guard behind.isEmpty else {
+            self.locks[index].wish.widen(toReach: behind.map(\.held), of: siblings)
+            return self.readAgain(index)
+        }
+        if isProposal, self.locks[index].strict?.isFirm == false {
+            self.locks[index].strict?.isFirm = true
+            return self.readAgain(index)
+        }
+        self.counters.strictConfirmations += 1
+        self.locks[index].strict?.confirming = record
+        self.locks[index].strict?.hasProposed = isProposal
+        self.locks[index].phase = .reading(since: self.now.instant)
+        let tag = self.locks.tag(index)
+        for (place, node) in self.locks[index].readers.enumerated()
+        where self.locks[index].answers[place]?.isReading ?? false {
+            self.locks[index].answers[place] = nil
+            // A read must not fail because a disk is nearly full.
+            if node != self.me {
+                self.send(node, .replicate(tag: tag, name: name, record: record, need: .removal, role: .confirmation))
+            } else if self.mergeRecord(record, of: name, from: .peer(node, tag: tag, need: .removal, .confirmation))
+                != .accepted
+            {
+                self.ballots.deferred.append(.lockRefused(tag))
+            }
+        }
+    }
+
+    /// An owner has answered a confirmation. One that has stored the record counts as having shown it.
+    mutating func onConfirmed(_ index: Int, by node: NodeID, _ outcome: ReplicateOutcome) {
+        guard let record = self.locks[index].strict?.confirming, case .reading = self.locks[index].phase else { return }
+        self.noteAnswer(index, from: node, outcome == .durable ? .record(record) : .overloaded)
+    }
+
+    /// Reads all owners again. A transaction may have changed its promise, so its read gets a new tag.
+    private mutating func readAgain(_ index: Int) {
+        guard let transaction = self.locks[index].transaction else { return self.readLocked(index) }
+        var operation = self.locks.remove(index)
+        operation.readers.removeAll { transaction.holder($0) == nil }
+        guard transaction.phase == .locked, !operation.readers.isEmpty else {
+            return self.answer(operation.target, .failed(.conflict))
+        }
+        self.readLocked(self.locks.place(operation))
+    }
+
+    /// Brings a record with a new ballot to the owners that have not confirmed it.
+    private mutating func copyToOtherOwners(_ index: Int, _ record: ByteBuffer) {
+        let name = self.locks[index].name
+        for owner in self.allOwners(of: name.token) {
+            let place = self.locks[index].readers.firstIndex(of: owner)
+            if let place, self.locks[index].answers[place]?.isReading ?? false { continue }
+            if owner != self.me, Siblings.isTail(record) {
+                self.owe(name, to: owner)
+            } else if self.isReachable(owner), !self.peers.quiet.contains(owner) {
+                self.repair(name, at: owner, with: record)
+            } else {
+                self.keepHint(for: owner, name, record)
+            }
+        }
+    }
+}
+
+extension ReadOptions {
+    /// Asks for as much of a journal as the owners lack that have shown `records`, or for all of it.
+    fileprivate mutating func widen(toReach records: [ByteBuffer], of journal: Siblings) {
+        let marks = records.compactMap { Siblings(journal: $0)?.versions.first?.journal }
+        guard let own = journal.versions.first?.journal, marks.count == records.count,
+            marks.allSatisfy({ $0.name == own.name }), let shortest = marks.min(by: { $0.length < $1.length }),
+            shortest.length < journal.versions[0].bytesMissing, shortest != self.after
+        else {
+            self.after = nil
+            return
+        }
+        self.after = shortest
+    }
+}

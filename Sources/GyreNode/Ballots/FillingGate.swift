@@ -1,0 +1,39 @@
+import GyreBase
+import GyreMembership
+
+/// What a comparison waits for if the other node is filling a partition (docs/internals/strict-keys.md).
+///
+/// That node does not know the promises of its predecessor. It needs none once it has every record that was proposed under
+/// them, and each of those is first stored by an owner whose lock still stands.
+struct FillingGate {
+    fileprivate let tokens: ClosedRange<Token>
+    fileprivate var grants: [(name: ObjectName, grant: LockGrantTable.LockGrant)]
+    /// The gets that may have counted an answer of the predecessor.
+    fileprivate var gets: [UInt64]
+    /// The writes that the disk had not answered when the last of those ended.
+    fileprivate var writes: [UInt64]?
+}
+
+extension Node {
+    /// What must end before `node` may compare these tokens with this node; nil if nothing.
+    mutating func fillingGate(for node: NodeID, about tokens: ClosedRange<Token>) -> FillingGate? {
+        guard self.diskFormat >= .ballots,
+            self.otherRing != nil || self.membership.record(of: node) == nil || self.isPeerRebuilding(node)
+        else { return nil }
+        var gets: [Int] = []
+        self.gets.indices(into: &gets) { $0.strictRequest != nil && tokens.contains($0.name.token) }
+        let grants = self.locks.grants.leases(in: tokens).filter { self.usesBallots(in: $0.name.bucket) }
+        var gate = FillingGate(tokens: tokens, grants: grants, gets: gets.map { self.gets.tag($0) })
+        return self.isOpen(&gate) ? nil : gate
+    }
+
+    /// Whether everything has ended that the gate waits for.
+    func isOpen(_ gate: inout FillingGate) -> Bool {
+        gate.grants.removeAll { !self.locks.grants.isGranted($0.grant.tag, of: $0.grant.holder, for: $0.name) }
+        gate.gets.removeAll { self.gets.index(of: $0) == nil }
+        guard gate.grants.isEmpty, gate.gets.isEmpty else { return false }
+        let writes = gate.writes ?? self.ballots.pendingWrites.tags(in: gate.tokens)
+        gate.writes = writes.filter { self.ballots.pendingWrites.contains(tag: $0) }
+        return gate.writes == []
+    }
+}

@@ -1,0 +1,32 @@
+import GyreBase
+import GyreMessages
+
+/// A lock that was taken for a get, and that further gets of the key may join until it reads.
+struct SharedGet {
+    /// The most gets that join one lock.
+    static let followersMax = 256
+
+    let id: RequestID
+    let request: GetRequest
+}
+
+extension Node {
+    /// Answers a get of a strict key under the lock, because its owners differ or are changing.
+    mutating func getUnderLock(_ get: GetRequest, _ target: ReplyTarget, deadline: Instant) {
+        self.counters.strictLockedReads += 1
+        if let shared = self.ballots.sharedGets[get.name], shared.request == get,
+            let index = self.locks.tags[shared.id].flatMap({ self.locks.index(of: $0) }),
+            self.locks[index].hasYetToRead, self.locks[index].followers.count < SharedGet.followersMax
+        {
+            return self.locks[index].followers.append(target)
+        }
+        let id = self.nextOwnRequest()
+        self.ballots.sharedGets[get.name] = SharedGet(id: id, request: get)
+        self.beginLock(id, get, put: nil, chore: .get, target, timeout: deadline.since(self.now.instant))
+    }
+
+    /// The lock with this name has ended.
+    mutating func forgetSharedGet(_ id: RequestID, of name: ObjectName) {
+        if self.ballots.sharedGets[name]?.id == id { self.ballots.sharedGets[name] = nil }
+    }
+}

@@ -1,0 +1,179 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// What an owner has promised for one key beyond its stored ballot, and what waits for the key's lock.
+struct Promise {
+    /// The promise to the present holder of the lock.
+    struct Current {
+        let holder: NodeID
+        let grant: UInt64
+        /// The tag of the holder's latest read, which its confirmation has too.
+        let tag: UInt64
+        let ballot: WriteBallot
+        /// Whether it outlives the lock.
+        var isFirm: Bool
+    }
+
+    /// Above this many keys, the promises of ended locks are replaced by one promise for all keys.
+    static let countMax = 65_536
+
+    var current: Current?
+    /// The highest promise to a lock that has ended, until the stored ballot reaches it.
+    var earlier = WriteBallot.zero
+    /// Reads of the holder that wait for earlier writes, or for the lease.
+    var reads: [PromiseRequest] = []
+    /// Records of other senders, which wait for the end of the lock.
+    var merges: [BallotMerge] = []
+
+    var isEmpty: Bool { self.current == nil && self.earlier == .zero && self.merges.isEmpty }
+
+    /// Ends the promise to the holder, or keeps it as an earlier one.
+    mutating func endCurrent() {
+        if let current = self.current, current.isFirm { self.earlier = max(self.earlier, current.ballot) }
+        self.current = nil
+    }
+}
+
+/// The owner's side of a locked read of a strict key (docs/internals/strict-keys.md).
+extension Node {
+    /// The holder of a lock, which may be this node, wants to read the key and needs a promise for its ballot.
+    mutating func onPromise(from node: NodeID, _ request: PromiseRequest) {
+        let name = request.name
+        let grant = if case .held(let number) = request.grant { number } else { request.tag }
+        if self.diskFormat < .ballots { self.keepBallotFormat() }
+        if node != self.me, self.isForeign(name.token) { self.tellRing(to: node, wantsRest: true) }
+        guard self.locks.grants.isGranted(grant, of: node, for: name), self.clusterID != nil,
+            !self.isRebuilding(name.token), !self.isForeign(name.token),
+            node == self.me || self.inFlight < self.options.inFlightMax
+        else { return self.refuse(request, of: node) }
+
+        var promise = self.ballots.promises[name] ?? Promise()
+        var isFirm = request.isFirm
+        if let current = promise.current {
+            // A repeated or late message must not lower the promise.
+            guard request.ballot >= current.ballot else { return }
+            if request.ballot == current.ballot { isFirm = isFirm || current.isFirm } else { promise.endCurrent() }
+        }
+        guard request.ballot > max(promise.earlier, self.ballots.counter.floor) else {
+            if node == self.me { return self.ballots.deferred.append(.outbid(request.tag)) }
+            return self.tellBallotCounter(to: node, tag: request.tag)
+        }
+        promise.current = Promise.Current(
+            holder: node, grant: grant, tag: request.tag, ballot: request.ballot, isFirm: isFirm)
+        self.ballots.counter.observe(request.ballot.number, at: self.now.instant)
+        self.leaseBallots(upTo: request.ballot)
+        if self.mayRead(name, promising: request.ballot) {
+            self.read(request, for: node)
+        } else if !promise.reads.contains(request) {
+            promise.reads.append(request)
+        }
+        self.ballots.promises[name] = promise
+    }
+
+    /// Whether the lock stands to which this node has promised the ballot.
+    func hasPromised(_ ballot: WriteBallot, for name: ObjectName) -> Bool {
+        self.ballots.promises[name]?.current?.ballot == ballot.first
+    }
+
+    /// The holder has proposed nothing, so its promise ends with its lock.
+    mutating func withdrawGrant(_ tag: UInt64, of holder: NodeID, for name: ObjectName) {
+        if let index = self.ballots.promises.index(forKey: name),
+            let current = self.ballots.promises.values[index].current, current.holder == holder, current.grant == tag
+        {
+            self.ballots.promises.values[index].current?.isFirm = false
+        }
+        self.endGrant(tag, of: holder, for: name)
+    }
+
+    /// Closes the promise of a lock that has ended, and passes on the records that waited for it. This must happen before
+    /// the next holder reads.
+    mutating func closePromise(of name: ObjectName) {
+        guard !self.ballots.promises.isEmpty, var promise = self.ballots.promises.removeValue(forKey: name) else {
+            return
+        }
+        if let current = promise.current {
+            guard !self.locks.grants.isGranted(current.grant, of: current.holder, for: name) else {
+                self.ballots.promises[name] = promise
+                return
+            }
+            for request in promise.reads { self.refuse(request, of: current.holder) }
+            promise.reads = []
+            promise.endCurrent()
+        }
+        let merges = promise.merges
+        promise.merges = []
+        if self.ballots.promises.count >= Promise.countMax {
+            self.ballots.counter.raisePromiseFloor(to: promise.earlier)
+        } else if !promise.isEmpty {
+            self.ballots.promises[name.copied] = promise
+        }
+        for merge in merges { self.submit(merge) }
+    }
+
+    /// The disk has answered a write to a strict key.
+    mutating func onPendingWrite(_ write: PendingWrites.Write, _ outcome: StorageOutcome) {
+        guard !self.ballots.promises.isEmpty, let index = self.ballots.promises.index(forKey: write.name) else {
+            return
+        }
+        if outcome.hasStoredBallot {
+            // The stored ballot now does the work of every promise that it has reached.
+            if write.ballot >= self.ballots.promises.values[index].earlier {
+                self.ballots.promises.values[index].earlier = .zero
+            }
+            if let current = self.ballots.promises.values[index].current, write.ballot >= current.ballot {
+                self.ballots.promises.values[index].current?.isFirm = false
+            }
+        }
+        if self.ballots.promises.values[index].isEmpty {
+            self.ballots.promises.remove(at: index)
+        } else if !self.ballots.promises.values[index].reads.isEmpty {
+            self.continuePromisedReads(of: write.name)
+        }
+    }
+
+    /// Begins the holder's reads if nothing is left to wait for.
+    mutating func continuePromisedReads(of name: ObjectName) {
+        guard let promise = self.ballots.promises[name], let current = promise.current,
+            self.mayRead(name, promising: current.ballot)
+        else { return }
+        self.ballots.promises[name]?.reads = []
+        for request in promise.reads { self.read(request, for: current.holder) }
+    }
+
+    /// The read must show every write that was accepted before the promise, and a restart must not forget the promise.
+    private func mayRead(_ name: ObjectName, promising ballot: WriteBallot) -> Bool {
+        ballot.number <= self.ballots.counter.ceiling && !self.ballots.pendingWrites.contains(name)
+    }
+
+    private mutating func read(_ request: PromiseRequest, for node: NodeID) {
+        let depth: ReadDepth =
+            switch request.depth {
+            case .digest: .digest
+            case .record: .record
+            case .tail(let mark): .tail(after: mark)
+            }
+        let tag =
+            node == self.me
+            ? StorageTag(rawValue: request.tag) : self.diskTag(.fetch(from: node, tag: request.tag, name: request.name))
+        self.store(.read(tag, request.name, depth))
+    }
+
+    private mutating func refuse(_ request: PromiseRequest, of node: NodeID) {
+        if node == self.me { return self.ballots.deferred.append(.lockRefused(request.tag)) }
+        self.send(node, .fetched(tag: request.tag, .overloaded))
+    }
+}
+
+extension StorageOutcome {
+    /// Whether the record on disk has at least the ballot of the write. A delete of a missing key stores nothing.
+    fileprivate var hasStoredBallot: Bool {
+        switch self {
+        case .updated(_, _, _, let change): change != nil
+        case .merged: true
+        default: false
+        }
+    }
+}

@@ -1,0 +1,176 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+
+/// A `SET` of this node's client that waits, or that is part of a batch.
+struct QueuedSet {
+    let write: WriteRequest
+    let target: ReplyTarget
+    let began: Instant
+    let deadline: Instant
+}
+
+/// The `SET`s of one key in the order of their arrival. A batch writes only its last value.
+struct SetQueue {
+    let number: UInt64
+    var waiting: [QueuedSet] = []
+    var batch: [QueuedSet] = []
+    /// Whether the short path has failed, so that the running or the next batch takes the lock.
+    var needsLock = false
+}
+
+/// The `SET`s of strict keys in this node. A `SET` that can begin at once on the short path needs no queue.
+struct SetQueues {
+    var queues: [ObjectName: SetQueue] = [:]
+    var names: [UInt64: ObjectName] = [:]
+    var lastNumber: UInt64 = 0
+    /// The `SET`s in all queues. They count as operations in flight.
+    var count = 0
+    /// How many puts hold the local lock of their key, and by their tags the reads that wait for them.
+    var lockingCount = 0
+    var waitingReads: [UInt64: [StorageRequest]] = [:]
+
+    /// Adds a `SET` at the end of its key's queue. One that was rejected on the short path goes to the front.
+    mutating func add(_ set: QueuedSet, wasRejected: Bool = false) {
+        let name = set.write.name
+        if self.queues[name] == nil {
+            self.lastNumber += 1
+            self.queues[name] = SetQueue(number: self.lastNumber)
+            self.names[self.lastNumber] = name
+        }
+        self.count += 1
+        if wasRejected {
+            self.queues[name]?.waiting.insert(set, at: 0)
+            self.queues[name]?.needsLock = true
+        } else {
+            self.queues[name]?.waiting.append(set)
+        }
+    }
+
+    func checkInvariants() throws(InvariantViolation) {
+        try requireTotal("queues of SETs", self.names.count, recounted: self.queues.count)
+        guard self.queues.count <= InvariantViolation.scanMax else { return }
+        let total = self.queues.values.reduce(0) { $0 + $1.waiting.count + $1.batch.count }
+        try requireTotal("queued SETs", self.count, recounted: total)
+    }
+}
+
+/// The side of the node that receives a `SET`: the order of `SET`s, their batches, and the choice of their path.
+extension Node {
+    /// If a batch fails, the `SET`s that have waited this long for it fail too.
+    private static let slowFailure = TimeSpan.seconds(1)
+
+    mutating func beginSet(_ write: WriteRequest, _ route: Route) {
+        let name = write.name
+        let hasQueue = !self.ballots.sets.queues.isEmpty && self.ballots.sets.queues[name] != nil
+        if !hasQueue, let cluster = self.clusterID, self.locks.grants.isFree(name),
+            self.hasShortPath(name, needed: route.needed), self.wouldCoordinate(write)
+        {
+            var route = route
+            route.isStrict = true
+            // The disk of a sole owner decides the order by itself.
+            if self.quorum.replicas > 1 {
+                let ballot = self.ballots.counter.issue(at: self.now)
+                route.proposal = WriteProposal(cluster: cluster, ballot: ballot, isPlainSet: true)
+            }
+            return self.dispatch(.write(write), name, route)
+        }
+        let set = QueuedSet(write: write, target: route.target, began: self.now.instant, deadline: route.deadline)
+        // A client that asks again must not have its write done twice.
+        if write.id.client != self.requestLog.exempt, let queue = self.ballots.sets.queues[name] {
+            if queue.batch.contains(where: { $0.write.id == write.id }) {
+                self.ballots.sets.count += 1
+                self.ballots.sets.queues[name]?.batch.insert(set, at: 0)
+                return
+            }
+            if let place = queue.waiting.firstIndex(where: { $0.write.id == write.id }) {
+                self.ballots.sets.count += 1
+                self.ballots.sets.queues[name]?.waiting.insert(set, at: place)
+                return
+            }
+        }
+        self.ballots.sets.add(set)
+        self.continueSets(of: name, afterFailure: false)
+    }
+
+    /// Begins the next batch of a key, unless an earlier `SET` is still under way.
+    mutating func continueSets(of name: ObjectName, afterFailure: Bool) {
+        guard self.ballots.sets.queues[name]?.batch.isEmpty ?? false, self.lockingSet(of: name) == nil,
+            var queue = self.ballots.sets.queues.removeValue(forKey: name)
+        else { return }
+        let now = self.now.instant
+        func isLate(_ set: QueuedSet) -> Bool {
+            now >= set.deadline || afterFailure && now.since(set.began) >= Self.slowFailure
+        }
+        for set in queue.waiting where isLate(set) {
+            self.ballots.sets.count -= 1
+            self.counters.unavailable += 1
+            self.answer(set.target, .failed(.unavailable(needed: UInt8(self.quorum.majority), got: 0)))
+        }
+        queue.waiting.removeAll(where: isLate)
+        guard let sizes = queue.waiting.first?.write.sizes else {
+            self.ballots.sets.names[queue.number] = nil
+            return
+        }
+        queue.batch = Array(queue.waiting.prefix { $0.write.sizes == sizes })
+        queue.waiting.removeFirst(queue.batch.count)
+        self.ballots.sets.queues[name] = queue
+        self.writeBatch(of: name)
+    }
+
+    /// The write of a batch has its answer, which is that of all its `SET`s.
+    mutating func onBatchEnded(_ number: UInt64, _ response: ClientResponse) {
+        guard let name = self.ballots.sets.names[number], let queue = self.ballots.sets.queues[name] else { return }
+        if case .failed(let failure) = response, failure.isRetryableConflict, !queue.needsLock {
+            self.ballots.sets.queues[name]?.needsLock = true
+            return self.writeBatch(of: name)
+        }
+        self.ballots.sets.queues[name]?.batch = []
+        self.ballots.sets.queues[name]?.needsLock = false
+        self.ballots.sets.count -= queue.batch.count
+        let failure = Failure.of(response)
+        let mayHaveEffect =
+            switch failure {
+            case nil, .unknown, .timeout: true
+            default: false
+            }
+        var previous: RequestID?
+        for set in queue.batch {
+            if failure == nil, set.write.id != previous { self.announce(.write(set.write), set.target) }
+            if mayHaveEffect, self.requestLog[set.write.id] == nil {
+                self.requestLog.finish(set.write.id, response, at: self.now.instant)
+            }
+            self.answer(set.target, response)
+            previous = set.write.id
+        }
+        self.continueSets(of: name, afterFailure: failure != nil)
+    }
+
+    private mutating func writeBatch(of name: ObjectName) {
+        guard let queue = self.ballots.sets.queues[name], let last = queue.batch.last else { return }
+        let target = ReplyTarget.setQueue(queue.number)
+        if !queue.needsLock, let proposal = self.proposal(forQueued: last.write) {
+            var put = last.write.asPut
+            put.proposal = proposal
+            return self.onRequest(.put(put), target, timeout: last.deadline.since(self.now.instant))
+        }
+        self.counters.strictLockedSets += 1
+        self.ballots.sets.queues[name]?.needsLock = true
+        self.writeUnderLock(last.write, target, deadline: last.deadline)
+    }
+
+    /// The ballot with which a batch takes the short path; nil if it has to take the lock.
+    private mutating func proposal(forQueued write: WriteRequest) -> WriteProposal? {
+        guard let cluster = self.clusterID, let needed = self.needed(by: write, in: self.quorums)?.all,
+            self.hasShortPath(write.name, needed: needed)
+        else { return nil }
+        let ballot = self.ballots.counter.issue(at: self.now)
+        if !self.wouldCoordinate(write) {
+            // A forwarded `SET` can arrive after a restart of this node, whose later ballots must then exceed it.
+            self.leaseBallots(upTo: ballot)
+            guard ballot.number <= self.ballots.counter.ceiling else { return nil }
+        }
+        return WriteProposal(cluster: cluster, ballot: ballot, isPlainSet: true)
+    }
+}

@@ -1,0 +1,94 @@
+import GyreBase
+import GyreCausality
+import GyreMembership
+import GyreMessages
+import GyreRing
+package import NIOCore
+
+/// Which requests use ballots, and how they enter the protocol (docs/internals/strict-keys.md).
+extension Node {
+    /// Whether this node runs the requests of a bucket by the protocol of strict keys.
+    package mutating func usesBallots(in bucket: ByteBuffer) -> Bool {
+        guard self.diskFormat >= .ballots, self.clusterID != nil, self.showsOne(in: bucket) else { return false }
+        let quorum = self.quorum
+        let properties = self.buckets.table.properties(of: bucket)
+        let reads = quorum.sizes(
+            properties?.reads ?? .standard, properties?.primaryReads ?? .standard, standard: quorum.reads)
+        let writes = quorum.sizes(
+            properties?.writes ?? .standard, properties?.primaryWrites ?? .standard, standard: quorum.writes)
+        guard let reads, let writes, min(reads.all, writes.all) >= quorum.majority else { return false }
+        return self.hasOnlyOwners && BucketName.isRedisDatabase(bucket) || !self.allowsFallbacks(in: bucket)
+    }
+
+    /// Whether every node owns every key, so that none can be a fallback.
+    private var hasOnlyOwners: Bool {
+        let quorums = self.quorums
+        return self.ring.members.count <= quorums.read.replicas
+            && (self.otherRing?.members.count ?? 0) <= quorums.other.replicas
+    }
+
+    /// Whether a request with this R or W is linearizable.
+    mutating func isStrict(_ needed: Needed, in bucket: ByteBuffer) -> Bool {
+        needed.ofRead >= self.quorum.majority && self.usesBallots(in: bucket)
+    }
+
+    /// Takes over a write that has a ballot or needs one. Returns false for any other.
+    mutating func writesStrictly(_ write: WriteRequest, _ route: Route) -> Bool {
+        if let proposal = write.proposal {
+            self.route(write, under: proposal, route)
+            return true
+        }
+        switch route.target {
+        // The node that received the request has decided that it needs no ballot.
+        case .lock, .peer: return false
+        case .client, .clear, .region, .survey, .setQueue, .verification, .nobody: break
+        }
+        // A blind delete changes nothing.
+        if case .delete(let delete) = write, delete.seen == .blind { return false }
+        guard self.isStrict(route.needed, in: write.name.bucket) else { return false }
+        if self.waitsForTime(.write(write), route.target, deadline: route.deadline) { return true }
+        if write.isPlainSet {
+            self.beginSet(write, route)
+        } else {
+            self.writeUnderLock(write, route.target, deadline: route.deadline)
+        }
+        return true
+    }
+
+    /// Locks the key of a write that came without a lock, and then does the write.
+    mutating func writeUnderLock(_ write: WriteRequest, _ target: ReplyTarget, deadline: Instant) {
+        self.beginLock(
+            write.id, GetRequest(name: write.name, headOnly: true), put: .put(write.asPut), target,
+            timeout: deadline.since(self.now.instant))
+    }
+
+    /// Coordinates or forwards a write that has its ballot. The first owner to store it must hold its lock.
+    private mutating func route(_ write: WriteRequest, under proposal: WriteProposal, _ route: Route) {
+        var route = route
+        route.isStrict = true
+        route.proposal = proposal
+        switch route.target {
+        case .lock:
+            route.mayCoordinate = self.hasPromised(proposal.ballot, for: write.name)
+        case .peer, .setQueue:
+            guard self.wouldCoordinate(write) else { break }
+            let isAllowed =
+                proposal.isPlainSet
+                ? self.admitsSet(of: write.name, under: proposal.ballot, needed: route.needed)
+                : self.hasPromised(proposal.ballot, for: write.name)
+            guard isAllowed else { return self.answer(route.target, .failed(.conflict)) }
+        case .client, .clear, .region, .survey, .verification, .nobody:
+            return self.answer(route.target, .failed(.badRequest("only a node can give a write its ballot")))
+        }
+        self.dispatch(.write(write), write.name, route)
+    }
+
+    /// Records in the data directory that a record with ballots is about to reach the disk.
+    mutating func noteFormat(of record: ByteBuffer) {
+        if self.diskFormat < .ballots, Siblings.hasBallots(record) { self.keepBallotFormat() }
+    }
+
+    mutating func keepBallotFormat() {
+        self.withMembership { membership, _, out in membership.keep(.ballots, into: &out) }
+    }
+}

@@ -1,0 +1,68 @@
+package import GyreBase
+import GyreCausality
+package import NIOCore
+
+/// How the ballot of a received record is compared with the stored one (docs/internals/strict-keys.md).
+package struct BallotCheck: Hashable, Sendable {
+    /// The cluster whose ballots are compared.
+    package let cluster: ClusterID
+    /// Whether the sender counts a successful merge as the acceptance of the record's ballot.
+    package let isProposal: Bool
+    /// Whether this owner has promised a higher ballot than the record has.
+    package let isBelowPromise: Bool
+
+    /// Joins the parts.
+    package init(cluster: ClusterID, isProposal: Bool, isBelowPromise: Bool) {
+        self.cluster = cluster
+        self.isProposal = isProposal
+        self.isBelowPromise = isBelowPromise
+    }
+}
+
+extension RecordRules {
+    /// Merges a received record, unless `check` forbids it.
+    package static func merge(
+        _ held: HeldRecord, _ incoming: ByteBuffer, name: ObjectName, check: BallotCheck?
+    ) -> RecordDecision {
+        if let check, let refusal = self.refusal(of: incoming, over: held, check) {
+            return RecordDecision(.refused(refusal))
+        }
+        return self.merge(held, incoming, name: name, heals: false)
+    }
+
+    private static func refusal(of incoming: ByteBuffer, over held: HeldRecord, _ check: BallotCheck)
+        -> StorageRefusal?
+    {
+        guard case .held(let record) = held else {
+            if case .corrupt = held { return .corrupt }
+            return check.isBelowPromise ? .promised : nil
+        }
+        let stored = Siblings.ballot(of: check.cluster, in: record.body)
+        let offered = Siblings.ballot(of: check.cluster, in: incoming)
+        if check.isProposal, stored > offered {
+            guard let context = try? Siblings.context(of: record.body) else { return .corrupt }
+            guard let versions = self.decoded(incoming)?.versions else { return .malformed }
+            return .superseded(wasSeen: versions.contains { context.covers($0.dot) })
+        }
+        return check.isBelowPromise && (check.isProposal || offered > stored) ? .promised : nil
+    }
+
+    /// Whether the coordinator may write under this ballot. A plain `SET` has read nothing and can be dropped, so it
+    /// must not supersede a version that would outlive it.
+    static func admits(_ proposal: WriteProposal, over siblings: Siblings) -> Bool {
+        proposal.ballot > siblings.ballots[proposal.cluster]
+            && (!proposal.isPlainSet || siblings.dependsOnly(on: proposal.cluster))
+    }
+
+    /// The result of a proposal that adds no version: the record stays as it is, under the new ballot.
+    static func unchanged(_ siblings: Siblings, under proposal: WriteProposal, _ held: HeldRecord, name: ObjectName)
+        -> RecordDecision
+    {
+        var siblings = siblings
+        siblings.propose(proposal.ballot, of: proposal.cluster)
+        let record = self.record(of: siblings, name: name)
+        let change = RecordChange(held, after: record)
+        return RecordDecision(
+            .updated(record.body, record.digest, context: siblings.contextAfterDelete(), change: change), write: record)
+    }
+}
