@@ -47,7 +47,7 @@ final class CollectionCache {
     func read(_ get: GetRequest, through sender: (any RequestSender)? = nil, then: @escaping Reader) {
         if let sender { return self.fetch(get, through: sender, then: then) }
         if get.headOnly { return self.readHead(get, then: then) }
-        guard get.lock == nil, get.reads == .standard else { return self.fetch(get, then: then) }
+        guard get.lock == nil, get.reads == .standard, get.waitsForLock else { return self.fetch(get, then: then) }
         guard let count = self.readers[get.name]?.count else { return self.share(get.name, among: [then]) }
         guard count < Executor.waitingMax else { return then(.failure(.overloaded)) }
         self.readers[get.name]?.append(then)
@@ -61,16 +61,29 @@ final class CollectionCache {
         }
     }
 
+    /// Reads only the head of a key. A hash then seems to exist even if all its fields have expired.
+    func readBareHead(_ get: GetRequest, then: @escaping Reader) {
+        self.store.ask(.get(get), timeout: self.timeout(get.lock)) { response in
+            then(
+                Result { () throws(Failure) in
+                    var key = try KeyState(response, get.name, at: self.store.clusterTime, isHead: true)
+                    key.lock = get.lock
+                    return key
+                })
+        }
+    }
+
     /// Only its fields say whether a hash still exists, so one is read whole after all.
     private func readHead(_ get: GetRequest, then: @escaping Reader) {
-        self.store.ask(.get(get), timeout: self.timeout(get.lock)) { response in
-            let head = Result { () throws(Failure) in
-                var key = try KeyState(response, get.name, at: self.store.clusterTime, isHead: true)
-                key.lock = get.lock
-                return key
-            }
+        self.readBareHead(get) { head in
             guard case .success(let key) = head, key.kind == .hash else { return then(head) }
-            self.read(GetRequest(name: get.name)) { result in
+            var again = GetRequest(name: get.name)
+            if self.store.usesBallots(in: get.name.bucket) {
+                // A read without the transaction's lock could wait for that lock. Leases of strict keys use `readBareHead`.
+                again = get
+                again.headOnly = false
+            }
+            self.read(again) { result in
                 guard case .success(var whole) = result else { return then(result) }
                 whole.lock = get.lock
                 then(whole.isHollow && whole.context == key.context ? .success(whole) : head)
@@ -193,6 +206,8 @@ final class CollectionCache {
                 return then(.key(error))
             }
             guard let request else { return then(nil) }
+            // After a long pause the node has forgotten the lock, and would take this for a write that has read nothing under it.
+            if let lock = key.lock, self.store.leaseLeft(of: lock) <= .zero { return then(.failed(.overloaded)) }
             let again =
                 request.isAppending ? { self.write(key, id, mayAppend: false, through: sender, then: then) } : nil
             self.ask(request, through: sender, timeout: self.timeouts.locked) { response in

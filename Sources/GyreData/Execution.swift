@@ -1,6 +1,6 @@
-package import GyreBase
+import GyreBase
 import GyreCausality
-package import GyreMessages
+import GyreMessages
 import NIOCore
 
 /// One transaction on its way through the executor. Nothing is written before all its work has run, so a failure until then has no effect.
@@ -36,7 +36,9 @@ package final class Execution {
     let executor: Executor
     /// The declared keys, in the order in which all nodes lock them, and those that paused work has asked for.
     private(set) var names: [ObjectName]
-    private var undeclared: [ObjectName] = []
+    var undeclared: [ObjectName] = []
+    /// The undeclared key that was read last, if no other read ran beside it.
+    var lastReadAlone: ObjectName?
     var mode: Executor.Mode
     /// Whether its work is that of single commands, though a long list may make it a transaction.
     private let isPlain: Bool
@@ -49,7 +51,9 @@ package final class Execution {
     let queue: Executor.Queue?
     /// Sends its read and its write in place of the executor's defaults.
     let sender: (any RequestSender)?
-    private var jobs: [Executor.Job]
+    private(set) var jobs: [Executor.Job]
+    /// How many of them were waiting when the read of a single key began. See `leavesLateJobs`.
+    private var earlyCount = Int.max
     /// How many of them have run.
     private var applied = 0
     var interruption: Interruption?
@@ -66,6 +70,8 @@ package final class Execution {
     /// Whether its first write has begun.
     var isCommitting = false
     private var beganAt = Instant.start
+    /// Nil unless it reads several keys without locks.
+    private var readStart: ReadStart?
     private var appliedAt = Instant.start
     var forwardAt = Instant.start
     var renewAt = Instant.start
@@ -92,6 +98,7 @@ package final class Execution {
 
     func begin() {
         guard self.names.count != 1 || self.mode.contains(.exclusive) else {
+            self.earlyCount = self.jobs.isEmpty ? self.queue?.waiting.count ?? .max : .max
             return self.read(0, waits: true) { result in
                 if self.jobs.isEmpty { self.takeQueued() }
                 switch result {
@@ -104,8 +111,13 @@ package final class Execution {
         }
         let store = self.executor.store
         self.forwardAt = store.instant
+        self.earlyCount = .max
         if self.attempts == 0 { self.beganAt = self.forwardAt }
-        guard self.way != .unlocked else { return self.readTogether() }
+        guard self.way != .unlocked else {
+            self.readStart = self.executor.beginReads()
+            self.lastReadAlone = nil
+            return self.readTogether()
+        }
         guard self.names.count <= TransactionLimits.keysMax else { return self.end(.tooLarge) }
         self.renewAt = self.forwardAt.advanced(by: Self.renewInterval)
         self.keepLocks()
@@ -188,6 +200,18 @@ package final class Execution {
         let lock = takesLock ? self.executor.nextID() : nil
         var get = GetRequest(name: self.names[place], headOnly: self.mode.contains(.headOnly), lock: lock)
         get.waitsForLock = waits
+        if let lock, get.headOnly, self.executor.store.usesBallots(in: get.name.bucket) {
+            return self.executor.cache.readBareHead(get) { result in
+                guard case .success(let key) = result, key.kind == .hash else {
+                    self.locks.append((place, lock))
+                    return then(result)
+                }
+                // Only its fields say whether a hash exists. A lease is read once, and a read without a lock could wait for the lease.
+                self.executor.store.release(lock)
+                self.mode.remove(.headOnly)
+                self.read(place, waits: waits, then: then)
+            }
+        }
         self.executor.cache.read(get, through: self.sender) { result in
             if let lock { self.locks.append((place, lock)) }
             then(result)
@@ -249,7 +273,7 @@ package final class Execution {
     }
 
     /// Reads keys under the locks of the node's transaction, or else without any.
-    private func fetch(
+    func fetch(
         _ names: [ObjectName], under lock: RequestID? = nil, reads: QuorumSize = .standard,
         then: @escaping (Result<[KeyState], Failure>) -> Void
     ) {
@@ -257,8 +281,10 @@ package final class Execution {
         var failure: Failure?
         let headOnly = self.mode.contains(.headOnly)
         Fanout.run(names.count, bringingValues: !headOnly) { place, fanout in
-            self.executor.cache.read(GetRequest(name: names[place], reads: reads, headOnly: headOnly, lock: lock)) {
-                result in
+            var get = GetRequest(name: names[place], reads: reads, headOnly: headOnly, lock: lock)
+            // The read of a strict key may need its lock, whose holder may be waiting for the locks of this execution.
+            get.waitsForLock = self.way == .unlocked
+            self.executor.cache.read(get) { result in
                 switch result.flatMap(self.keep) {
                 case .success(let key): found.append(key)
                 case .failure(let error):
@@ -269,42 +295,6 @@ package final class Execution {
             }
         } finish: {
             then(failure.map { .failure($0) } ?? .success(found.takeAll()))
-        }
-    }
-
-    /// Reads keys that paused work has not declared; they are locked and validated together before the commit. After a failure the work abandons the execution, which may then begin again.
-    package func read(_ names: [ObjectName], then: @escaping (Result<[KeyState], Failure>) -> Void) {
-        func interrupt(_ reason: Interruption) {
-            self.interruption = reason
-            then(.failure(.conflict))
-        }
-        if names.first?.bucket == SegmentID.bucket { return self.read(segments: names, then: then) }
-        let isFirst = self.undeclared.isEmpty
-        self.undeclared += names
-        guard self.names.count + self.undeclared.count <= TransactionLimits.keysMax else { return interrupt(.tooLarge) }
-        guard case .atomic = self.way else {
-            let mayLock =
-                self.way == .leases && isFirst && self.names.count <= 1
-                && (self.jobs.count > 1 || self.executor.isTransaction(self.names + names))
-            return mayLock ? interrupt(.again) : self.fetch(names, then: then)
-        }
-        // One replica, as a rule this node's own, costs no round trip. It may be stale for long, so later attempts ask more.
-        self.fetch(names, reads: self.extensions > 2 ? .standard : .one, then: then)
-    }
-
-    /// Locks the undeclared keys, and goes on if they are still as the work has seen them. Otherwise it runs again with these keys declared.
-    private func validate(then: @escaping () -> Void) {
-        guard case .atomic(let id) = self.way, !self.undeclared.isEmpty else { return then() }
-        self.executor.store.ask(.extend(id, self.undeclared)) { failure in
-            guard failure == nil else { return self.retry() }
-            let seen = Dictionary(uniqueKeysWithValues: self.transaction.keys.map { ($0.name, $0.version) })
-            self.fetch(self.undeclared, under: id) { result in
-                guard let keys = try? result.get(), keys.allSatisfy({ seen[$0.name] == $0.version }) else {
-                    return self.retry()
-                }
-                self.transaction.noteLock(id)
-                then()
-            }
         }
     }
 
@@ -353,7 +343,8 @@ package final class Execution {
             switch progress {
             case .done:
                 self.applied += 1
-                if let queue = self.queue, self.executor.store.instant.since(self.appliedAt) >= Self.turnMost {
+                let isTurnSpent = self.executor.store.instant.since(self.appliedAt) >= Self.turnMost
+                if let queue = self.queue, isTurnSpent || self.applied == self.earlyCount && self.leavesLateJobs {
                     queue.waiting.insert(contentsOf: self.jobs[self.applied...], at: 0)
                     self.jobs.removeSubrange(self.applied...)
                 }
@@ -367,6 +358,14 @@ package final class Execution {
             if self.applied < self.jobs.count, self.executor.store.isTurnOver { return self.resumeLater() }
         }
         if self.undeclared.isEmpty { self.commit() } else { self.validate(then: self.commit) }
+    }
+
+    /// Whether the jobs that arrived after the read of a strict key began must be left for another read.
+    ///
+    /// The lock may have been lost before they arrived, and another node may have written since. Only a write would reveal that.
+    private var leavesLateJobs: Bool {
+        self.jobs.count > self.earlyCount && !self.transaction.hasWrites
+            && self.executor.store.usesBallots(in: self.names[0].bucket)
     }
 
     private func reserveGrowth() -> ExecutionError? {
@@ -391,6 +390,8 @@ package final class Execution {
 
     /// All writes leave through here.
     private func commit() {
+        // A late job has undone the change of an earlier one.
+        if self.leavesLateJobs { return self.beginAgain() }
         if self.executor.store.isTimeDisputed, self.transaction.keys.contains(where: \.dependsOnTime) {
             return self.end(.failed(.clocksDisagree))
         }
@@ -421,9 +422,10 @@ package final class Execution {
     /// Work that may have read half of a transaction runs again under locks.
     private func confirm() {
         invariant(!self.transaction.hasWrites, "work without locks has changed a key")
-        guard self.transaction.keys.count > 1 else { return self.end(nil) }
+        guard self.transaction.keys.count > 1, let start = self.readStart else { return self.end(nil) }
         let names = self.names + self.undeclared
-        self.executor.confirm(names, since: self.beganAt) { mayStand in
+        let seen = Dictionary(uniqueKeysWithValues: self.transaction.keys.map { ($0.name, $0.version) })
+        self.executor.confirm(names, seen: seen, since: start, lastReadAlone: self.lastReadAlone) { mayStand in
             guard !mayStand else { return self.end(nil) }
             self.unlock()
             for job in self.jobs {

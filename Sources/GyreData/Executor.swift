@@ -151,6 +151,8 @@ package final class Executor {
     private var transactionQueues: [ObjectName: Queue] = [:]
     /// The executions that may have to renew locks, by their numbers.
     var renewing: [UInt64: Execution] = [:]
+    /// How many garbage collection rounds have announced tombstones to this node.
+    var collectionRounds: UInt64 = 0
     private var fieldExpiries: [ObjectName: UInt64] = [:]
     private var nextFieldExpiry = UInt64.max
 
@@ -226,12 +228,6 @@ package final class Executor {
         queue.names = names.filter { self.transactionQueues[$0] == nil }
         for name in queue.names { self.transactionQueues[name] = queue }
         Execution(self, names, mode, jobs: jobs, queue: queue).begin()
-    }
-
-    /// Tells whether keys that were read without locks since that time may stand, or have to be read again under locks.
-    package func confirm(_ names: [ObjectName], since: Instant, then: @escaping (Bool) -> Void) {
-        guard names.count > 1, self.isTransaction(names) else { return then(true) }
-        self.store.ask(.confirm(names, since: since)) { then($0 == nil) }
     }
 
     /// Whether these keys can be one atomic transaction. If not, that is counted.

@@ -29,6 +29,7 @@ protocol RequestSender: AnyObject {
 private final class KeyOperationWork: Work, RequestSender {
     private let request: KeyOperationRequest
     private unowned let store: any Store
+    let takesLock: Bool
     private let deadline: Instant
     private let trace: TraceContext?
     private let reply: (ClientResponse) -> Void
@@ -45,6 +46,8 @@ private final class KeyOperationWork: Work, RequestSender {
     ) {
         self.request = request
         self.store = executor.store
+        let asksMajorities = [request.reads, request.writes].allSatisfy { $0.isAtLeast(executor.store.majority) }
+        self.takesLock = request.takesLock || asksMajorities && executor.store.usesBallots(in: request.name.bucket)
         self.deadline = executor.store.instant.advanced(by: timeout)
         self.trace = trace
         self.reply = reply
@@ -52,8 +55,6 @@ private final class KeyOperationWork: Work, RequestSender {
     }
 
     // MARK: - RequestSender
-
-    var takesLock: Bool { self.request.takesLock }
 
     func ask(_ request: ClientRequest, then: @escaping (ClientResponse) -> Void) {
         var timeout = self.deadline.since(self.store.instant)
@@ -135,6 +136,17 @@ private final class KeyOperationWork: Work, RequestSender {
         case .partial: .timeout
         case .tooLarge: .tooLarge(limit: UInt64(Collection.bytesMax))
         case .notRun, .lockLost, .busy, .notAtomic, .abandoned: .overloaded
+        }
+    }
+}
+
+extension QuorumSize {
+    /// Whether it asks for a majority in a strict bucket, whose own quorums are majorities.
+    fileprivate func isAtLeast(_ majority: Int) -> Bool {
+        switch self {
+        case .standard, .quorum, .all, .matching: true
+        case .one: majority == 1
+        case .count(let count): count >= majority
         }
     }
 }

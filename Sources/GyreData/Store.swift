@@ -45,6 +45,10 @@ package protocol Store: AnyObject {
     func ask(_ request: TransactionRequest, then: @escaping (Failure?) -> Void)
     /// Whether a transaction on these keys is atomic or refused. If not, its keys have to be written one by one.
     func commitsAtomically(_ names: [ObjectName]) -> Bool
+    /// Whether the keys of that bucket are strict: reads and writes with majority quorums are linearizable.
+    func usesBallots(in bucket: ByteBuffer) -> Bool
+    /// More than half of N.
+    var majority: Int { get }
     /// Whether the siblings of that key are read as `Heads`.
     func mergesByRules(_ name: ObjectName) -> Bool
     /// Counts commands that have run as less than one transaction.

@@ -87,8 +87,10 @@ package struct Transaction: Sendable {
         for place in self.places.count..<self.keys.count { self.places[self.keys[place].name] = place }
     }
 
-    /// All keys were found under this lock as they had been read.
-    mutating func noteLock(_ lock: RequestID) { for place in self.keys.indices { self.keys[place].lock = lock } }
+    /// A key that was read without a lock was found unchanged under this one.
+    mutating func noteLock(_ lock: RequestID, of name: ObjectName) {
+        if let place = self.place(of: name) { self.keys[place].lock = lock }
+    }
 
     /// Whether that key was read.
     package func contains(_ name: ObjectName) -> Bool { self.place(of: name) != nil }

@@ -108,7 +108,10 @@ package final class RedisService {
     }
 
     /// These tombstones are about to be removed.
-    package func onCollecting(_ marks: [TombstoneMark]) { self.watches.onCollecting(marks) }
+    package func onCollecting(_ marks: [TombstoneMark]) {
+        self.executor.onCollecting()
+        self.watches.onCollecting(marks, in: self)
+    }
 
     /// Keys have expired.
     package func onExpired(_ names: [ObjectName]) {

@@ -276,6 +276,8 @@ final class NodeShell {
     var lastFlush: Instant? { self.node.lastFlush }
 
     func commitsAtomically(_ names: [ObjectName]) -> Bool { self.node.commitsAtomically(names) }
+    func usesBallots(in bucket: ByteBuffer) -> Bool { self.node.usesBallots(in: bucket) }
+    var majority: Int { self.node.quorum.majority }
     func mergesByRules(_ name: ObjectName) -> Bool { self.node.mergesByRules(in: name.bucket) }
 
     /// Lets the node take one input in and carries its effects out. Safe to call from within an effect: the input waits.

@@ -32,6 +32,7 @@ final class BlockedClient: Work {
     /// Nil while its client waits for ever.
     private var deadline: Instant?
     private let isForever: Bool
+    private let beganAt: Instant
     private var done: ((Reply?) -> Void)?
     private var cancelTimer: (() -> Void)?
     private var isLooking = false
@@ -63,6 +64,7 @@ final class BlockedClient: Work {
         (self.streams, self.read) = (read == nil ? [] : names, read)
         (self.call, self.service, self.done) = (call, service, done)
         (self.since, self.isForever) = (service.host.clusterTime.milliseconds, seconds == 0)
+        self.beganAt = service.host.instant
         // A hundred years are for ever.
         let span = TimeSpan(nanoseconds: Int64(min(seconds, 3_000_000_000) * 1_000_000_000))
         self.deadline = seconds == 0 ? nil : service.host.instant.advanced(by: span)
@@ -232,7 +234,7 @@ final class BlockedClient: Work {
         if let dismissal = self.dismissal { return self.end(dismissal) }
         if self.isWoken { return self.look() }
         let now = self.service.host.instant
-        if let deadline = self.deadline, now >= deadline { return self.end(self.isForever ? nil : .nullArray) }
+        if let deadline = self.deadline, now >= deadline { return self.isForever ? self.end(nil) : self.timeOut() }
         if self.courtesyEnd.map({ now >= $0 }) ?? false { self.courtesyEnd = nil }
         // Its first look may have trusted what another client had seen.
         let span = self.hasWaited || self.sources.count <= 1 ? Self.interval : BlockedClients.trustSpan
@@ -240,6 +242,13 @@ final class BlockedClient: Work {
         self.hasWaited = true
         self.service.blocked.announce(self)
         self.cancelTimer = self.service.host.schedule(after: next.since(now)) { [weak self] in self?.look() }
+    }
+
+    /// The null reply says that the keys were empty. Each strict key must have been seen so during this command, and not only before it.
+    private func timeOut() {
+        let isStrict = self.sources.count > 1 && self.service.host.usesBallots(in: self.sources[0].bucket)
+        if isStrict, self.service.blocked.forgetEmpty(self.sources, lookedAtBefore: self.beganAt) { return self.look() }
+        self.end(.nullArray)
     }
 
     private func end(_ reply: Reply?) {

@@ -27,8 +27,8 @@ final class BlockedClients {
     private var waiting: [ObjectName: [BlockedClient]] = [:]
     /// Those that read streams. One entry may be for all of them, so all are woken.
     private var readers: [ObjectName: [BlockedClient]] = [:]
-    /// How many members a key had at least when it was last looked at.
-    private var lengths: [ObjectName: (length: Int, until: Instant)] = [:]
+    /// How many members a key had at least when it was last looked at, and when that look began.
+    private var lengths: [ObjectName: (length: Int, lookedAt: Instant, until: Instant)] = [:]
     /// Who waits for the read of a key that is under way.
     private var reads: [ObjectName: [(Result<Bool, Failure>) -> Void]] = [:]
     private var rivals: [ObjectName: [Rival]] = [:]
@@ -85,9 +85,10 @@ final class BlockedClients {
 
     // MARK: - Which keys have something
 
-    /// A key was seen with so many members.
-    func note(_ name: ObjectName, length: Int) {
-        let entry = (length, self.service.host.instant.advanced(by: Self.trustSpan))
+    /// A key was seen with so many members, by a read that began at `lookedAt` or now.
+    func note(_ name: ObjectName, length: Int, lookedAt: Instant? = nil) {
+        let now = self.service.host.instant
+        let entry = (length, lookedAt ?? now, now.advanced(by: Self.trustSpan))
         if let place = self.lengths.index(forKey: name) {
             self.lengths.values[place] = entry
         } else if self.lengths.count < Self.keysMax || length > 0 && self.waiting[name] != nil {
@@ -95,12 +96,19 @@ final class BlockedClients {
         }
     }
 
+    /// Forgets that these keys are empty where only a look before `instant` has shown it; returns whether there was such a key.
+    func forgetEmpty(_ names: [ObjectName], lookedAtBefore instant: Instant) -> Bool {
+        let stale = names.filter { self.lengths[$0].map { $0.length == 0 && $0.lookedAt < instant } ?? false }
+        for name in stale { self.lengths[name] = nil }
+        return !stale.isEmpty
+    }
+
     /// Finds the first of these keys that may have something; reads those before it of which nothing is known, all at once.
     func findFilled(_ names: ArraySlice<ObjectName>, then: @escaping (Result<Int?, Failure>) -> Void) {
         let now = self.service.host.instant
         var (unknown, first, failure) = ([Int](), Int?.none, Failure?.none)
         for place in names.indices where first == nil {
-            guard let (length, until) = self.lengths[names[place]], now < until else {
+            guard let (length, _, until) = self.lengths[names[place]], now < until else {
                 unknown.append(place)
                 continue
             }
@@ -124,10 +132,11 @@ final class BlockedClients {
         self.reads[name, default: []].append(then)
         guard self.reads[name]?.count == 1 else { return }
         self.lengths[name] = nil
+        let lookedAt = self.service.host.instant
         self.service.executor.read(name, headOnly: true) { result in
             // What was reported meanwhile is newer.
             if self.lengths[name] == nil, case .success(let key) = result {
-                self.note(name, length: key.exists ? 1 : 0)
+                self.note(name, length: key.exists ? 1 : 0, lookedAt: lookedAt)
             }
             let isFilled = result.map { $0.exists || self.lengths[name]?.length ?? 0 > 0 }
             for then in self.reads.removeValue(forKey: name) ?? [] { then(isFilled) }

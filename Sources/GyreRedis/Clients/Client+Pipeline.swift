@@ -44,9 +44,11 @@ extension Client {
 
     /// Gives a job its place in the pipeline.
     func enter(
-        _ access: KeyAccess, _ operation: OperationKind, bytes: Int, values: Int = 0, _ job: @escaping Command.Job
+        _ access: KeyAccess, _ operation: OperationKind, bytes: Int, values: Int = 0, tokens: Set<UInt64> = [],
+        _ job: @escaping Command.Job
     ) {
         guard let command = self.admit(access, operation, bytes: bytes, values: values) else { return }
+        command.tokens = tokens
         self.schedule(command, .job(job))
         if command.start != nil { command.call = self.dispatched.map(self.call) }
     }
@@ -61,7 +63,10 @@ extension Client {
         if isWrite, arguments.count == 3 { command.written = arguments[2] }
         let blocker = self.schedule(command, .plain(request, row, arguments))
         if command.start != nil { command.call = self.call(row, arguments) }
-        guard let written = blocker?.written, !isWrite, command.stages == nil else { return }
+        guard let blocker, let written = blocker.written, !isWrite, command.stages == nil else { return }
+        // A `SET` that began before this read arrived may already have been replaced by another client's write.
+        let hasBegunEarlier = blocker.start == nil && blocker.startedAt < command.startedAt
+        if hasBegunEarlier, self.service.host.usesBallots(in: name.bucket) { return }
         // It shows what that `SET` writes, and so nothing has to wait for it.
         self.pipeline.touch(command, .none)
         (command.readsEarlierWrite, command.replyBytes, command.values) = (true, written.readableBytes, 0)
@@ -78,7 +83,7 @@ extension Client {
         }
         var access = access
         // Two writes of one key may then go different ways, or one may be refused and sent again.
-        if access.mode == .write, self.service.host.isRingChanging { access.mode = .update }
+        if access.isBlindWrite, self.service.host.isRingChanging { access.mode = .update }
         let command = PendingCommand(access, operation, bytes: bytes, of: self)
         (command.values, command.stages) = (values, self.filling)
         self.pipeline.append(command)

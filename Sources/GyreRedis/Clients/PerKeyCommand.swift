@@ -23,6 +23,8 @@ final class PerKeyCommand {
     /// For the values that were read so far.
     private var reservation: Reservation
     private var isExceeding = false
+    /// What a read of several strict keys has found; nil for any other command.
+    private var versions: [ObjectName: KeyVersion]?
 
     init(_ command: Command, _ arguments: Arguments, _ names: [ObjectName], _ client: Client) throws {
         guard (arguments.count - 1) % command.keys.step == 0 else { throw ReplyError.arity(arguments) }
@@ -53,11 +55,14 @@ final class PerKeyCommand {
     }
 
     private func read(done: @escaping (Reply) -> Void) {
-        let (service, since) = (self.client.service, self.client.service.host.instant)
+        let service = self.client.service
+        let names = self.parts.map { self.names[$0] }
+        let start = service.executor.beginReads()
+        if names.count > 1, service.host.usesBallots(in: names[0].bucket) { self.versions = [:] }
         self.runEach { reply in
             guard !reply.isError else { return done(reply) }
             self.reservation.bytes = reply.bytesExpected
-            service.executor.confirm(self.names, since: since) { mayStand in
+            service.executor.confirm(names, seen: self.versions ?? [:], since: start) { mayStand in
                 self.release()
                 guard !mayStand else { return done(reply) }
                 CommandWork.run(self.command, self.arguments, self.names, watch: self.watch, locks: true, service) {
@@ -95,10 +100,20 @@ final class PerKeyCommand {
         guard self.watch == nil || !self.listsValues,
             let request = try? self.command.plain?(arguments, names[0], self.client)
         else {
-            return CommandWork.run(self.command, arguments, names, watch: self.watch, service, done: done)
+            func handler(_ transaction: inout Transaction) -> Reply {
+                self.versions?[names[0]] = transaction.key.version
+                return self.command.apply(arguments, on: names, in: &transaction)
+            }
+            return CommandWork.run(
+                self.command, arguments, names, watch: self.watch, service, handler: handler, done: done)
         }
         service.ask(request) { response in
             if case .failed(let failure) = response { return done(.failure(.failed(failure))) }
+            if self.versions != nil {
+                // A key without a version is read again under locks, which reports the failure.
+                let key = try? KeyState(response, names[0], at: service.host.clusterTime, isHead: true)
+                self.versions?[names[0]] = key?.version
+            }
             done(.success(Reply(plain: response) ?? .null))
         }
     }
@@ -159,9 +174,12 @@ extension Client {
     /// Gives such a command its place in the pipeline.
     func enter(_ split: PerKeyCommand) {
         let command = split.command
-        let mode: KeyAccess.Mode = !command.flags.contains(.write) ? .read : command.plain == nil ? .update : .write
+        let isBlind = command.flags.contains(.write) && command.plain != nil
+        var mode: KeyAccess.Mode = command.flags.contains(.write) ? .update : .read
+        if isBlind { mode = split.names.isOneKey ? .write : .writeSeveral }
         self.enter(
             KeyAccess(mode, split.names), command.operation, bytes: split.arguments.keptBytes,
-            values: mode == .write ? 0 : split.names.count, split.run)
+            values: isBlind ? 0 : split.names.count,
+            tokens: mode == .writeSeveral ? Set(split.names.map(\.token.rawValue)) : [], split.run)
     }
 }

@@ -10,6 +10,8 @@ struct KeyAccess {
         case none, read
         /// Writes without a lock, while the ring stands still.
         case write
+        /// Replaces several keys, which `PendingCommand.tokens` names.
+        case writeSeveral
         /// Writes one key, through that key's queue in the executor.
         case queued
         /// Any other write.
@@ -31,7 +33,8 @@ struct KeyAccess {
         (self.mode, self.token) = (mode, names.isOneKey ? names[0].token.rawValue : nil)
     }
 
-    var isWrite: Bool { self.mode == .write || self.mode == .update || self.mode == .queued }
+    var isWrite: Bool { self.isBlindWrite || self.mode == .update || self.mode == .queued }
+    var isBlindWrite: Bool { self.mode == .write || self.mode == .writeSeveral }
 
     /// Whether it has to follow `other`, since their order can be told from the outside. Plain writes of one key stay in order by themselves, as they
     /// go the same way to the same disk, and so do queued ones.
@@ -39,7 +42,7 @@ struct KeyAccess {
         switch (self.mode, other.mode) {
         case (.publish, _): return other.isWrite || other.mode == .publish
         case (.none, _), (_, .none), (_, .publish), (.read, .read), (.write, .write), (.queued, .queued): return false
-        case (.read, _), (.write, _), (.update, _), (.queued, _): break
+        case (.read, _), (.write, _), (.writeSeveral, _), (.update, _), (.queued, _): break
         }
         if let token = self.token, let otherToken = other.token { return token == otherToken }
         return true
@@ -61,6 +64,8 @@ final class PendingCommand {
     }
 
     let access: KeyAccess
+    /// The tokens of its keys if its mode is `writeSeveral`; otherwise empty.
+    var tokens: Set<UInt64> = []
     let operation: OperationKind
     /// What the client spoke when it asked; it may have changed that since.
     let version: ProtocolVersion
@@ -106,6 +111,13 @@ final class PendingCommand {
         self.waitsBefore = client.written.waitsBegun
         self.request = Reservation(bytes, in: client.requests)
     }
+
+    /// Whether two blind writes, of which at least one has several keys, have a key in common.
+    fileprivate func sharesKey(with other: PendingCommand) -> Bool {
+        if let token = self.access.token { return other.tokens.contains(token) }
+        if let token = other.access.token { return self.tokens.contains(token) }
+        return !self.tokens.isDisjoint(with: other.tokens)
+    }
 }
 
 /// The commands of one connection whose replies are not sent yet, in the order in which they came. A value inside the client.
@@ -148,7 +160,7 @@ struct Pipeline {
         case .none, .publish: break
         case .read: self.reads += change
         case .write: self.writes += change
-        case .update: self.updates += change
+        case .update, .writeSeveral: self.updates += change
         case .queued: self.queued += change
         }
     }
@@ -163,12 +175,15 @@ struct Pipeline {
         case .read: if self.writes + self.updates + self.queued == 0 { return nil }
         case .write: if self.reads + self.updates + self.queued == 0 { return nil }
         case .queued: if self.reads + self.writes + self.updates == 0 { return nil }
-        case .update, .publish: break
+        case .update, .writeSeveral, .publish: break
         }
         var place = self.place(of: command)
         while place > 0 {
             place -= 1
-            if access.concerns(self.accesses[offset: place]) { return self.commands[offset: place] }
+            guard access.concerns(self.accesses[offset: place]) else { continue }
+            let earlier = self.commands[offset: place]
+            if access.isBlindWrite, earlier.access.isBlindWrite, !command.sharesKey(with: earlier) { continue }
+            return earlier
         }
         return nil
     }

@@ -13,6 +13,8 @@ final class Watch {
     var isBroken = false
     /// Whether it stands for one that was let go, since it was open for too long.
     var isExpired = false
+    /// How many reads are under way that check whether it has missed a write. `EXEC` must not run meanwhile.
+    fileprivate var doubts = 0
     /// What it takes in memory.
     private(set) var keptBytes = 0
 
@@ -51,7 +53,7 @@ final class Watch {
 
     /// Whether one of the watched keys, which are all among `keys`, is not known to be as it was.
     func isChanged(_ keys: [KeyState]) -> Bool {
-        self.isBroken
+        self.isBroken || self.doubts > 0
             || keys.contains {
                 self.names.contains($0.name) && self.versions[$0.name].map($0.isChanged(since:)) ?? true
             }
@@ -65,15 +67,41 @@ final class Watches {
     fileprivate var open: [ObjectIdentifier: Entry] = [:]
 
     /// These tombstones are about to go. One that a watch has not seen is the last sign that its missing key was set and deleted again.
-    func onCollecting(_ marks: [TombstoneMark]) {
+    func onCollecting(_ marks: [TombstoneMark], in service: RedisService) {
         guard !self.open.isEmpty else { return }
         let digests = Dictionary(marks.map { ($0.token, $0.digest) }) { first, _ in first }
+        var doubted: [ObjectName: [Watch]] = [:]
         for entry in self.open.values {
             for (name, version) in entry.watch.versions {
                 guard let digest = digests[name.token] else { continue }
                 let seen = Siblings(context: version.context, sorted: []).encoded
-                if digest != Siblings.hash(seen, seed: name.token.rawValue) { entry.watch.isBroken = true }
+                guard digest != Siblings.hash(seen, seed: name.token.rawValue) else { continue }
+                if !version.context.isEmpty, service.host.usesBallots(in: name.bucket) {
+                    doubted[name, default: []].append(entry.watch)
+                } else {
+                    entry.watch.isBroken = true
+                }
             }
+        }
+        self.check(doubted, in: service)
+    }
+
+    /// The digest of a strict key includes its ballot, which a watch does not know. So the tombstone is read before the round removes it.
+    private func check(_ doubted: [ObjectName: [Watch]], in service: RedisService) {
+        for watch in doubted.values.joined() { watch.doubts += 1 }
+        let names = doubted.keys.sorted()
+        Fanout.run(names.count) { place, fanout in
+            let name = names[place]
+            service.executor.read(name, headOnly: true) { result in
+                // A failed read proves nothing, so the watch breaks.
+                let version = try? result.get().version
+                for watch in doubted[name] ?? [] {
+                    watch.doubts -= 1
+                    if version != watch.versions[name] { watch.isBroken = true }
+                }
+                fanout.end()
+            }
+        } finish: {
         }
     }
 }

@@ -109,6 +109,13 @@ final class SimRedisHost: RedisHost {
         return names.contains(where: Bank.has) || self.machine.life?.node.commitsAtomically(names) ?? false
     }
 
+    func usesBallots(in bucket: ByteBuffer) -> Bool {
+        // The executor then relies on the probe for strict keys too, and the planted bug skips the probe.
+        if self.world.options.plantedBug == .readWithoutProbe { return false }
+        return self.machine.life?.node.usesBallots(in: bucket) ?? false
+    }
+
+    var majority: Int { self.machine.life?.node.quorum.majority ?? 1 }
     var diskFormat: FormatVersion { self.machine.diskFormat }
     func mergesByRules(_ name: ObjectName) -> Bool { self.machine.life?.node.mergesByRules(in: name.bucket) ?? false }
 

@@ -1,0 +1,85 @@
+package import GyreBase
+import GyreCausality
+package import GyreMessages
+
+/// Keys that work has not declared. They are read without locks, and are locked and compared before the commit.
+extension Execution {
+    /// Reads undeclared keys for paused work. After a failure the work abandons the execution, which may then begin again.
+    package func read(_ names: [ObjectName], then: @escaping (Result<[KeyState], Failure>) -> Void) {
+        func interrupt(_ reason: Interruption) {
+            self.interruption = reason
+            then(.failure(.conflict))
+        }
+        if names.first?.bucket == SegmentID.bucket { return self.read(segments: names, then: then) }
+        let isFirst = self.undeclared.isEmpty
+        self.undeclared += names
+        self.lastReadAlone = names.count == 1 ? names[0] : nil
+        guard self.names.count + self.undeclared.count <= TransactionLimits.keysMax else { return interrupt(.tooLarge) }
+        var reads = QuorumSize.standard
+        switch self.way {
+        case .unlocked: return self.fetch(names, then: then)
+        case .leases:
+            let becomesTransaction =
+                isFirst && self.names.count <= 1
+                && (self.jobs.count > 1 || self.executor.isTransaction(self.names + names))
+            if becomesTransaction { return interrupt(.again) }
+        case .atomic:
+            // One replica, as a rule this node's own, costs no round trip. It may be stale for long, so later attempts ask more.
+            if self.extensions <= 2 { reads = .one }
+        }
+        self.fetch(names, reads: reads) { result in
+            if case .failure(let failure) = result, failure.isRetryableConflict { return interrupt(.again) }
+            then(result)
+        }
+    }
+
+    /// Locks the undeclared keys, and continues if they are still as the work has seen them. Otherwise the work runs again with these keys declared.
+    func validate(then: @escaping () -> Void) {
+        guard !self.undeclared.isEmpty else { return then() }
+        switch self.way {
+        case .unlocked: then()
+        case .leases: self.leaseUndeclared(then: then)
+        case .atomic(let id): self.extend(id, then: then)
+        }
+    }
+
+    private func extend(_ id: RequestID, then: @escaping () -> Void) {
+        self.executor.store.ask(.extend(id, self.undeclared)) { failure in
+            guard failure == nil else { return self.retry() }
+            self.fetch(self.undeclared, under: id) { result in
+                guard let keys = try? result.get(), keys.allSatisfy(self.isAsSeen) else { return self.retry() }
+                for key in keys { self.transaction.noteLock(id, of: key.name) }
+                then()
+            }
+        }
+    }
+
+    /// Takes a lease for each key. It waits for none of them, because the keys are not in the order in which all nodes lock.
+    private func leaseUndeclared(then: @escaping () -> Void) {
+        let all = self.names + self.undeclared
+        guard !self.executor.store.commitsAtomically(all) else { return self.retry() }
+        guard all.count <= Executor.leasesMax else { return self.end(.notAtomic) }
+        var areValid = true
+        Fanout.run(self.undeclared.count, bringingValues: true) { part, fanout in
+            let lock = self.executor.nextID()
+            var get = GetRequest(name: self.undeclared[part], lock: lock)
+            get.waitsForLock = false
+            self.executor.cache.read(get) { result in
+                self.locks.append((self.names.count + part, lock))
+                self.forwardAt = self.executor.store.instant
+                // A failure that lasts is reported by the next attempt, which declares the key.
+                guard let key = try? result.get(), self.isAsSeen(key) else {
+                    areValid = false
+                    fanout.stop()
+                    return fanout.end()
+                }
+                self.transaction.noteLock(lock, of: key.name)
+                fanout.end(bytes: key.bytes)
+            }
+        } finish: {
+            if areValid { then() } else { self.retry() }
+        }
+    }
+
+    private func isAsSeen(_ key: KeyState) -> Bool { self.transaction.key(named: key.name)?.version == key.version }
+}

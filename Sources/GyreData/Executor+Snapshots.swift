@@ -1,0 +1,70 @@
+package import GyreBase
+import GyreCausality
+package import GyreMessages
+
+/// The moment at which reads of several keys without locks began.
+package struct ReadStart {
+    fileprivate let instant: Instant
+    fileprivate let collectionRounds: UInt64
+}
+
+/// Checks that reads of several keys without locks show a single moment (docs/internals/transactions.md).
+extension Executor {
+    /// Must be called before the first of the reads.
+    package func beginReads() -> ReadStart {
+        ReadStart(instant: self.store.instant, collectionRounds: self.collectionRounds)
+    }
+
+    /// A garbage collection round is about to remove tombstones. Every member hears of that before any is removed.
+    package func onCollecting() { self.collectionRounds += 1 }
+
+    /// Tells whether the results of the reads may stand. If not, the keys must be read again under locks.
+    ///
+    /// - Parameters:
+    ///   - names: The keys, each of them once. All their reads have ended.
+    ///   - seen: The versions that were read. Only those of strict keys are needed.
+    ///   - lastReadAlone: A key whose read began after all other reads had ended. The others surround it, so it is not read again.
+    package func confirm(
+        _ names: [ObjectName], seen: [ObjectName: KeyVersion], since start: ReadStart, lastReadAlone: ObjectName? = nil,
+        then: @escaping (Bool) -> Void
+    ) {
+        guard names.count > 1, self.isTransaction(names) else { return then(true) }
+        var strict: [ObjectName] = []
+        var others: [ObjectName] = []
+        for name in names {
+            if !self.store.usesBallots(in: name.bucket) {
+                others.append(name)
+            } else if name != lastReadAlone {
+                strict.append(name)
+            }
+        }
+        self.compareVersions(of: strict, with: seen, since: start) { areUnchanged in
+            guard areUnchanged, !others.isEmpty else { return then(areUnchanged) }
+            self.store.ask(.confirm(others, since: start.instant)) { then($0 == nil) }
+        }
+    }
+
+    /// Reads of strict keys are linearizable. If each key has the same version twice, all had these versions between the two rounds of reads.
+    private func compareVersions(
+        of names: [ObjectName], with seen: [ObjectName: KeyVersion], since start: ReadStart,
+        then: @escaping (Bool) -> Void
+    ) {
+        var areUnchanged = true
+        var hasMissingRecord = false
+        Fanout.run(names.count) { place, fanout in
+            self.cache.readBareHead(GetRequest(name: names[place], headOnly: true)) { result in
+                if case .success(let key) = result, key.version == seen[key.name] {
+                    if key.context.isEmpty { hasMissingRecord = true }
+                } else {
+                    areUnchanged = false
+                    fanout.stop()
+                }
+                fanout.end()
+            }
+        } finish: {
+            // A key that was set and deleted between the reads leaves no trace once its tombstone has been collected.
+            let mayHaveLostTrace = hasMissingRecord && self.collectionRounds != start.collectionRounds
+            then(areUnchanged && !mayHaveLostTrace)
+        }
+    }
+}
