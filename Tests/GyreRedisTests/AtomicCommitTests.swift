@@ -136,10 +136,10 @@ struct AtomicCommitTests {
 
     @Test(
         "notice that a watched key was set and deleted, also when its tombstone is gone", arguments: [false, true],
-        [0, 1, 2, 3])
-    func watchOfAMissingKey(collects: Bool, node: Int) throws {
-        let cluster = try RedisCluster(nodes: 4, collects: collects)
-        let (before, after) = (cluster.connect(node), cluster.connect(node))
+        [(4, 0), (4, 1), (4, 2), (4, 3), (3, 0), (3, 1)])
+    func watchOfAMissingKey(collects: Bool, place: (nodes: Int, node: Int)) throws {
+        let cluster = try RedisCluster(nodes: place.nodes, collects: collects)
+        let (before, after) = (cluster.connect(place.node), cluster.connect(place.node))
         try converse("WATCH k", in: cluster, on: before)
         try converse("SET k v | DEL k", in: cluster)
         try converse("WATCH k", in: cluster, on: after)
