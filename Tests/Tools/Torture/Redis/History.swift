@@ -95,6 +95,7 @@ struct History: Sendable {
 /// What the clients of a run share. Safe from any thread.
 final class Recorder: Sendable {
     let history = Mutex(History())
+    let operations = OperationLog()
     let isOver = Atomic<Bool>(false)
     private let start = ContinuousClock.now
     private let issued = Mutex<[String: Int]>([:])

@@ -6,10 +6,15 @@ import Synchronization
 ///
 /// No judge knows a time limit: what is slow is waited for, and what got no answer may have happened or not.
 struct RedisRun {
+    private static let roamingClientCount = 8
+    private static let shownFindingsMax = 12
+
     private let seconds: Int
     /// The least number of kills in each stage.
     private let kills: Int
     private let hasCuts: Bool
+    /// Whether every guarantee must hold throughout the run, including linearizability.
+    private let isStrict: Bool
     private let seed: UInt64
     private let isKept: Bool
     private let cluster: TestCluster
@@ -19,6 +24,7 @@ struct RedisRun {
         self.seconds = words.number("seconds", or: 35)
         self.kills = max(1, words.number("kills", or: 3))
         self.hasCuts = words.number("cuts", or: 0) == 1
+        self.isStrict = words.number("strict", or: 1) == 1
         self.seed = words.seed
         self.isKept = words.isKept
         self.cluster = cluster
@@ -29,12 +35,15 @@ struct RedisRun {
         say("  the judges find the fault in each of \(try Forgeries.check()) forged histories")
         let network = self.hasCuts ? try await Network(self.cluster) : nil
         var faults = Faults(cluster: self.cluster, network: network, random: SeededRandom(seed: self.seed))
+        let hasSetting = self.isStrict ? try await StrictRedis.configure(self.cluster) : false
+        if self.isStrict, !hasSetting { say("  this binary has no strict keys, but is checked as if it had") }
         try await faults.start(Array(self.cluster.addresses.indices))
         try await self.cluster.waitUntilNormal(within: Faults.patience)
+        if hasSetting { try await StrictRedis.waitUntilInForce(self.cluster) }
         try await wait(Faults.patience, until: "the jobs are in their list") {
             Carousel.fill(port: self.cluster.redisPorts[0])
         }
-        let clients = self.startClients()
+        let clients = self.startClients() + (self.isStrict ? self.startRoamingClients() : [])
         defer { self.recorder.isOver.store(true, ordering: .relaxed) }
         try await self.serve(clients, rounds: 10)
         try await self.inflict(&faults)
@@ -42,6 +51,7 @@ struct RedisRun {
         self.recorder.isOver.store(true, ordering: .relaxed)
         try await wait(Faults.patience, until: "the clients end") { self.recorder.count("ended") == clients.count }
         try await self.readBack()
+        if self.isStrict { try await self.readStrictKeys() }
         try self.cluster.expectRunning()
         try self.judge(self.recorder.history.withLock { $0 })
     }
@@ -58,11 +68,13 @@ struct RedisRun {
                 ("carousel", 20, Carousel.round),
             ] + Queues.Kind.allCases.map { kind in ("\(kind)", 0, { @Sendable in Queues.consume(kind, $0) }) }
         var names: [String] = []
+        // The total load is the same for any number of nodes.
+        let nodeCount = self.cluster.addresses.count
         for node in self.cluster.addresses.indices {
             for (kind, pause, round) in rounds {
                 let name = "\(kind) at \(self.cluster.name(node))"
                 names.append(name)
-                self.spawn(node, names.count) { user in user.work(name, pause: pause) { round(user) } }
+                self.spawn(node, names.count) { user in user.work(name, pause: pause * nodeCount / 3) { round(user) } }
             }
             let name = "messages at \(self.cluster.name(node))"
             names.append(name)
@@ -75,6 +87,20 @@ struct RedisRun {
             }
         }
         return names
+    }
+
+    /// Starts the clients whose history is checked for linearizability, and returns their names.
+    private func startRoamingClients() -> [String] {
+        (0..<Self.roamingClientCount).map { number in
+            let name = "c\(number + 1)"
+            let random = SeededRandom(seed: self.seed).split("roaming client", index: UInt64(number))
+            Thread.detachNewThread { [ports = self.cluster.redisPorts, recorder = self.recorder] in
+                RoamingClient(name: name, node: number % ports.count, ports: ports, recorder: recorder, random: random)
+                    .work()
+                recorder.next("ended")
+            }
+            return name
+        }
     }
 
     private func spawn(_ node: Int, _ number: Int, _ body: @escaping @Sendable (RedisUser) -> Void) {
@@ -96,14 +122,16 @@ struct RedisRun {
 
     // MARK: - Faults
 
+    /// Whether fallback nodes can take the place of a key's owners.
+    private var hasFallbacks: Bool { !self.isStrict && self.cluster.addresses.count > 3 }
+
     /// Each kind once, however long that takes, and then any until the time is up.
     ///
-    /// Of three nodes every write needs two, so all promises hold throughout. More nodes have fallbacks and can write on two
-    /// sides: there the faults that allow that are kept for the second half. A node joins at the end of the first, or only, part.
+    /// Without fallbacks, all guarantees hold throughout. With them, both sides of a partition can write, so the faults that
+    /// allow this are kept for a second stage. A node joins at the end of the first stage.
     private func inflict(_ faults: inout Faults) async throws {
         let kinds = Faults.Kind.allCases.filter { $0 != .join && (self.hasCuts || !$0.isCut) }
-        let hasFallbacks = self.cluster.addresses.count > 3
-        let stages = hasFallbacks ? [kinds.filter { !$0.isWide }, kinds.filter(\.isWide)] : [kinds]
+        let stages = self.hasFallbacks ? [kinds.filter { !$0.isWide }, kinds.filter(\.isWide)] : [kinds]
         let start = self.recorder.now
         for (stage, kinds) in stages.enumerated() {
             // A kill finds something only in the moment between two writes, so there are more of those.
@@ -118,7 +146,7 @@ struct RedisRun {
     }
 
     private func inflict(_ kind: Faults.Kind, _ faults: inout Faults) async throws {
-        let hasFallbacks = self.cluster.addresses.count > 3
+        let hasFallbacks = self.hasFallbacks
         let began = self.recorder.now
         let name = try await faults.inflict(kind)
         let ended = self.recorder.now
@@ -168,6 +196,20 @@ struct RedisRun {
         }
     }
 
+    /// Reads the keys of the roaming clients through every node, including the one that joined.
+    private func readStrictKeys() async throws {
+        for node in self.cluster.addresses.indices {
+            let client = RoamingClient(
+                name: "final", node: node, ports: self.cluster.redisPorts, recorder: self.recorder,
+                random: SeededRandom(seed: self.seed))
+            for read in StrictRequest.finalReads {
+                try await wait(Faults.patience, until: "\(self.cluster.name(node)) answers \(read.words)") {
+                    client.perform(read)
+                }
+            }
+        }
+    }
+
     /// A read may time out on a busy machine, which says nothing about what is stored.
     static func readFinally(_ read: (RedisUser) -> [Event], _ user: RedisUser) {
         let deadline = ContinuousClock.now + Faults.patience
@@ -199,12 +241,16 @@ struct RedisRun {
         say("  done/refused/unknown: " + figures.map { "\($0) \($1[0])/\($1[1])/\($1[2])" }.joined(separator: ", "))
         let verdict = Verdict(history)
         for line in verdict.lines { say(line) }
-        let file = self.cluster.directory + "/history.txt"
-        if self.isKept || !verdict.breaches.isEmpty {
-            try history.text.write(toFile: file, atomically: false, encoding: .utf8)
+        let findings = self.isStrict ? self.recorder.operations.check() : []
+        for finding in findings.prefix(Self.shownFindingsMax) { say("  BROKEN: \(finding)") }
+        let failureCount = verdict.breaches.count + findings.count
+        let directory = self.cluster.directory
+        if self.isKept || failureCount > 0 {
+            try history.text.write(toFile: directory + "/history.txt", atomically: false, encoding: .utf8)
+            let operations = self.recorder.operations.text
+            try operations.write(toFile: directory + "/operations.txt", atomically: false, encoding: .utf8)
         }
-        try demand(
-            verdict.breaches.isEmpty, "\(verdict.breaches.count) promises are broken; seed \(self.seed), \(file)")
+        try demand(failureCount == 0, "\(failureCount) checks failed; seed \(self.seed), histories in \(directory)")
         for (verb, counts) in figures { try demand(counts[0] > 0, "no '\(verb)' was acknowledged, so none was judged") }
     }
 }

@@ -1,0 +1,37 @@
+import GyreBase
+import GyreHistory
+import Synchronization
+
+/// The operations of all roaming clients of a run. Safe from any thread.
+final class OperationLog: Sendable {
+    private let operations = Mutex<[HistoryOperation]>([])
+    private let unexpectedReplies = Mutex<[String]>([])
+
+    func record(_ operation: HistoryOperation) { self.operations.withLock { $0.append(operation) } }
+
+    /// Records a reply that neither Redis nor a fault explains.
+    func recordUnexpected(_ description: String) { self.unexpectedReplies.withLock { $0.append(description) } }
+
+    /// One line for each operation, in the order in which they began.
+    var text: String {
+        self.operations.withLock { $0 }.sorted { $0.began < $1.began }.map { "\($0)\n" }.joined()
+    }
+
+    /// Prints a summary, and returns a description of everything that is wrong with the history.
+    func check() -> [String] {
+        let operations = self.operations.withLock { $0 }
+        let started = ContinuousClock.now
+        let findings = HistoryChecker().check(operations)
+        let completed = operations.filter { $0.results != nil }
+        let failedCount = operations.count { $0.outcome == .failed }
+        let unknownCount = operations.count - completed.count - failedCount
+        say(
+            "  linearizability: \(completed.count) completed, \(failedCount) failed and \(unknownCount) unknown "
+                + "operations checked in \(milliseconds(.now - started)) ms")
+
+        let testedKeys = Set(completed.filter { $0.results?.contains(.null) == false }.map(\.commands[0].key))
+        let untested = StrictRequest.keys.filter { !testedKeys.contains($0) }
+        return findings.map(\.description) + self.unexpectedReplies.withLock { $0 }
+            + untested.map { "no operation on \($0) succeeded" }
+    }
+}
