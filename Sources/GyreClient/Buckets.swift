@@ -30,6 +30,10 @@ public struct Bucket: Hashable, Sendable {
     public let timeToLive: Duration?
     /// Whether fallbacks may stand in for primaries.
     public let isSloppy: Bool
+    /// Whether the strict guarantee is in force: operations on one key are linearizable.
+    public var isStrict: Bool { self.guarantee == .inForce }
+    /// The state of the strict guarantee; nil if the node's version does not report it.
+    package let guarantee: StrictGuarantee?
     /// The one region that writes it; nil for all.
     public let home: String?
     /// Whether that region still waits for the last writes of the home before.
@@ -62,7 +66,9 @@ public struct Bucket: Hashable, Sendable {
         self.primaryWrites = count(properties.primaryWrites, standard: 0)
         self.conflicts = (properties.siblings ?? .standard(of: record.name.bytes)) == .lastWriteWins ? .lww : .siblings
         self.timeToLive = properties.timeToLiveMilliseconds.map { .milliseconds(Int64(clamping: $0)) }
-        self.isSloppy = properties.allowsFallbacks
+        let strictness = report.strictness(of: record.name)
+        self.isSloppy = strictness?.isSloppy ?? properties.allowsFallbacks
+        self.guarantee = strictness?.guarantee ?? (self.conflicts == .siblings ? .hasSiblings : nil)
         (self.home, self.isHomeMoving) = (properties.home?.region, properties.home?.isMoving ?? false)
         let all = [
             ("r", properties.reads != .standard), ("w", properties.writes != .standard),
@@ -146,7 +152,16 @@ extension GyreClient {
             records.append(BucketRecord(name: name, properties: BucketProperties(), version: unset))
         }
         records.sort { $0.name < $1.name }
-        return records.map { (Bucket($0, report), used.contains($0.name.bytes)) }
+        var buckets: [(bucket: Bucket, hasKeys: Bool)] = []
+        for record in records {
+            // The defaults of a Redis database depend on the cluster's settings, which only the node knows.
+            let mustAsk = BucketName.isRedisDatabase(record.name.bytes) && !known.contains(record.name.bytes)
+            let bucket =
+                mustAsk
+                ? try await self.bucket(String(buffer: record.name.bytes), timeout: timeout) : Bucket(record, report)
+            buckets.append((bucket, used.contains(record.name.bytes)))
+        }
+        return buckets
     }
 
     /// The properties of one bucket; of one that has none, the cluster's.

@@ -15,6 +15,11 @@ package struct BucketName: Hashable, Comparable, Sendable {
         self.bytes = ByteBuffer(bytes: bytes.readableBytesView)
     }
 
+    /// The buckets of the 16 Redis databases.
+    package static let redisDatabases = (0...15).map { Self(checked: $0 == 0 ? "redis" : "redis:\($0)") }
+
+    private init(checked name: String) { self.bytes = ByteBuffer(string: name) }
+
     /// Whether `bytes` name a Redis database: `redis`, or `redis:1` to `redis:15`. Does not allocate.
     package static func isRedisDatabase(_ bytes: ByteBuffer) -> Bool {
         guard (5...8).contains(bytes.readableBytes) else { return false }
@@ -62,7 +67,7 @@ package struct BucketProperties: Hashable, Sendable {
     package var siblings: SiblingRule?
     /// How long a value lives whose put does not say, in milliseconds, at least 1; nil for ever.
     package var timeToLiveMilliseconds: UInt64?
-    /// Whether fallbacks may stand in for primaries; nil when not set, which is yes.
+    /// Whether fallbacks may stand in for primaries; nil when not set, which is yes unless `strict-redis` applies.
     package var sloppy: Bool?
     /// Where it is written; nil for every region.
     package var home: BucketHome?
@@ -190,9 +195,19 @@ package struct BucketReport: Hashable, Sendable {
     package var writes: UInt8
     /// The buckets asked for, by name.
     package var buckets: [BucketRecord]
+    /// One entry for each of `buckets`, in the same order; empty before `FormatVersion.ballots`.
+    package var strictness: [BucketStrictness]
+
+    /// The entry of `strictness` for one of `buckets`, if the node sent any.
+    package func strictness(of name: BucketName) -> BucketStrictness? {
+        zip(self.buckets, self.strictness).first { $0.0.name == name }?.1
+    }
 
     /// Joins the parts.
-    package init(replicas: UInt8, reads: UInt8, writes: UInt8, buckets: [BucketRecord]) {
+    package init(
+        replicas: UInt8, reads: UInt8, writes: UInt8, buckets: [BucketRecord], strictness: [BucketStrictness] = []
+    ) {
+        self.strictness = strictness
         self.replicas = replicas
         self.reads = reads
         self.writes = writes

@@ -47,6 +47,10 @@ package struct Inquiry: Hashable, Sendable {
         package static let regionBarrier = Self(rawValue: 24)
         /// A `FeedRequest`.
         package static let changes = Self(rawValue: 25)
+        /// Turn `strict-redis` on for the cluster. The node itself answers this and the next one, with an empty body.
+        package static let strictRedisOn = Self(rawValue: 26)
+        /// Turn `strict-redis` off for the cluster.
+        package static let strictRedisOff = Self(rawValue: 27)
 
         /// What whoever asks must be allowed. Keys, clients and settings of all buckets are for administrators.
         package var accessNeed: AccessNeed {
@@ -76,6 +80,8 @@ package struct Inquiry: Hashable, Sendable {
             case .changeRegions: "region change"
             case .regionBarrier: "region wait"
             case .changes: "watch"
+            case .strictRedisOn: "strict-redis on"
+            case .strictRedisOff: "strict-redis off"
             default: "inquiry \(self.rawValue)"
             }
         }

@@ -99,6 +99,8 @@ package enum PeerMessage: Hashable, Sendable {
     indirect case inspected(tag: UInt64, Inspection)
     /// What buckets do differently.
     case buckets(BucketMessage)
+    /// The `strict-redis` setting, and which buckets are strict.
+    indirect case strictness(StrictnessMessage)
     /// Who may do what.
     indirect case access(AccessMessage)
     /// A client has published this; for the receiver's own subscribers.

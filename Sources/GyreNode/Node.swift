@@ -57,6 +57,7 @@ package struct Node: ~Copyable {
     var writes = WriteLoad()
     var requestLog: RequestLog
     var buckets: GossipedTable<BucketTable>
+    var strictness: StrictnessState
     var access: AccessState
     var identity: ClusterIdentity
     var ringChange: RingChangeState
@@ -110,6 +111,8 @@ package struct Node: ~Copyable {
         let shape = try MerkleShape(partitionCount: options.partitionCount)
         let buckets = GossipedTable(try BucketTable(document: recovered.buckets))
         let access = AccessState(try AccessTable(document: recovered.access, leastMode: options.leastAccess))
+        let strictness = try StrictnessState(
+            document: recovered.strictness, cluster: clusterID, option: options.isRedisStrict)
         var ringChange = try RingChangeState(document: recovered.ring, ring: ring)
         var known = known
         if try ClusterIdentity.isStale(ringChange.state, noted: clusterID, holdsObjects: recovered.holdsObjects) {
@@ -129,6 +132,7 @@ package struct Node: ~Copyable {
             me: me, seeds: seeds, known: known, options: options.membershipWithSeedRule, now: now.instant)
         self.ring = ring
         self.buckets = buckets
+        self.strictness = strictness
         self.access = access
         self.identity = ClusterIdentity(id: clusterID, hasStoredObjects: recovered.holdsObjects)
         self.ringChange = ringChange
@@ -312,6 +316,7 @@ package struct Node: ~Copyable {
                 membership.onMessage(message, from: node, at: now, random: &random, into: &out)
             }
         case .buckets(let message): self.onBuckets(from: node, message)
+        case .strictness(let message): self.onStrictness(from: node, message)
         case .access(let message): self.onAccess(from: node, message)
         // The shell has subscribers, and keeps it.
         case .published: break
@@ -362,6 +367,7 @@ package struct Node: ~Copyable {
         self.continueRepairs()
         self.compareMissedWrites()
         self.gossipBuckets(random: &random)
+        self.continueStrictness()
         self.gossipAccess(random: &random)
         self.continueAccess()
         self.continueRing(random: &random)

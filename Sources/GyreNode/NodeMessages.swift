@@ -126,6 +126,8 @@ package enum NodeEvent: Hashable, Sendable {
     case clock(NodeID, name: String, aheadMilliseconds: Int64?)
     /// The node refuses requests that depend on the time, because it cannot tell which clock is right; or it accepts them again.
     case clocksDisagree(Bool)
+    /// The `strict-redis` setting has changed, or differs from the option that the node was started with.
+    case strictRedis(isOn: Bool, overridesOption: Bool)
     /// The cluster's mode of access is another one.
     case accessMode(AccessMode)
     /// What a user may do, or how it is recognised has changed: who is connected as this user must be looked at again.

@@ -72,6 +72,8 @@ package struct NodeOptions: Sendable {
     package var healTimeout = TimeSpan.seconds(2)
     /// Whether a healthy node stands in for an owner that cannot be reached (sloppy quorum, Dynamo §4.6).
     package var isSloppy = true
+    /// The `--strict-redis` option; nil if it is not set. It applies only until the cluster has stored a choice.
+    package var isRedisStrict: Bool?
     /// Writes that were answered and still wait for replicas, at most; more leave a hint at once.
     package var answeredMax = 4_096
     /// Bytes of the records of such writes, at most.

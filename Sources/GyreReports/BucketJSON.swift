@@ -1,4 +1,5 @@
 package import GyreClient
+import GyreMessages
 
 extension Bucket {
     /// The default time to live in seconds, a whole number where it is one.
@@ -19,6 +20,8 @@ extension Bucket {
             ("w", .integer(Int64(self.writes))), ("pr", .integer(Int64(self.primaryReads))),
             ("pw", .integer(Int64(self.primaryWrites))), ("conflicts", .text(self.conflicts.rawValue)),
             ("ttl_s", self.seconds ?? .null), ("sloppy", .bool(self.isSloppy)),
+            ("strict", .text(self.guarantee?.word ?? "off")),
+            ("strict_reason", self.guarantee?.reason.map(JSONText.text) ?? .null),
             ("own", .list(self.ownProperties.map(JSONText.text))),
             ("version", self.version.isEmpty ? .null : .text(self.version)),
         ] + self.homeFields + (hasKeys.map { [("has_keys", .bool($0))] } ?? [])

@@ -81,6 +81,8 @@ package struct StatusSummary: Sendable {
 
     /// The region and its links.
     package let regions: RegionSummary
+    /// Which buckets are strict.
+    package let strictness: StrictnessSummary
     /// Who talks to everybody on the network; nil when no node does.
     package let openness: String?
 
@@ -90,6 +92,7 @@ package struct StatusSummary: Sendable {
         foundingWaits: [NodeID: FoundingQuestion.Answer] = [:], regions: RegionSummary = RegionSummary()
     ) {
         self.regions = regions
+        self.strictness = StrictnessSummary(status)
         let reach = Reachability(status, links: links)
         let first = status.reports.first
         self.first = first
@@ -210,6 +213,7 @@ package struct StatusSummary: Sendable {
             ("stale_settings", self.staleSettings.map { .text($0) } ?? .null),
             ("open", self.openness.map { .text($0) } ?? .null),
             ("transactions", self.transactions.map(JSONText.text) ?? JSONText.null),
+            ("strict", .object(self.strictness.fields)), ("notes", JSONText(notes: self.strictness.note)),
         ]
         return .object(fields + self.regions.fields)
     }

@@ -48,6 +48,7 @@ extension NodeShell {
             self.noteDrained()
         case .clock(_, let name, let ahead): self.noteClock(of: name, ahead: ahead)
         case .clocksDisagree(let isRefusing): self.noteClockDispute(isRefusing)
+        case .strictRedis(let isOn, let overridesOption): self.logStrictRedis(isOn, overridesOption: overridesOption)
         case .accessMode(let mode):
             self.log.notice("authentication mode changed", metadata: ["mode": "\(mode.text)"])
             self.refreshAccess()
@@ -81,6 +82,14 @@ extension NodeShell {
         var metadata: Logger.Metadata = ["member": "\(node)", "member_name": "\(name)", "liveness": "\(liveness)"]
         metadata["address"] = self.member(node).map { "\($0.address)" }
         self.log.notice("node \(name) \(state)", metadata: metadata)
+    }
+
+    private func logStrictRedis(_ isOn: Bool, overridesOption: Bool) {
+        let state = "strict-redis is \(isOn ? "on" : "off") for the cluster"
+        guard overridesOption else { return self.log.notice("\(state)") }
+        let option = isOn ? "off" : "on"
+        let advice = "run 'gyre strict-redis \(option)' to change it"
+        self.log.warning("\(state), which overrides --strict-redis \(option) of node \(self.name); \(advice)")
     }
 
     /// The fields of a slow request, with the names of the nodes that they give by ID.

@@ -110,6 +110,8 @@ package struct ServerOptions: Sendable {
     package var hintBytesMax: UInt64 = 1 << 30
     /// Whether a healthy node stands in for an owner that cannot be reached.
     package var isSloppy = true
+    /// Whether Redis databases default to `sloppy=off` until the cluster has stored a choice; nil if the option is not set.
+    package var isRedisStrict: Bool?
     /// The longest time that a node may have been away from a cluster that went on without it; nil for any.
     package var awayMax: TimeSpan? = .seconds(30 * 24 * 3_600)
     /// A node that starts with an empty disk takes the place of a dead one that has its name, once that has been dead for so long; nil
@@ -250,6 +252,7 @@ package struct ServerOptions: Sendable {
         options.valueBytesMax = self.valueBytesMax
         options.inFlightMax = self.inFlightMax
         options.isSloppy = self.isSloppy
+        options.isRedisStrict = self.isRedisStrict
         options.tune(
             Tuning(
                 slowThreshold: self.slowThreshold, pace: self.pace, antiEntropyInterval: self.antiEntropyInterval,

@@ -18,6 +18,7 @@ package struct MemoryEngine: Sendable {
     private var ring: ByteBuffer?
     private var presence: ByteBuffer?
     private var bucketLeaves: ByteBuffer?
+    private var strictness: ByteBuffer?
     private var access: ByteBuffer?
     private var usage: ByteBuffer?
     private var transactions: [ByteBuffer: ByteBuffer] = [:]
@@ -50,6 +51,7 @@ package struct MemoryEngine: Sendable {
         var ring: ByteBuffer?
         var presence: ByteBuffer?
         var bucketLeaves: ByteBuffer?
+        var strictness: ByteBuffer?
         var access: ByteBuffer?
         var usage: ByteBuffer?
         var transactions: [(key: ByteBuffer, value: ByteBuffer?)] = []
@@ -121,6 +123,7 @@ package struct MemoryEngine: Sendable {
         state.ring = self.ring
         state.presence = self.presence
         state.bucketLeaves = self.bucketLeaves
+        state.strictness = self.strictness
         state.access = self.access
         state.usage = self.usage
         state.missedWrites = self.missedWrites
@@ -234,6 +237,7 @@ package struct MemoryEngine: Sendable {
             // There is no index to be made up for.
             case .endings: break
             case .bucketLeaves: changes.bucketLeaves = body
+            case .strictness: changes.strictness = body
             case .access: changes.access = body
             case .usage: changes.usage = body
             case .regions: changes.regions = body
@@ -416,6 +420,7 @@ package struct MemoryEngine: Sendable {
             if let ring = batch.ring { self.ring = ring }
             if let presence = batch.presence { self.presence = presence }
             if let leaves = batch.bucketLeaves { self.bucketLeaves = leaves }
+            if let strictness = batch.strictness { self.strictness = strictness }
             if let access = batch.access { self.access = access }
             if let usage = batch.usage { self.usage = usage }
             for (key, value) in batch.transactions { self.transactions[key] = value }

@@ -131,6 +131,8 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case bucketLeaves = 0x18
     /// Who may do what.
     case access = 0x19
+    /// The document `strictness`.
+    case strictness = 0x1E
     /// Keys and bytes of buckets.
     case usage = 0x1A
     /// The document `regions`.
@@ -151,6 +153,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
         case .presence: self = .presence
         case .endings: self = .endings
         case .bucketLeaves: self = .bucketLeaves
+        case .strictness: self = .strictness
         case .access: self = .access
         case .usage: self = .usage
         case .regions: self = .regions

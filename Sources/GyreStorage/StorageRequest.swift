@@ -116,6 +116,8 @@ package enum StorageRequest: Sendable {
         case bucketLeaves = 8
         /// Who may do what, as the node encodes it.
         case access = 9
+        /// The `strict-redis` setting and the buckets that are strict, as the node encodes them.
+        case strictness = 14
         /// Keys and bytes of buckets, as the node encodes them; true of the partitions whose trees it names.
         case usage = 10
         /// The linked regions and how far each has the change log, as the node encodes them.
@@ -352,6 +354,8 @@ package struct RecoveredState: Sendable {
     package var bucketLeaves: ByteBuffer?
     /// The document `usage`, if there is one that can be read.
     package var usage: ByteBuffer?
+    /// The document `strictness`, if there is one.
+    package var strictness: ByteBuffer?
     /// The document `access`, if there is one.
     package var access: ByteBuffer?
     /// The document `regions`, if there is one.

@@ -65,6 +65,7 @@ struct Gyre: AsyncParsableCommand {
                 subcommands: [
                     JoinCommand.self, LeaveCommand.self, RemoveCommand.self, ReplaceCommand.self, ReplicasCommand.self,
                     PlanCommand.self, CommitCommand.self, RepairCommand.self, RegionCommand.self,
+                    StrictRedisCommand.self,
                 ]),
             CommandGroup(
                 name: "Backup and migration",

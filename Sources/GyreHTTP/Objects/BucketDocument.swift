@@ -17,6 +17,7 @@ enum BucketDocument {
             }
         }
         let seconds = properties.timeToLiveMilliseconds.map { JSONText.number(Double($0) / 1_000) } ?? .null
+        let strictness = report.strictness(of: record.name)
         let home = properties.home.map { [("home", JSONText.text($0.region))] } ?? []
         return .object([
             (
@@ -29,7 +30,9 @@ enum BucketDocument {
                         ("dw", size(properties.writes, report.writes)), ("pr", size(properties.primaryReads, 0)),
                         ("pw", size(properties.primaryWrites, 0)), ("allow_mult", .bool(!record.showsLatestOnly)),
                         ("last_write_wins", .bool(record.showsLatestOnly)), ("ttl_s", seconds),
-                        ("sloppy", .bool(properties.allowsFallbacks)),
+                        ("sloppy", .bool(strictness?.isSloppy ?? properties.allowsFallbacks)),
+                        ("strict", .text(strictness?.guarantee.word ?? "off")),
+                        ("strict_reason", strictness?.guarantee.reason.map(JSONText.text) ?? .null),
                     ] + home)
             )
         ])
@@ -73,7 +76,7 @@ enum BucketDocument {
             return flag
         }
         switch name {
-        case "name", "dw", "rw": return nil
+        case "name", "dw", "rw", "strict", "strict_reason": return nil
         case "n_val":
             guard case .integer(let number) = value, let count = UInt8(exactly: number) else {
                 throw refusal("the cluster's number of replicas")

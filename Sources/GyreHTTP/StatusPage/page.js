@@ -113,7 +113,8 @@ async function pollStatus() {
       for (const problem of status.problems) add(list, "li", problem);
     }
     list.hidden = wrong === 0;
-    $("open").textContent = [status.transactions, status.open].filter(Boolean).join("; ");
+    $("open").textContent = [status.transactions, status.strict?.summary, ...(status.notes ?? []), status.open]
+      .filter(Boolean).join("; ");
     showNodes();
     showHints();
     drawRing(status.ring);

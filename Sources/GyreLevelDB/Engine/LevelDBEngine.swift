@@ -377,6 +377,7 @@ package final class LevelDBEngine: Sendable {
         state.trees = self.trees(database)
         state.transactions = try database.transactions()
         state.buckets = try self.body(.buckets, database, "the bucket properties")
+        state.strictness = try self.body(.strictness, database, "the strict-redis setting")
         state.access = try self.body(.access, database, "the users")
         state.regions = try self.body(.regions, database, "the regions")
         state.missedWrites = try self.body(.missedWrites, database, "the missed writes")

@@ -29,11 +29,12 @@ extension Node {
         self.set(changes, of: name, target)
     }
 
-    private func report(_ records: [BucketRecord]) -> BucketReport {
+    private mutating func report(_ records: [BucketRecord]) -> BucketReport {
+        let strictness = records.map { self.strictness(of: $0.name) }
         let quorum = self.quorum
         return BucketReport(
             replicas: UInt8(quorum.replicas), reads: UInt8(quorum.reads), writes: UInt8(quorum.writes),
-            buckets: records)
+            buckets: records, strictness: strictness)
     }
 
     private func record(of name: BucketName) -> BucketRecord {
@@ -125,13 +126,17 @@ extension Node {
         for node in self.peers.reachable where node != self.me {
             self.send(node, .buckets(.records([record], wantsRest: false)))
         }
+        self.reviewStrictBuckets()
         self.answer(target, .buckets(self.report([record])))
     }
 
     /// A peer says something about buckets.
     mutating func onBuckets(from node: NodeID, _ message: BucketMessage) {
         let (hasNews, answer) = self.buckets.take(message, from: node, isOwner: self.isBaseOwner(node))
-        if hasNews { self.keepBuckets(.learned) }
+        if hasNews {
+            self.keepBuckets(.learned)
+            self.reviewStrictBuckets()
+        }
         if let answer { self.say(node, .buckets(answer)) }
     }
 

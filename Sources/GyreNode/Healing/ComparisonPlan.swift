@@ -9,6 +9,8 @@ enum ExchangePurpose: Hashable {
     case repair(RepairRequest)
     /// The peer has missed writes that no hint covers.
     case missedWrites
+    /// Buckets are switching to strict keys; by the number of the plan.
+    case strictSwitch(number: UInt64)
     /// The disk of this node was lost and is filled again.
     case rebuild
     /// A change of the ring gives this node partitions; by the number of the plan, as a later plan needs comparisons of its own.
@@ -21,16 +23,24 @@ enum ExchangePurpose: Hashable {
     /// That region, if so.
     var region: UInt64? { if case .region(let region, _) = self { region } else { nil } }
 
-    /// Whether a node that is behind needs it to become whole, so that it is tried until it succeeds.
+    /// Whether a node that is behind or a guarantee depends on it, so that it is tried until it succeeds.
     var isVital: Bool {
         switch self {
-        case .rebuild, .ringChange: true
+        case .rebuild, .ringChange, .strictSwitch: true
         case .round, .repair, .missedWrites, .handover, .region: false
         }
     }
 
     /// Whether it fetches what a change of the ring gives this node.
     var isRingChange: Bool { if case .ringChange = self { true } else { false } }
+
+    /// Whether it fails unless the peer has stored all that was sent.
+    var needsFullDelivery: Bool {
+        switch self {
+        case .missedWrites, .strictSwitch: true
+        case .round, .repair, .rebuild, .ringChange, .handover, .region: false
+        }
+    }
 
     /// Whether it only sends.
     var isHandover: Bool { if case .handover = self { true } else { false } }

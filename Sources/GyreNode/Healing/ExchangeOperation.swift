@@ -54,7 +54,7 @@ struct ExchangeOperation {
     let peer: NodeID
     let partition: Int
     let purpose: ExchangePurpose
-    /// Whether something that was fetched could not be merged here; for `missedWrites`, also something that was sent.
+    /// Whether something that was fetched could not be merged here; with `needsFullDelivery`, also something that was sent.
     var hasLeftOut = false
     var machine: ExchangeMachine
     let began: Instant

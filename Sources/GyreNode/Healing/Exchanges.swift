@@ -177,7 +177,7 @@ extension Node {
                 let next = self.healing.exchanges[index].machine.onFailure(.noAnswer)
                 return self.follow(index, next)
             }
-            if case .mergedInPart = answer, self.healing.exchanges[index].purpose == .missedWrites {
+            if case .mergedInPart = answer, self.healing.exchanges[index].purpose.needsFullDelivery {
                 self.healing.exchanges[index].hasLeftOut = true
             }
             self.settle(index)

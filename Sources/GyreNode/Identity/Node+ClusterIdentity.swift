@@ -95,6 +95,7 @@ extension Node {
     private mutating func setClusterID(_ id: ClusterID?, keeping peers: [NodeID]) {
         if id != nil { self.withMembership { membership, _, out in membership.keep(.clusterIdentity, into: &out) } }
         self.identity.id = id
+        self.forgetStrictness()
         self.effects.append(.keepClusterID(id, peers: peers))
     }
 }

@@ -52,6 +52,8 @@ extension Node {
                 .count(inquiry.body, target), about: Token(rawValue: 0)...Token(rawValue: .max))
         case .inquire(let inquiry) where [.changeRegions, .regionBarrier, .changes].contains(inquiry.topic):
             self.onRegionInquiry(inquiry, target, timeout: timeout)
+        case .inquire(let inquiry) where [.strictRedisOn, .strictRedisOff].contains(inquiry.topic):
+            self.setStrictRedis(inquiry.topic == .strictRedisOn, target)
         case .inquire:
             self.answer(target, .failed(.badRequest("an inquiry must be sent directly over a client connection")))
         case .relay(let node, let request): self.relay(request, to: node, target, timeout: timeout)

@@ -119,7 +119,7 @@ extension Node {
         for asker in askers { self.answer(asker, .status(report)) }
     }
 
-    private func report(_ figures: StorageFigures) -> StatusReport {
+    private mutating func report(_ figures: StorageFigures) -> StatusReport {
         var counters = self.counters.named.map { StatusReport.Counter(name: $0.name, value: $0.value) }
         counters.append(StatusReport.Counter(name: "storage_commits", value: figures.commits))
         counters.append(StatusReport.Counter(name: "storage_committed_writes", value: figures.committedWrites))
@@ -139,6 +139,7 @@ extension Node {
         }
         counters += self.transactionFigures + self.transferPace.counters
         counters += self.timeCounters + self.healing.missedWrites.counters
+        counters += self.strictnessFigures().counters
         counters.sort { $0.name < $1.name }
         let members = self.membership.members.map { record in
             MemberView(record: self.shown(record), ownedSlots: UInt64(self.ring.share(of: record.node).owned))

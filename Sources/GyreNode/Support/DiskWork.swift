@@ -37,6 +37,8 @@ enum DiskWork {
     case served(ServedWork)
     case trees(TreeWork)
     case buckets(BucketWork)
+    /// Storing the records about strict keys, and the client that waits for it.
+    case strictness(ReplyTarget)
     case access(AccessWork)
     case ring(RingWork)
     case deletion(DeletionWork)
@@ -160,6 +162,7 @@ extension Node {
         case .served(let work): self.onServedWork(work, outcome)
         case .trees(let work): self.onTreeWork(work, outcome)
         case .buckets(let work): self.onBucketsKept(work)
+        case .strictness(let target): self.onStrictnessKept(target)
         case .access(let work): self.onAccessKept(work)
         case .transaction(let work): self.onTransactionWork(work, outcome)
         case .region(let work): self.onRegionWork(work, outcome)

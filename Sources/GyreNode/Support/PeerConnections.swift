@@ -16,6 +16,7 @@ extension Node {
         self.withMembership { membership, now, out in
             membership.onPeerUp(node, address: address, at: now, random: &random, into: &out)
         }
+        self.greetWithStrictness(node)
         self.greetWithBuckets(node)
         self.greetWithAccess(node)
         self.greetWithRegions(node)

@@ -51,7 +51,7 @@ extension NodeShell {
         case .knownUsers: self.answer(inquiry, then, by: self.tellKnownUsers)
 
         case .regions: then(RegionsQuestion.response(.success(self.regionsAnswer)))
-        case .keyCounts, .changeRegions, .regionBarrier, .changes:
+        case .keyCounts, .changeRegions, .regionBarrier, .changes, .strictRedisOn, .strictRedisOff:
             self.calls.ask(.admin(.inquire(inquiry)), timeout: timeout, then: then)
         case .usage: self.answer(inquiry, then) { self.countUsage($0, timeout: timeout, then: $1) }
         case .largestKeys:

@@ -31,6 +31,12 @@ extension NodeShell {
                     "rebuild", "rebuilding its data from the other nodes", done: counts.compared, total: counts.planned,
                     unit: "comparisons"))
         }
+        if let counts = self.node.switchRepairCounts {
+            answer.jobs.append(
+                Job(
+                    "repair", "automatic, to bring the strict guarantee into force", done: counts.compared,
+                    total: counts.planned, unit: "comparisons"))
+        }
         self.addTransfers(to: &answer)
         for backlog in hints where backlog.count > 0 {
             let name = self.called(backlog.target)

@@ -119,7 +119,8 @@ extension AdminRequest {
         case .bucketSet, .repair, .repairCancel, .ring(.join), .ring(.leave), .ring(.remove), .ring(.takePlace), .clear,
             .ring(.replicas), .access(.setMode), .access(.change):
             true
-        case .inquire(let inquiry): [.changeSettings, .userTable, .changeRegions].contains(inquiry.topic)
+        case .inquire(let inquiry):
+            [.changeSettings, .userTable, .changeRegions, .strictRedisOn, .strictRedisOff].contains(inquiry.topic)
         case .relay(_, let request): request.isChange
         case .status, .locate, .explain, .repairCounts, .bucketList, .bucketShow, .ring(.report), .compare, .moment,
             .access(.mode), .access(.users), .access(.user), .login, .transact, .operate:

@@ -25,7 +25,7 @@ extension NodeShell {
         let quorum = self.node.quorum
         let agreed = [
             "auth": self.access.mode.text, "replicas": "\(quorum.replicas)", "reads": "\(quorum.reads)",
-            "writes": "\(quorum.writes)",
+            "writes": "\(quorum.writes)", "strict-redis": self.node.isRedisStrict ? "on" : "off",
         ]
         return SettingsQuestion.Answer(settings: self.settings?.list(agreed: agreed) ?? [])
     }

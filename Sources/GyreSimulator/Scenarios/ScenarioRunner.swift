@@ -49,7 +49,8 @@ struct Told {
             guard !self.events.contains(where: { $0.node == index && $0.event == event }) else { return }
             self.events.append((index, event))
         case .normal, .member, .ring, .dotClash, .duplicateIdentity, .diskIsBehind, .left, .drained, .slow, .clock,
-            .clocksDisagree, .diskFull, .accessMode, .user, .expired, .collecting, .changed, .published, .region:
+            .clocksDisagree, .diskFull, .strictRedis, .accessMode, .user, .expired, .collecting, .changed, .published,
+            .region:
             break
         }
     }

@@ -138,7 +138,8 @@ extension ScenarioStage {
                 case .healed(let token): "healed \(self.key(of: token))"
                 case .refilled: "made up for its lost disk"
                 case .normal, .member, .ring, .dotClash, .duplicateIdentity, .diskIsBehind, .left, .drained, .slow,
-                    .clock, .clocksDisagree, .diskFull, .accessMode, .user, .expired, .collecting, .changed, .published,
+                    .clock, .clocksDisagree, .diskFull, .strictRedis, .accessMode, .user, .expired, .collecting,
+                    .changed, .published,
                     .region:
                     "\(event)"
                 }

@@ -97,12 +97,16 @@ extension BucketChange {
 }
 
 extension BucketReport {
-    /// Appends N, R, W, records.
+    /// Appends N, R, W, the records, and then the strictness of each, if any. A report is the last part of its frame.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         buffer.writeInteger(self.replicas)
         buffer.writeInteger(self.reads)
         buffer.writeInteger(self.writes)
         try BucketRecord.encode(self.buckets, into: &buffer)
+        guard self.strictness.isEmpty || self.strictness.count == self.buckets.count else {
+            throw .invalid(field: "bucket strictness")
+        }
+        for entry in self.strictness { entry.encode(into: &buffer) }
     }
 
     /// Reads what `encode` wrote.
@@ -112,5 +116,7 @@ extension BucketReport {
         let writes = try buffer.readFixed(as: UInt8.self)
         self.init(
             replicas: replicas, reads: reads, writes: writes, buckets: try BucketRecord.list(decoding: &buffer))
+        guard buffer.readableBytes > 0 else { return }
+        for _ in self.buckets { self.strictness.append(try BucketStrictness(decoding: &buffer)) }
     }
 }

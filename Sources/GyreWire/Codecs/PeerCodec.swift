@@ -25,6 +25,7 @@ extension PeerMessage {
         case .inspect: .inspect
         case .inspected: .inspected
         case .buckets: .buckets
+        case .strictness: .strictness
         case .ring: .ring
         case .list: .list
         case .listed: .listed
@@ -84,6 +85,7 @@ extension PeerMessage {
         case .inspected(_, let inspection):
             try inspection.encode(into: &buffer)
         case .buckets(let message): try message.encode(into: &buffer)
+        case .strictness(let message): try message.encode(into: &buffer)
         case .access(let message): try message.encode(into: &buffer)
         case .ring(let message): message.encode(into: &buffer)
         case .list(_, let question):
@@ -116,7 +118,7 @@ extension PeerMessage {
             .listed(let tag, _):
             tag
         case .membership, .repair, .buckets, .access, .ring, .published, .lock, .tombstones, .clocks, .traced,
-            .transaction, .region:
+            .transaction, .region, .strictness:
             nil
         }
     }
@@ -137,6 +139,7 @@ extension PeerMessage {
         case .repair: self = .repair(try RepairMessage(decoding: &buffer))
         case .ring: self = .ring(try RingMessage(decoding: &buffer))
         case .buckets: self = .buckets(try BucketMessage(decoding: &buffer))
+        case .strictness: self = .strictness(try StrictnessMessage(decoding: &buffer))
         case .access: self = .access(try AccessMessage(decoding: &buffer))
         case .published:
             let channel = try buffer.readCounted(bytesMax: WireLimits.frameBytesMax)
@@ -209,7 +212,7 @@ extension PeerMessage {
         case .listed: return .listed(tag: tag, try ListAnswer(decoding: &buffer))
         case .hello, .helloReply, .clientRequest, .clientResponse, .restoreRequest, .membership, .repair, .buckets,
             .ring, .traced,
-            .lock, .clocks, .tombstones, .access, .published, .transaction, .region:
+            .lock, .clocks, .tombstones, .access, .published, .transaction, .region, .strictness:
             throw .invalid(field: "peer message")
         }
     }

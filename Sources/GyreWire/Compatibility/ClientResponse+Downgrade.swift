@@ -4,15 +4,16 @@ package import GyreMessages
 extension ClientResponse {
     /// The response to send to a client that reads `format`.
     ///
-    /// Older clients get the ring without N or the cluster ID, buckets without their home, users without their rules, and a denial as a bad request
-    /// with the same reason.
+    /// Older clients get the ring without N or the cluster ID, buckets without their home or strictness, users without their
+    /// rules, and a denial as a bad request with the same reason.
     package func downgraded(to format: FormatVersion) -> ClientResponse {
         if format < .clusterIdentity, case .ring(var report) = self {
             report.state = format < .replicas ? report.state.withoutReplicas : report.state.withoutClusterID
             return .ring(report)
         }
-        if format < .regions, case .buckets(var report) = self {
-            report.buckets = report.buckets.map(\.withoutHome)
+        if format < .ballots, case .buckets(var report) = self {
+            report.strictness = []
+            if format < .regions { report.buckets = report.buckets.map(\.withoutHome) }
             return .buckets(report)
         }
         if format < .rules, case .access(var report) = self {

@@ -24,6 +24,7 @@ extension PeerMessage {
             return Self.forward(tag: tag, timeoutMilliseconds: milliseconds, .admin(request)).downgraded(to: format)
         case .ring(let message) where format < message.format: return nil
         case .forward(_, _, .admin(.ring(.replicas))) where format < .replicas: return nil
+        case .strictness where format < .ballots: return nil
         case .region where format < .regions: return nil
         case .region(.copyRefused(let reason, _, _)) where format < .clusterIdentity:
             // An older node links before it has met its region, so it must not unlink the region because of its own disk.

@@ -68,6 +68,8 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case transaction = 0x3E
     /// `PeerMessage.region`; only where the handshake agreed on protocol version 16.
     case region = 0x3F
+    /// `PeerMessage.strictness`; only where the handshake agreed on protocol version 20.
+    case strictness = 0x40
 
     /// Whether the frame belongs to the handshake, and to nothing after it.
     package var isHandshake: Bool { self == .hello || self == .helloReply }

@@ -48,18 +48,27 @@ struct PlanCommand: AsyncParsableCommand {
                 return try await ReplicasCommand.plan(self.words.dropFirst(), client, json: self.cluster.json)
             }
             let actions = try self.actions()
-            if actions.isEmpty {
-                let line = ChangeProgress(try await client.gatherStatus(), try await client.ringReport()).line
-                return StandardStreams.writeLine(
-                    self.cluster.json ? JSONText.object([("progress", .text(line))]).line : line)
-            }
+            if actions.isEmpty { return try await self.showProgress(client) }
             let plan = try await client.plan(actions)
-            if self.cluster.json { return StandardStreams.writeLine(Self.json(plan).line) }
-            for line in Self.lines(plan) { StandardStreams.writeLine(line) }
+            let note = try await client.strictnessNote(owners: plan.owners, replicas: plan.replicas)
+            if self.cluster.json { return StandardStreams.writeLine(Self.json(plan, note: note).line) }
+            for line in Self.lines(plan, note: note) { StandardStreams.writeLine(line) }
         }
     }
 
-    private static func lines(_ plan: RingPlan) -> [String] {
+    private func showProgress(_ client: GyreClient) async throws {
+        let status = try await client.gatherStatus()
+        let line = ChangeProgress(status, try await client.ringReport()).line
+        let note = StrictnessSummary(status).note
+        if self.cluster.json {
+            let fields: [(String, JSONText)] = [("progress", .text(line)), ("notes", JSONText(notes: note))]
+            return StandardStreams.writeLine(JSONText.object(fields).line)
+        }
+        if let note { StandardStreams.writeLine("note: \(note)") }
+        StandardStreams.writeLine(line)
+    }
+
+    private static func lines(_ plan: RingPlan, note: String?) -> [String] {
         var table = TextTable([
             .init("FROM"), .init("TO"), .init("PARTITIONS", isNumber: true), .init("BYTES", isNumber: true),
         ])
@@ -73,12 +82,13 @@ struct PlanCommand: AsyncParsableCommand {
             "partitions with fewer than \(countText(plan.replicas, "replica")): "
                 + "\(plan.belowDuring) during the change, \(plan.belowAfter) after it",
             "partitions with two replicas in the same zone after the change: \(plan.zonesShared)",
+            note.map { "note: \($0)" },
             "to apply this plan, run: gyre commit \(plan.hash)",
-        ]
+        ].compactMap { $0 }
         return table.lines + [""] + shares.lines + [shareLegend, ""] + summary
     }
 
-    private static func json(_ plan: RingPlan) -> JSONText {
+    private static func json(_ plan: RingPlan, note: String?) -> JSONText {
         let shares = plan.shares.map { share in
             JSONText.object([
                 ("name", .text(share.name)), ("share", .number(share.before)), ("share_after", .number(share.after)),
@@ -90,6 +100,7 @@ struct PlanCommand: AsyncParsableCommand {
             ("seconds", .number(Duration.seconds(plan.seconds).roundedSeconds)),
             ("below_n_during", .integer(Int64(plan.belowDuring))), ("below_n_after", .integer(Int64(plan.belowAfter))),
             ("zones_shared_after", .integer(Int64(plan.zonesShared))), ("nodes", .list(shares)),
+            ("notes", JSONText(notes: note)),
             (
                 "links",
                 .list(

@@ -69,7 +69,8 @@ extension StatusSummary {
         let whole = table(Self.columns, isShort: false)
         let versions = [
             self.clusterID.map { "cluster ID \($0)" }, self.regions.text, self.versions, self.staleSettings,
-            self.transactions, self.deletions, self.openness,
+            self.transactions, self.strictness.text, self.strictness.note.map { "note: \($0)" }, self.deletions,
+            self.openness,
         ].compactMap { $0 }
         guard let width = StandardStreams.columns else {
             return whole + versions + [self.problems.isEmpty ? "healthy" : self.problems.joined(separator: "; ")]

@@ -1,5 +1,6 @@
 import ArgumentParser
 import GyreClient
+import GyreMessages
 import GyreReports
 
 /// Shows and changes what buckets do differently.
@@ -36,7 +37,9 @@ struct BucketCommand: AsyncParsableCommand {
                     return StandardStreams.writeLine(JSONText.object([("buckets", .list(documents))]).line)
                 }
                 let hasHomes = buckets.contains { $0.bucket.home != nil }
-                let keys = (self.all ? [TextTable.Column("KEYS")] : []) + (hasHomes ? [.init("HOME")] : [])
+                let hasStrict = buckets.contains { $0.bucket.strictText != "off" }
+                let headings = [self.all ? "KEYS" : nil, hasHomes ? "HOME" : nil, hasStrict ? "STRICT" : nil]
+                let keys = headings.compactMap(\.self).map { TextTable.Column($0) }
                 var table = TextTable(
                     [
                         .init("BUCKET"), .init("N", isNumber: true), .init("R", isNumber: true),
@@ -44,7 +47,10 @@ struct BucketCommand: AsyncParsableCommand {
                         .init("CONFLICTS"), .init("TTL", isNumber: true), .init("SLOPPY"),
                     ] + keys)
                 for (bucket, hasKeys) in buckets {
-                    let more = [hasKeys.map { $0 ? "yes" : "no" }, hasHomes ? bucket.homeText ?? "none" : nil]
+                    let more = [
+                        hasKeys.map { $0 ? "yes" : "no" }, hasHomes ? bucket.homeText ?? "none" : nil,
+                        hasStrict ? bucket.strictText : nil,
+                    ]
                     table.add([bucket.name] + bucket.texts.map(\.value) + more.compactMap(\.self))
                 }
                 for line in table.lines { StandardStreams.writeLine(line) }
@@ -223,10 +229,14 @@ extension Bucket {
             let origin = property == "n" || self.ownProperties.contains(property) ? "" : "  (default)"
             StandardStreams.writeLine("\(property)\(spaces)\(value)\(origin)")
         }
+        if let guarantee = self.guarantee { StandardStreams.writeLine("strict     \(guarantee.text)") }
         if let home = self.homeText { StandardStreams.writeLine("home       \(home)") }
     }
 
     fileprivate var homeText: String? { self.home.map { self.isHomeMoving ? "\($0) (moving)" : $0 } }
+
+    /// The state of the strict guarantee in one word.
+    fileprivate var strictText: String { self.isStrict ? "on" : self.guarantee?.isWaiting == true ? "waiting" : "off" }
 
     /// Properties and values for people, in a fixed order.
     fileprivate var texts: [(property: String, value: String)] {

@@ -37,19 +37,27 @@ struct ReplicasCommand: AsyncParsableCommand {
     static func plan(_ words: ArraySlice<String>, _ client: GyreClient, json: Bool) async throws {
         let count = try Self.count(words)
         let plan = try await client.plan(replicas: count)
-        if json { return StandardStreams.writeLine(plan.json.line) }
+        let note = try await Self.note(on: plan, client)
+        if json { return StandardStreams.writeLine(plan.json(note: note).line) }
         guard plan.before.replicas != count else { return StandardStreams.writeLine("N is already \(count)") }
-        for line in plan.lines { StandardStreams.writeLine(line) }
+        for line in plan.lines(note: note) { StandardStreams.writeLine(line) }
         StandardStreams.writeLine(
             "to apply this plan, run: gyre replicas \(count)\(plan.risks.isEmpty ? "" : " --force")")
+    }
+
+    /// Lowering N below the number of nodes gives the cluster fallbacks, just as adding a node does.
+    private static func note(on plan: ReplicasPlan?, _ client: GyreClient) async throws -> String? {
+        guard let plan else { return nil }
+        return try await client.strictnessNote(owners: plan.shares.count, replicas: plan.after.replicas)
     }
 
     func run() async throws {
         try await self.cluster.withClient { client in
             guard let count = try self.count.map({ try Self.count([$0]) }) else { return try await self.show(client) }
             let plan = try await client.replicas().coming == count ? nil : try await client.plan(replicas: count)
+            let note = try await Self.note(on: plan, client)
             if let plan {
-                if !self.cluster.json { for line in plan.lines { StandardStreams.writeLine(line) } }
+                if !self.cluster.json { for line in plan.lines(note: note) { StandardStreams.writeLine(line) } }
                 try self.confirm(plan)
                 try await client.change(replicas: count)
             }
@@ -65,7 +73,8 @@ struct ReplicasCommand: AsyncParsableCommand {
                     isDone ? "N is \(count)" : "N is changing to \(count); follow the progress with: gyre status")
             }
             let fields: [(String, JSONText)] = [
-                ("replicas", .integer(Int64(count))), ("done", .bool(isDone)), ("plan", plan?.json ?? .null),
+                ("replicas", .integer(Int64(count))), ("done", .bool(isDone)),
+                ("plan", plan?.json(note: note) ?? .null),
             ]
             StandardStreams.writeLine(JSONText.object(fields).line)
         }
@@ -110,7 +119,7 @@ struct ReplicasCommand: AsyncParsableCommand {
 }
 
 extension ReplicasPlan {
-    fileprivate var lines: [String] {
+    fileprivate func lines(note: String?) -> [String] {
         var table = TextTable(
             [.init("NODE")] + ["PARTITIONS", "AFTER", "TO FETCH", "TO FREE"].map { .init($0, isNumber: true) })
         for share in self.shares {
@@ -125,6 +134,7 @@ extension ReplicasPlan {
         func change(_ name: String, _ old: Int, _ new: Int) -> String {
             old == new ? "\(name) stays at \(old)" : "\(name) changes from \(old) to \(new)"
         }
+        let warnings: [String] = self.risks.map { "risk: \($0)" } + (note.map { ["note: \($0)"] } ?? [])
         return table.lines + [
             "\(byteText(self.bytes)) to move, in about \(Int(self.seconds.rounded(.up))) s",
             [
@@ -137,10 +147,10 @@ extension ReplicasPlan {
                     ? "after the change, \(strict) fail if one owner of the key is down "
                         + "and no fallback node is available"
                     : "after the change, \(spare) of the \(after.replicas) replicas of a key can be down",
-        ] + self.risks.map { "risk: \($0)" }
+        ] + warnings
     }
 
-    fileprivate var json: JSONText {
+    fileprivate func json(note: String?) -> JSONText {
         func json(_ numbers: Numbers) -> JSONText {
             .object([
                 ("n", .integer(Int64(numbers.replicas))), ("r", .integer(Int64(numbers.reads))),
@@ -157,7 +167,7 @@ extension ReplicasPlan {
         return .object([
             ("before", json(self.before)), ("after", json(self.after)), ("bytes", .unsigned(self.bytes)),
             ("seconds", .number(Duration.seconds(self.seconds).roundedSeconds)), ("nodes", .list(nodes)),
-            ("risks", .list(self.risks.map(JSONText.text))),
+            ("risks", .list(self.risks.map(JSONText.text))), ("notes", JSONText(notes: note)),
         ])
     }
 }

@@ -141,6 +141,13 @@ struct ServeCommand: AsyncParsableCommand {
         completion: .list(["on", "off"]))
     var sloppy: String?
     @Option(
+        help: """
+            Make Redis databases strict at any cluster size: on or off. The cluster stores 'on', and after that only \
+            'gyre strict-redis' changes it. Default: off, which is strict only with at most N nodes.
+            """,
+        completion: .list(["on", "off"]))
+    var strictRedis: String?
+    @Option(
         help: "Allow Redis clients to run Lua scripts: on or off. Default: on.", completion: .list(["on", "off"]))
     var scripts: String?
     @Option(
@@ -446,6 +453,7 @@ struct ServeCommand: AsyncParsableCommand {
             options.hintBytesMax = UInt64(bytes)
         }
         options.isSloppy = try settings.isOn(self.sloppy, "sloppy") ?? true
+        options.isRedisStrict = try settings.isOn(self.strictRedis, "strict-redis")
         options.runsScripts = try settings.isOn(self.scripts, "scripts") ?? true
         options.sendsEarly = try settings.isOn(self.sendEarly, "send-early") ?? false
         options.changeLogBytes = try settings.bytes(self.changeLog, "change-log") ?? options.changeLogBytes

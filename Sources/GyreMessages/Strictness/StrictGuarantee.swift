@@ -1,0 +1,68 @@
+/// Whether the strict guarantee of a bucket holds, and if not, why.
+package enum StrictGuarantee: UInt8, CaseIterable, Sendable {
+    // On the wire; never renumber.
+    /// The guarantee holds.
+    case inForce = 1
+    /// The bucket is not strict, because it has `conflicts=siblings`.
+    case hasSiblings = 2
+    /// The bucket is not strict, because its R or W is below a majority.
+    case hasSmallQuorum = 3
+    /// The bucket is not strict, because fallbacks may stand in for its owners.
+    case hasFallbacks = 4
+    /// The cluster has not adopted the format for ballots.
+    case awaitsUpgrade = 5
+    /// A change of the ring must end first.
+    case awaitsRing = 6
+    /// Some member has not confirmed that it uses ballots for the bucket.
+    case awaitsNodes = 7
+    /// Some member still holds hints or partitions of other nodes, or is not ready for comparisons.
+    case awaitsHints = 8
+    /// The automatic repair is running.
+    case awaitsRepair = 9
+
+    /// Whether the bucket is configured to be strict, but the guarantee has not begun.
+    package var isWaiting: Bool {
+        switch self {
+        case .awaitsUpgrade, .awaitsRing, .awaitsNodes, .awaitsHints, .awaitsRepair: true
+        case .inForce, .hasSiblings, .hasSmallQuorum, .hasFallbacks: false
+        }
+    }
+
+    /// The state in JSON documents: `in_force`, `waiting` or `off`.
+    package var word: String { self == .inForce ? "in_force" : self.isWaiting ? "waiting" : "off" }
+
+    /// Why the bucket is not strict, or what it waits for; nil if the guarantee is in force.
+    package var reason: String? {
+        switch self {
+        case .inForce: nil
+        case .hasSiblings: "conflicts=siblings"
+        case .hasSmallQuorum: "r or w is below a majority"
+        case .hasFallbacks: "sloppy=on"
+        case .awaitsUpgrade: "all nodes to be upgraded and running"
+        case .awaitsRing: "the ring change to finish"
+        case .awaitsNodes: "all nodes to confirm the switch"
+        case .awaitsHints: "hints to be delivered"
+        case .awaitsRepair: "the automatic repair to finish"
+        }
+    }
+
+    /// The state with its reason, for people.
+    package var text: String {
+        guard let reason = self.reason else { return "in force" }
+        return self.isWaiting ? "waiting for \(reason)" : "off (\(reason))"
+    }
+}
+
+/// What a bucket's properties amount to on the answering node, given the settings and the size of the cluster.
+package struct BucketStrictness: Hashable, Sendable {
+    /// Whether fallbacks may stand in for the bucket's owners.
+    package let isSloppy: Bool
+    /// The state of the strict guarantee.
+    package let guarantee: StrictGuarantee
+
+    /// Joins the two.
+    package init(isSloppy: Bool, guarantee: StrictGuarantee) {
+        self.isSloppy = isSloppy
+        self.guarantee = guarantee
+    }
+}

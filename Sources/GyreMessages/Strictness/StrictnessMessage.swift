@@ -1,0 +1,43 @@
+/// What the members of a cluster tell each other about strict keys; safe to lose, repeat and reorder.
+package enum StrictnessMessage: Hashable, Sendable {
+    /// The replication of the stored records.
+    case table(GossipMessage<StrictnessRecord>)
+    /// The sender's part in switching buckets to strict keys.
+    case progress(SwitchProgress)
+}
+
+/// How far one node has come with switching buckets to strict keys.
+package struct SwitchProgress: Hashable, Sendable {
+    /// The steps of a round. A node begins a step when all members have finished the previous one.
+    package enum Stage: UInt8, Comparable, Sendable {
+        // On the wire; never renumber.
+        /// The node knows which buckets are switching.
+        case started = 0
+        /// The operations that the node began before the round have ended.
+        case settled = 1
+        /// The node has delivered its hints.
+        case delivered = 2
+        /// The node has compared its partitions with their other owners.
+        case repaired = 3
+
+        /// Earlier stages are smaller.
+        package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+    }
+
+    /// The fingerprints of the `notStrict` records of buckets for which the node uses ballots.
+    package var candidates: [UInt64]
+    /// A hash of the buckets that are switching, the ring and the members; 0 if the node is not in a round.
+    package var round: UInt64
+    /// The last step of that round that the node has finished.
+    package var stage: Stage
+    /// Whether the node may hold keys of those buckets. Final from `Stage.delivered` on.
+    package var mayHaveKeys: Bool
+
+    /// The defaults describe a node that has nothing to switch.
+    package init(candidates: [UInt64] = [], round: UInt64 = 0, stage: Stage = .started, mayHaveKeys: Bool = false) {
+        self.candidates = candidates
+        self.round = round
+        self.stage = stage
+        self.mayHaveKeys = mayHaveKeys
+    }
+}

@@ -1,0 +1,106 @@
+package import GyreBase
+
+/// One fact about strict keys that all nodes of a cluster store. Linked regions do not share these records.
+///
+/// The state is a counter that only grows, so the merge keeps the larger one (docs/internals/buckets.md).
+package struct StrictnessRecord: Hashable, Sendable {
+    /// The subject of a record.
+    package enum Name: Hashable, Comparable, Sendable {
+        /// The `strict-redis` setting. An odd counter means on.
+        case redisSetting
+        /// The guarantee of one bucket. The counter cycles through the values of `Phase`.
+        case bucket(BucketName)
+    }
+
+    /// How far the switch of a bucket to strict keys has come.
+    package enum Phase: UInt64, CaseIterable, Sendable {
+        /// Some node may write the bucket without ballots.
+        case notStrict = 0
+        /// All nodes use ballots, but earlier writes may still be missing on some owners.
+        case switching = 1
+        /// The guarantee holds.
+        case inForce = 2
+    }
+
+    /// The largest counter. It is out of reach, and stands for off and for `Phase.notStrict`.
+    package static let counterMax: UInt64 = 6 << 59
+
+    /// The subject.
+    package let name: Name
+    /// 0 stands for a record that was never written.
+    package let counter: UInt64
+
+    /// Creates a record; the counter is limited to `counterMax`.
+    package init(name: Name, counter: UInt64) {
+        self.name = name
+        self.counter = min(counter, Self.counterMax)
+    }
+
+    /// The value of a `redisSetting` record.
+    package var isOn: Bool { !self.counter.isMultiple(of: 2) }
+
+    /// The value of a `bucket` record.
+    package var phase: Phase { Phase.allCases[Int(self.counter % Self.phaseCount)] }
+
+    /// The next `redisSetting` record with that value. It is a new record even if the value is unchanged.
+    package func turned(on isOn: Bool) -> Self {
+        Self(name: self.name, counter: self.counter + (isOn == self.isOn ? 2 : 1))
+    }
+
+    /// The first `bucket` record with that phase, starting from this one.
+    package func advanced(to phase: Phase) -> Self {
+        let steps = (phase.rawValue + Self.phaseCount - self.phase.rawValue) % Self.phaseCount
+        return Self(name: self.name, counter: self.counter + steps)
+    }
+
+    /// A stable hash of the name and the counter.
+    package var fingerprint: UInt64 {
+        var buffer = ByteWriter()
+        self.encode(into: &buffer)
+        return StableHash.xxh3(buffer.finish())
+    }
+
+    private static let phaseCount = UInt64(Phase.allCases.count)
+}
+
+extension StrictnessRecord: GossipedRecord {
+    private enum Kind {
+        // On the wire and on disk; never renumber.
+        static let redisSetting: UInt8 = 1
+        static let bucket: UInt8 = 2
+    }
+
+    /// The setting, the Redis databases, and every bucket that can have properties.
+    package static let countMax = 1 + BucketName.redisDatabases.count + BucketRecord.countMax
+    /// The kind and the counter.
+    package static let encodedBytesMin = 2
+    /// The error for records that are not sorted by name.
+    package static let disorder = DecodeError.invalid(field: "strictness order")
+
+    /// The record with the larger counter.
+    package func merged(with other: Self) -> Self { self.counter < other.counter ? other : self }
+
+    /// Appends the kind, the bucket if there is one, and the counter as a varint.
+    package func encode(into buffer: inout ByteWriter) {
+        switch self.name {
+        case .redisSetting: buffer.writeInteger(Kind.redisSetting)
+        case .bucket(let bucket):
+            buffer.writeInteger(Kind.bucket)
+            bucket.encode(into: &buffer)
+        }
+        buffer.writeVarint(self.counter)
+    }
+
+    /// Reads what `encode` wrote.
+    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        let name: Name
+        switch try buffer.readFixed(as: UInt8.self) {
+        case Kind.redisSetting: name = .redisSetting
+        case Kind.bucket: name = .bucket(try BucketName(decoding: &buffer))
+        default: throw .invalid(field: "strictness record")
+        }
+        let counter = try buffer.readVarint()
+        guard (1...Self.counterMax).contains(counter) else { throw .invalid(field: "strictness counter") }
+        self.init(name: name, counter: counter)
+    }
+}

@@ -1,0 +1,72 @@
+import GyreBase
+package import GyreMessages
+import GyreRing
+import NIOCore
+
+/// What a node tells operators about strict keys.
+extension Node {
+    /// The effective `sloppy` property of a bucket, and the state of its strict guarantee.
+    package mutating func strictness(of bucket: BucketName) -> BucketStrictness {
+        BucketStrictness(isSloppy: self.allowsFallbacks(in: bucket.bytes), guarantee: self.guarantee(of: bucket))
+    }
+
+    /// The summary for the status report.
+    package mutating func strictnessFigures() -> StrictnessFigures {
+        var figures = StrictnessFigures()
+        figures.isRedisStrict = self.isRedisStrict
+        figures.exceedsReplicas = self.exceedsReplicas
+        for bucket in self.lastWriteWinsBuckets {
+            let isDatabase = BucketName.isRedisDatabase(bucket.bytes)
+            let state = self.strictness(of: bucket)
+            if state.guarantee == .inForce { figures.inForce.add(isDatabase: isDatabase) }
+            if state.guarantee.isWaiting {
+                figures.waiting.add(isDatabase: isDatabase)
+                if state.guarantee.rawValue < figures.wait?.rawValue ?? .max { figures.wait = state.guarantee }
+            }
+            if isDatabase, state.isSloppy, self.buckets.table.properties(of: bucket.bytes)?.sloppy == nil {
+                figures.sloppyByDefault += 1
+            }
+        }
+        return figures
+    }
+
+    /// This node's part of the automatic repair; nil unless it is running.
+    package var switchRepairCounts: RepairCounts? {
+        guard let repair = self.strictness.switchover.round?.repair else { return nil }
+        return self.healing.plans.first { $0.purpose == repair }?.counts
+    }
+
+    private mutating func guarantee(of bucket: BucketName) -> StrictGuarantee {
+        guard self.usesBallots(in: bucket.bytes) else { return self.obstacle(to: bucket.bytes) }
+        let phase = self.strictness.record(.bucket(bucket)).phase
+        if phase == .inForce { return .inForce }
+        guard self.ringChange.state.next == nil else { return .awaitsRing }
+        let members = self.switchMembers
+        guard phase == .switching, members.allSatisfy({ self.isReachable($0) }) else { return .awaitsNodes }
+        switch self.strictness.switchover.stage(ofAll: members) {
+        case .started: return .awaitsNodes
+        case .settled: return .awaitsHints
+        case .delivered, .repaired: return .awaitsRepair
+        }
+    }
+
+    /// Why this node does not use ballots for a bucket.
+    private mutating func obstacle(to bucket: ByteBuffer) -> StrictGuarantee {
+        guard self.showsOne(in: bucket) else { return .hasSiblings }
+        let majority = self.quorum.majority
+        guard self.neededToList(bucket) >= majority, self.standardWrites(of: bucket).ofRead >= majority else {
+            return .hasSmallQuorum
+        }
+        if self.allowsFallbacks(in: bucket), self.exceedsReplicas || !BucketName.isRedisDatabase(bucket) {
+            return .hasFallbacks
+        }
+        return self.diskFormat >= .ballots || self.ring.members.isEmpty ? .awaitsRing : .awaitsUpgrade
+    }
+
+    /// Whether the ring, or the one that it changes to, has nodes that can be fallbacks.
+    private var exceedsReplicas: Bool {
+        mutating get {
+            [self.ring, self.otherRing].compactMap { $0 }.contains { $0.members.count > $0.options.replicas }
+        }
+    }
+}

@@ -1,0 +1,162 @@
+import GyreBase
+import GyreMembership
+import GyreMerkle
+import GyreMessages
+import GyreRing
+import NIOCore
+
+/// How the strict guarantee of a bucket begins and ends (docs/internals/buckets.md).
+///
+/// A write without a ballot may have reached only a few owners, or only fallbacks. The guarantee therefore begins after three steps
+/// that all members take together: such writes end, hints are delivered, and the owners compare their partitions. No node leads.
+/// Each one reports its progress to all others, and any node that sees all of them finish stores the result.
+extension Node {
+    /// The nodes that can receive requests or hold data.
+    var switchMembers: [NodeID] {
+        mutating get { self.membership.members.filter { $0.state != .removed }.map(\.node).sorted() }
+    }
+
+    /// The buckets that can be strict, sorted: the Redis databases, and buckets that were given `conflicts=lww`.
+    var lastWriteWinsBuckets: [BucketName] {
+        mutating get {
+            let others = self.buckets.table.records.filter {
+                $0.properties.siblings == .lastWriteWins && !BucketName.isRedisDatabase($0.name.bytes)
+            }
+            return (BucketName.redisDatabases + others.map(\.name)).sorted()
+        }
+    }
+
+    /// Takes the next steps; called with every tick.
+    mutating func continueStrictness() {
+        guard self.strictness.switchover.beginReview(at: self.now.instant) else { return }
+        self.announceStrictSetting()
+        guard self.storesStrictness, self.knowsAllOwners else { return self.endSwitchRound() }
+        self.storeStrictOption()
+        self.gossipStrictness()
+        self.reviewStrictBuckets()
+        let members = self.switchMembers
+        self.strictness.switchover.retain(members)
+        let agreed = self.strictness.switchover.agreed(self.switchCandidates(), by: members)
+        self.publishStrictness(agreed.map { $0.advanced(to: .switching) })
+        self.updateSwitchRound(members)
+        self.advanceSwitchRound(members)
+        self.reportSwitchProgress()
+    }
+
+    /// Ends the guarantee of every bucket for which this node does not use ballots.
+    ///
+    /// A change of a property or of the setting calls this in the same step, so even a brief switch back needs a new repair.
+    mutating func reviewStrictBuckets() {
+        guard self.storesStrictness else { return }
+        var ended: [StrictnessRecord] = []
+        for record in self.strictness.table.records {
+            guard case .bucket(let bucket) = record.name, record.phase != .notStrict else { continue }
+            if !self.usesBallots(in: bucket.bytes) { ended.append(record.advanced(to: .notStrict)) }
+        }
+        self.publishStrictness(ended)
+    }
+
+    /// The `notStrict` records of the buckets for which this node uses ballots.
+    private mutating func switchCandidates() -> [StrictnessRecord] {
+        var candidates: [StrictnessRecord] = []
+        for bucket in self.lastWriteWinsBuckets {
+            let record = self.strictness.record(.bucket(bucket))
+            if record.phase == .notStrict, self.usesBallots(in: bucket.bytes) { candidates.append(record) }
+        }
+        return candidates
+    }
+
+    private mutating func reportSwitchProgress() {
+        var progress = SwitchProgress(candidates: self.switchCandidates().map(\.fingerprint))
+        if let round = self.strictness.switchover.round {
+            progress.round = round.id
+            progress.stage = round.stage
+            progress.mayHaveKeys = round.mayHaveKeys
+        }
+        guard self.strictness.switchover.noteOwn(progress, me: self.me, at: self.now.instant) else { return }
+        for node in self.peers.connected where node != self.me { self.send(node, .strictness(.progress(progress))) }
+    }
+
+    // MARK: - Rounds
+
+    /// Starts a new round if the switching buckets, the ring or the members have changed.
+    private mutating func updateSwitchRound(_ members: [NodeID]) {
+        let records = self.strictness.table.records.filter { $0.name != .redisSetting && $0.phase == .switching }
+        guard !records.isEmpty, self.ringChange.state.next == nil else { return self.endSwitchRound() }
+        let words = [self.ringEpoch, self.ring.hash] + members.map(\.rawValue) + records.map(\.fingerprint)
+        let id = words.reduce(0) { StableHash.xxh3($1, seed: $0) } | 1
+        guard id != self.strictness.switchover.round?.id else { return }
+        self.endSwitchRound()
+        // The disk requests among these include the one that stores `records`. After a restart, the node therefore still knows
+        // that it must report a switch back.
+        let operations = self.tagsHoldingRecords + self.forwards.tags
+        self.strictness.switchover.round = Switchover.Round(id: id, records: records, earlierOperations: operations)
+    }
+
+    /// Abandons the current round and its comparisons, if there is one.
+    mutating func endSwitchRound() {
+        if let repair = self.strictness.switchover.round?.repair {
+            self.healing.plans.removeAll { $0.purpose == repair }
+        }
+        self.strictness.switchover.round = nil
+    }
+
+    private mutating func advanceSwitchRound(_ members: [NodeID]) {
+        guard var round = self.strictness.switchover.round else { return }
+        let common = self.strictness.switchover.stage(ofAll: members)
+        guard common >= round.stage else { return }
+        switch round.stage {
+        case .started:
+            round.earlierOperations = round.earlierOperations.filter { self.isInFlight($0) }
+            guard round.earlierOperations.isEmpty else { break }
+            // A hint may reach its owner after that owner has looked for keys.
+            round.mayHaveKeys = !self.handoff.targets.isEmpty
+            round.stage = .settled
+        case .settled:
+            guard self.isReadyForSwitchRepair else { break }
+            for record in round.records where !round.mayHaveKeys {
+                if case .bucket(let bucket) = record.name { round.mayHaveKeys = self.mayHaveKeys(in: bucket.bytes) }
+            }
+            round.stage = .delivered
+        case .delivered:
+            if round.repair == nil, self.strictness.switchover.mayHaveKeys(among: members) {
+                round.repair = self.planSwitchRepair()
+            }
+            let repair = round.repair
+            if !self.healing.plans.contains(where: { $0.purpose == repair }) { round.stage = .repaired }
+        case .repaired:
+            self.publishStrictness(round.records.map { $0.advanced(to: .inForce) })
+            return self.endSwitchRound()
+        }
+        self.strictness.switchover.round = round
+    }
+
+    /// Whether this node holds nothing that belongs to other nodes, and its own partitions can be compared.
+    private var isReadyForSwitchRepair: Bool {
+        mutating get {
+            self.handoff.targets.isEmpty && self.ringChange.handovers.isEmpty && !self.healing.mustRebuild
+                && self.trees.isReady
+        }
+    }
+
+    /// Plans a comparison of every partition that is not empty here with each of its other owners.
+    ///
+    /// A partition that is empty here is compared by the owners that have something in it.
+    private mutating func planSwitchRepair() -> ExchangePurpose {
+        self.strictness.switchover.repairCount += 1
+        let purpose = ExchangePurpose.strictSwitch(number: self.strictness.switchover.repairCount)
+        var plan = ComparisonPlan(purpose: purpose, coordinator: self.me, pairs: [], patientUntil: .distantFuture)
+        let count = self.options.partitionCount
+        // Nodes begin at different partitions, or they would send the same records at the same time.
+        let first = Int(StableHash.xxh3(self.me.rawValue) % UInt64(count))
+        for step in 0..<count {
+            let partition = (first + step) % count
+            let owners = self.ring.owners(of: PartitionID(index: partition))
+            guard owners.contains(self.me), self.trees.forest.root(of: partition) != 0 else { continue }
+            for peer in owners where peer != self.me { plan.pairs.append((partition, peer)) }
+        }
+        plan.counts.planned = UInt64(plan.pairs.count)
+        self.healing.plans.append(plan)
+        return purpose
+    }
+}

@@ -1,0 +1,69 @@
+package import GyreBase
+import GyreMessages
+import NIOCore
+
+/// The stored records about strict keys cannot be read although their checksum is right.
+package struct StrictnessDocumentError: Error, Equatable, Sendable, CustomStringConvertible {
+    /// What is wrong with the bytes.
+    package let reason: DecodeError
+
+    /// For a person.
+    package var description: String {
+        "cannot read the stored strict-redis setting (\(self.reason)); "
+            + "either a newer version of Gyre wrote it or this is a bug"
+    }
+}
+
+/// What a node knows about the `strict-redis` setting and about the buckets whose strict guarantee is in force.
+struct StrictnessState: ~Copyable {
+    /// The records, which all members of the cluster replicate.
+    private(set) var table = RecordTable<StrictnessRecord>()
+    /// The cluster's choice if it has stored one, and otherwise this node's option.
+    private(set) var isRedisStrict: Bool
+    /// The value of `isRedisStrict` that the operator expects: the option at first, and then the last one logged.
+    var announcedSetting: Bool
+    /// This node's part in the switch of buckets to strict keys.
+    var switchover = Switchover()
+    /// When the next peer is sent the hash of the table.
+    var gossipAt = Instant.start
+    /// Selects that peer.
+    var gossipTurn = 0
+
+    /// Reads what `document(of:)` wrote. Records of another cluster than `cluster` are discarded.
+    init(document: ByteBuffer?, cluster: ClusterID?, option: Bool?) throws(StrictnessDocumentError) {
+        self.init(option: option)
+        guard var document else { return }
+        guard let owner = document.readInteger(as: UInt64.self) else { throw .init(reason: .truncated) }
+        guard owner == cluster?.rawValue else { return }
+        do {
+            self.merge(sorted: try RecordTable<StrictnessRecord>(document: document).records)
+        } catch { throw .init(reason: error) }
+    }
+
+    /// The state of a node that is new to its cluster.
+    init(option: Bool?) {
+        self.isRedisStrict = option ?? false
+        self.announcedSetting = option ?? false
+    }
+
+    /// The bytes on disk: the cluster ID, then the table.
+    func document(of cluster: ClusterID) -> ByteBuffer {
+        var buffer = ByteWriter()
+        buffer.writeInteger(cluster.rawValue)
+        buffer.writeImmutableBuffer(self.table.document)
+        return buffer.finish()
+    }
+
+    /// The record of that name, with the counter 0 if it was never written.
+    func record(_ name: StrictnessRecord.Name) -> StrictnessRecord {
+        self.table[name] ?? StrictnessRecord(name: name, counter: 0)
+    }
+
+    /// Takes in records that are sorted by name, and returns whether the table changed.
+    @discardableResult
+    mutating func merge(sorted records: [StrictnessRecord]) -> Bool {
+        guard self.table.merge(sorted: records) else { return false }
+        if let setting = self.table[.redisSetting] { self.isRedisStrict = setting.isOn }
+        return true
+    }
+}

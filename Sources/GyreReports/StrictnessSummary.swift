@@ -1,0 +1,122 @@
+import GyreBase
+package import GyreClient
+import GyreMembership
+package import GyreMessages
+
+/// What `gyre status` and `gyre strict-redis` say about strict keys. A guarantee counts as in force only if every node that
+/// answered says so.
+package struct StrictnessSummary: Sendable {
+    /// The nodes that report `strict-redis` as on, by name.
+    package let nodesOn: [String]
+    /// The nodes that report it as off, or whose version does not have it, by name.
+    package let nodesOff: [String]
+    /// The members that did not answer, by name.
+    package let nodesSilent: [String]
+    /// What the cluster does not guarantee and how to change that; nil if its Redis databases are strict or set otherwise.
+    package let note: String?
+
+    private let inForce: StrictnessFigures.Count
+    private let waiting: StrictnessFigures.Count
+    private let wait: String?
+
+    /// Looks at the reports of all nodes.
+    package init(_ status: ClusterStatus) {
+        let members = status.members.filter { $0.state != .removed }.sorted { ($0.name, $0.node) < ($1.name, $1.node) }
+        let nodes = members.compactMap { member in
+            status.report(of: member.node).map { report in
+                (name: member.name, figures: StrictnessFigures(report) ?? StrictnessFigures())
+            }
+        }
+        let all = nodes.map(\.figures)
+        let silent = members.filter { status.report(of: $0.node) == nil }.map(\.name)
+        self.nodesOn = nodes.filter(\.figures.isRedisStrict).map(\.name)
+        self.nodesOff = nodes.filter { !$0.figures.isRedisStrict }.map(\.name)
+        self.nodesSilent = silent
+        self.note =
+            status.reports.lazy.compactMap { report in
+                StrictnessFigures(report)?.exceedsReplicas == true
+                    ? Self.note(report, replicas: Int(report.replicas)) : nil
+            }.first
+
+        var inForce = StrictnessFigures().inForce
+        inForce.databases = all.map(\.inForce.databases).min() ?? 0
+        inForce.buckets = all.map(\.inForce.buckets).min() ?? 0
+        var waiting = StrictnessFigures().waiting
+        waiting.databases = (all.map { $0.inForce.databases &+ $0.waiting.databases }.max() ?? 0) &- inForce.databases
+        waiting.buckets = (all.map { $0.inForce.buckets &+ $0.waiting.buckets }.max() ?? 0) &- inForce.buckets
+        self.inForce = inForce
+        self.waiting = waiting
+
+        let total = inForce.total &+ waiting.total
+        let differing = nodes.filter { $0.figures.inForce.total &+ $0.figures.waiting.total < total }.map(\.name)
+        let step = all.compactMap(\.wait).min { $0.rawValue < $1.rawValue } ?? .awaitsNodes
+        self.wait = waiting.total == 0 ? nil : Self.text(of: step, silent: silent, differing: differing)
+    }
+
+    /// The note for a cluster that has, or is about to have, more than N nodes; nil if `report` shows no sloppy default.
+    package static func note(_ report: StatusReport, replicas: Int) -> String? {
+        guard let count = StrictnessFigures(report)?.sloppyByDefault, count > 0 else { return nil }
+        let subject =
+            count == BucketName.redisDatabases.count ? "Redis databases" : "Redis databases without sloppy=off"
+        return "with more than \(countText(replicas, "node")), \(subject) are not strict: while nodes are down or "
+            + "partitioned, reads can be stale, acknowledged updates can be lost, and a lock can have two holders. "
+            + "To make them strict, run 'gyre strict-redis on'."
+    }
+
+    /// Whether all nodes that answered have `strict-redis` on.
+    package var isOn: Bool { self.nodesOff.isEmpty && !self.nodesOn.isEmpty }
+
+    /// Where the guarantee is in force and what the other strict buckets wait for; nil if no bucket is strict.
+    package var text: String? {
+        let parts = [
+            Self.text(of: self.inForce).map { "in force for \($0)" },
+            Self.text(of: self.waiting).map { "not yet in force for \($0), waiting for \(self.wait ?? "")" },
+        ].compactMap { $0 }
+        return parts.isEmpty ? nil : "strict guarantee: " + parts.joined(separator: "; ")
+    }
+
+    /// For programs.
+    package var fields: [(String, JSONText)] {
+        [
+            ("strict_redis", .bool(self.isOn)),
+            ("databases_in_force", .unsigned(self.inForce.databases)),
+            ("databases_waiting", .unsigned(self.waiting.databases)),
+            ("buckets_in_force", .unsigned(self.inForce.buckets)),
+            ("buckets_waiting", .unsigned(self.waiting.buckets)),
+            ("waiting_for", self.wait.map(JSONText.text) ?? .null),
+            ("summary", self.text.map(JSONText.text) ?? .null),
+        ]
+    }
+
+    private static func text(of step: StrictGuarantee, silent: [String], differing: [String]) -> String? {
+        guard let reason = step.reason else { return nil }
+        if !silent.isEmpty { return "\(reason) (no response from \(silent.joined(separator: ", ")))" }
+        guard step == .awaitsNodes, !differing.isEmpty else { return reason }
+        return "\(reason) (the settings of \(differing.joined(separator: ", ")) differ)"
+    }
+
+    private static func text(of count: StrictnessFigures.Count) -> String? {
+        let databases =
+            count.databases == BucketName.redisDatabases.count
+            ? "all Redis databases" : countText(Int(clamping: count.databases), "Redis database")
+        let buckets = Int(clamping: count.buckets)
+        if count.databases == 0 { return buckets == 0 ? nil : countText(buckets, "bucket") }
+        return buckets == 0 ? databases : "\(databases) and \(countText(buckets, "other bucket"))"
+    }
+}
+
+extension JSONText {
+    /// The value of a `notes` field: a list that contains the note, if there is one.
+    package init(notes note: String?) { self = .list(note.map { [.text($0)] } ?? []) }
+}
+
+extension GyreClient {
+    /// The note about strict keys for a plan that ends with that many owners and replicas; nil if there is nothing to say.
+    package func strictnessNote(owners: Int, replicas: Int) async throws(GyreError) -> String? {
+        guard owners > replicas else { return nil }
+        guard case .status(let report) = try await self.call(.admin(.status)) else {
+            throw GyreError(.unexpectedResponse)
+        }
+        return StrictnessSummary.note(report, replicas: replicas)
+    }
+}

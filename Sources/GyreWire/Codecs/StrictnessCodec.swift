@@ -1,0 +1,77 @@
+import GyreBase
+import GyreMessages
+
+extension StrictnessMessage {
+    private enum Kind {
+        // On the wire; never renumber.
+        static let table: UInt8 = 1
+        static let progress: UInt8 = 2
+    }
+
+    /// Appends the kind, then what belongs to it.
+    func encode(into buffer: inout ByteWriter) throws(DecodeError) {
+        switch self {
+        case .table(let message):
+            buffer.writeInteger(Kind.table)
+            try message.encode(into: &buffer)
+        case .progress(let progress):
+            buffer.writeInteger(Kind.progress)
+            try progress.encode(into: &buffer)
+        }
+    }
+
+    /// Reads what `encode` wrote.
+    init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        switch try buffer.readFixed(as: UInt8.self) {
+        case Kind.table: self = .table(try GossipMessage(decoding: &buffer))
+        case Kind.progress: self = .progress(try SwitchProgress(decoding: &buffer))
+        default: throw .invalid(field: "strictness message")
+        }
+    }
+}
+
+extension SwitchProgress {
+    /// Appends the round, the stage, the flag, and the counted candidates.
+    fileprivate func encode(into buffer: inout ByteWriter) throws(DecodeError) {
+        try Self.check(candidateCount: UInt64(self.candidates.count))
+        buffer.writeInteger(self.round)
+        buffer.writeInteger(self.stage.rawValue)
+        buffer.writeFlag(self.mayHaveKeys)
+        buffer.writeVarint(UInt64(self.candidates.count))
+        for candidate in self.candidates { buffer.writeInteger(candidate) }
+    }
+
+    /// Reads what `encode` wrote.
+    fileprivate init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        let round = try buffer.readFixed(as: UInt64.self)
+        guard let stage = Stage(rawValue: try buffer.readFixed()) else { throw .invalid(field: "switch stage") }
+        let mayHaveKeys = try buffer.readFlag()
+        let count = try buffer.readVarint()
+        try Self.check(candidateCount: count)
+        var candidates: [UInt64] = []
+        for _ in 0..<count { candidates.append(try buffer.readFixed()) }
+        self.init(candidates: candidates, round: round, stage: stage, mayHaveKeys: mayHaveKeys)
+    }
+
+    private static func check(candidateCount count: UInt64) throws(DecodeError) {
+        let countMax = UInt64(StrictnessRecord.countMax)
+        guard count <= countMax else { throw .tooMany(count: count, countMax: countMax) }
+    }
+}
+
+extension BucketStrictness {
+    /// Appends the flag and the state.
+    func encode(into buffer: inout ByteWriter) {
+        buffer.writeFlag(self.isSloppy)
+        buffer.writeInteger(self.guarantee.rawValue)
+    }
+
+    /// Reads what `encode` wrote.
+    init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        let isSloppy = try buffer.readFlag()
+        guard let guarantee = StrictGuarantee(rawValue: try buffer.readFixed()) else {
+            throw .invalid(field: "strict guarantee")
+        }
+        self.init(isSloppy: isSloppy, guarantee: guarantee)
+    }
+}
