@@ -117,6 +117,11 @@ cluster: gyre
 # same value on all nodes. This setting can also be written as "w".
 # writes: 2
 
+# With on, Redis databases are strict at any cluster size: commands on one key are linearizable, and a key is
+# unavailable without a majority of its replicas. With off, which is the default, they are strict only with at most N
+# nodes. The cluster stores "on", and after that only "gyre strict-redis" changes it.
+strict-redis: on
+
 # --- Storage, repair and resources
 
 # When to fsync writes. With always, each write is synced before it is acknowledged. The values interval and none are

@@ -22,7 +22,7 @@ struct ServeCommand: AsyncParsableCommand {
         discussion: """
             The node runs until it receives SIGTERM or SIGINT. For example, to start the first of three nodes:
 
-              gyre serve --name n1 --data /var/lib/gyre --listen 10.0.0.1:7400 \\
+              gyre serve --name n1 --data /var/lib/gyre --listen 10.0.0.1:7400 --strict-redis on \\
                 --seed 10.0.0.1 --seed 10.0.0.2 --seed 10.0.0.3
 
             Settings can also come from environment variables (GYRE_NAME, GYRE_DATA and so on) or from a YAML file \
