@@ -131,8 +131,6 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case bucketLeaves = 0x18
     /// Who may do what.
     case access = 0x19
-    /// The document `strictness`.
-    case strictness = 0x1E
     /// Keys and bytes of buckets.
     case usage = 0x1A
     /// The document `regions`.
@@ -141,6 +139,8 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case missedWrites = 0x1C
     /// The document `ballots`.
     case ballots = 0x1D
+    /// The document `strictness`.
+    case strictness = 0x1E
 
     /// Where a document is kept.
     package init(_ document: StorageRequest.Document) {

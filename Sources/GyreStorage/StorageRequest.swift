@@ -116,8 +116,6 @@ package enum StorageRequest: Sendable {
         case bucketLeaves = 8
         /// Who may do what, as the node encodes it.
         case access = 9
-        /// The `strict-redis` setting and the buckets that are strict, as the node encodes them.
-        case strictness = 14
         /// Keys and bytes of buckets, as the node encodes them; true of the partitions whose trees it names.
         case usage = 10
         /// The linked regions and how far each has the change log, as the node encodes them.
@@ -126,6 +124,8 @@ package enum StorageRequest: Sendable {
         case missedWrites = 12
         /// The leased ceiling of ballot numbers: 8 bytes, big-endian.
         case ballots = 13
+        /// The `strict-redis` setting and the buckets that are strict, as the node encodes them.
+        case strictness = 14
     }
 
     /// The request's number.

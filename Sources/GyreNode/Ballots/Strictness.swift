@@ -10,18 +10,24 @@ extension Node {
     /// Whether this node runs the requests of a bucket by the protocol of strict keys.
     package mutating func usesBallots(in bucket: ByteBuffer) -> Bool {
         guard self.diskFormat >= .ballots, self.clusterID != nil, self.showsOne(in: bucket) else { return false }
+        guard self.hasMajorityQuorums(in: bucket) else { return false }
+        return self.hasOnlyOwners && BucketName.isRedisDatabase(bucket) || !self.allowsFallbacks(in: bucket)
+    }
+
+    /// Whether the bucket's R and W are both majorities.
+    mutating func hasMajorityQuorums(in bucket: ByteBuffer) -> Bool {
         let quorum = self.quorum
         let properties = self.buckets.table.properties(of: bucket)
         let reads = quorum.sizes(
             properties?.reads ?? .standard, properties?.primaryReads ?? .standard, standard: quorum.reads)
         let writes = quorum.sizes(
             properties?.writes ?? .standard, properties?.primaryWrites ?? .standard, standard: quorum.writes)
-        guard let reads, let writes, min(reads.all, writes.all) >= quorum.majority else { return false }
-        return self.hasOnlyOwners && BucketName.isRedisDatabase(bucket) || !self.allowsFallbacks(in: bucket)
+        guard let reads, let writes else { return false }
+        return min(reads.all, writes.all) >= quorum.majority
     }
 
     /// Whether every node owns every key, so that none can be a fallback.
-    private var hasOnlyOwners: Bool {
+    var hasOnlyOwners: Bool {
         let quorums = self.quorums
         return self.ring.members.count <= quorums.read.replicas
             && (self.otherRing?.members.count ?? 0) <= quorums.other.replicas

@@ -14,7 +14,7 @@ extension Node {
     package mutating func strictnessFigures() -> StrictnessFigures {
         var figures = StrictnessFigures()
         figures.isRedisStrict = self.isRedisStrict
-        figures.exceedsReplicas = self.exceedsReplicas
+        figures.exceedsReplicas = !self.hasOnlyOwners
         for bucket in self.lastWriteWinsBuckets {
             let isDatabase = BucketName.isRedisDatabase(bucket.bytes)
             let state = self.strictness(of: bucket)
@@ -53,20 +53,10 @@ extension Node {
     /// Why this node does not use ballots for a bucket.
     private mutating func obstacle(to bucket: ByteBuffer) -> StrictGuarantee {
         guard self.showsOne(in: bucket) else { return .hasSiblings }
-        let majority = self.quorum.majority
-        guard self.neededToList(bucket) >= majority, self.standardWrites(of: bucket).ofRead >= majority else {
-            return .hasSmallQuorum
-        }
-        if self.allowsFallbacks(in: bucket), self.exceedsReplicas || !BucketName.isRedisDatabase(bucket) {
+        guard self.hasMajorityQuorums(in: bucket) else { return .hasSmallQuorum }
+        if self.allowsFallbacks(in: bucket), !self.hasOnlyOwners || !BucketName.isRedisDatabase(bucket) {
             return .hasFallbacks
         }
         return self.diskFormat >= .ballots || self.ring.members.isEmpty ? .awaitsRing : .awaitsUpgrade
-    }
-
-    /// Whether the ring, or the one that it changes to, has nodes that can be fallbacks.
-    private var exceedsReplicas: Bool {
-        mutating get {
-            [self.ring, self.otherRing].compactMap { $0 }.contains { $0.members.count > $0.options.replicas }
-        }
     }
 }
