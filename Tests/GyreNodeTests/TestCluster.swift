@@ -72,6 +72,8 @@ final class TestCluster {
     var clocksBehind: [Int: UInt64] = [:]
     /// Nodes whose messages are swallowed in both directions, without anyone being told.
     var silent: Set<NodeID> = []
+    /// Decides which further messages are lost.
+    var loses: (PeerMessage) -> Bool = { _ in false }
     /// Messages sent between nodes so far, as text, for claims about order.
     var sent: [(from: NodeID, to: NodeID, message: PeerMessage)] = []
     /// Pairs of nodes without a connection because their cluster IDs differ. They try again with every tick.
@@ -82,16 +84,20 @@ final class TestCluster {
 
     /// With a `founder` the nodes know nothing of each other and are not connected; the others have its address as their seed.
     /// One that is `held` was started to wait, and one that is `old` runs the program of 8569ea5. With `waits` the node after the founder is a second seed.
+    /// One that is `rebuilding` has lost the disk of an earlier life.
     init(
         count: Int, replicas: Int = 3, reads: Int = 2, writes: Int = 2, founder: Int? = nil, held: Int? = nil,
         waits: Bool = false, requestLogMax: Int = 16_384, old: Int? = nil, format: FormatVersion = .newest,
-        expiryDelay: TimeSpan = DeletionOptions().expiryDelay, given: Quorum.Given = .all
+        expiryDelay: TimeSpan = DeletionOptions().expiryDelay, given: Quorum.Given = .all, rebuilding: Int? = nil
     ) throws {
         let records = try (0..<count).map { index in
             var record = try Self.record(index)
             if founder != nil { record.state = .joining }
             if index != old { record.note(format: format, disk: .first) }
             if index == held { record.labels.append(MemberLabel(name: MemberRecord.holdLabel, value: "yes")) }
+            if index == rebuilding {
+                record.labels.append(MemberLabel(name: MemberRecord.replacesLabel, value: "\(NodeID(rawValue: 99))"))
+            }
             return record
         }
         self.records = records
@@ -223,7 +229,7 @@ final class TestCluster {
             case .send(let target, let message):
                 self.sent.append((self.ids[index], target, message))
                 guard let other = self.ids.firstIndex(of: target), !self.silent.contains(target),
-                    !self.silent.contains(self.ids[index]), self.isOpen(index, other)
+                    !self.silent.contains(self.ids[index]), self.isOpen(index, other), !self.loses(message)
                 else { continue }
                 self.deliver(other, .peer(self.ids[index], message))
             case .keepFormat(let format): self.nodes[index].diskFormat = format
