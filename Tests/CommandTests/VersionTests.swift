@@ -9,8 +9,8 @@ struct VersionTests {
         let status = try await node.gyre(["status"]).out
         #expect(!status.contains("back") && !status.contains("format"), "\(status)")
         let format = try #require(try await node.gyre(["status", "--json"]).json["format"] as? [String: Any])
-        #expect(format["can_go_back_to"] as? String == "0.13.0")
-        #expect(format["can_go_back_to_format"] as? Int == 19)
+        #expect(format["can_go_back_to"] as? String == "0.15.0")
+        #expect(format["can_go_back_to_format"] as? Int == 20)
     }
 
     @Test("the version and format of the program are in the table of upgrade.md, and the version is in the changelog")
