@@ -38,6 +38,8 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         /// The bucket whose keys it lists.
         var listed: ByteBuffer?
         var isFeed = false
+        /// Whether the node lists records for an older client that asked for their digests.
+        let wantsDigests: Bool
         /// Whether it is a key operation whose answer lists members.
         var returnsMembers = false
 
@@ -210,8 +212,11 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             self.shell.counters.peerReceived[PeerKind.of(message).rawValue] &+= 1
             self.shell.receive(message, from: node)
         case .request(let tag, let timeout, let request):
-            guard case .client = self.phase else { return self.refuseFrame() }
+            guard case .client(let format) = self.phase else { return self.refuseFrame() }
             if case .admin(.login(let user, let secret)) = request { return self.onLogin(tag, user, secret) }
+            if format < .ballots, let listing = request.asRecordListing {
+                return self.onRequest(tag, timeout: .milliseconds(Int64(timeout)), listing, wantsDigests: true)
+            }
             self.onRequest(tag, timeout: .milliseconds(Int64(timeout)), request)
         case .hello(let hello):
             guard case .handshake = self.phase else { return self.refuseFrame() }
@@ -227,10 +232,11 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         self.refuse("the node received a frame that is not allowed at this point")
     }
 
-    private func onRequest(_ tag: UInt64, timeout: TimeSpan, _ request: ClientRequest) {
+    private func onRequest(_ tag: UInt64, timeout: TimeSpan, _ request: ClientRequest, wantsDigests: Bool = false) {
         let bytes = request.valueBytes
         var entry = InFlight(
-            tag: tag, bytes: bytes, started: self.shell.now.instant, operation: OperationKind.of(request))
+            tag: tag, bytes: bytes, started: self.shell.now.instant, operation: OperationKind.of(request),
+            wantsDigests: wantsDigests)
         self.last = (entry.operation, entry.started)
         if case .list(let list) = request { entry.listed = list.bucket }
         if case .admin(.inquire(let inquiry)) = request.unrelayed { entry.isFeed = inquiry.topic == .changes }
@@ -333,6 +339,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     /// An answer without what the client may not see, or could not read.
     private func shown(_ response: ClientResponse, for entry: InFlight) -> ClientResponse {
         if entry.isFeed { return self.shell.delivered(feed: response, to: self.access, self.origin) }
+        if entry.wantsDigests, case .compared = response { return response.asDigestListing }
         if let bucket = entry.listed, case .listed(var page) = response {
             page.names = self.shell.accessSnapshot.visible(page.names, in: bucket, to: self.access.requester)
             return .listed(page)

@@ -1,0 +1,64 @@
+import GyreBase
+import GyreCausality
+package import GyreMessages
+import NIOCore
+
+// A client older than `FormatVersion.ballots` cannot decode a record that has ballots. The responses to gets never have any, but
+// `gyre backup` and `gyre explain` receive records as they are stored.
+
+extension ClientRequest {
+    /// For a backup's listing of digests, the listing of the same objects with their records; nil for any other request.
+    ///
+    /// An older `gyre backup` compares the listed digests with those of the records that it received. With the stored digests, it would
+    /// copy every record with ballots again in each backup and report it as changed. The node therefore executes this request instead,
+    /// and replies with `ClientResponse.asDigestListing`.
+    package var asRecordListing: ClientRequest? {
+        guard case .admin(.compare(let partition, .keys(let first, let last, let after))) = self.unrelayed else {
+            return nil
+        }
+        let listing = AdminRequest.compare(partition: partition, .objects(first: first, last: last, after: after))
+        guard case .admin(.relay(let node, _)) = self else { return .admin(listing) }
+        return .admin(.relay(node, listing))
+    }
+}
+
+extension ClientResponse {
+    /// For the response to `ClientRequest.asRecordListing`, the digests that its records have without their ballots.
+    package var asDigestListing: ClientResponse {
+        guard case .compared(.objects(let entries, let isComplete)) = self else { return self }
+        let digests = entries.map { entry in
+            let digest = Siblings.hash(Siblings.withoutBallots(entry.record), seed: entry.name.token.rawValue)
+            return NamedDigest(name: entry.name, digest: digest)
+        }
+        return .compared(.keys(digests, isComplete: isComplete))
+    }
+}
+
+extension ExchangeAnswer {
+    var withoutBallots: ExchangeAnswer {
+        switch self {
+        case .records(let entries): .records(entries.map(\.withoutBallots))
+        case .objects(let entries, let isComplete): .objects(entries.map(\.withoutBallots), isComplete: isComplete)
+        case .same, .inners, .notReady, .leaves, .keys, .merged, .mergedInPart, .overloaded: self
+        }
+    }
+}
+
+extension ExplainReport {
+    /// The digests and sizes remain those of the stored records, so replicas that differ only in their ballots are not shown as in sync.
+    var withoutBallots: ExplainReport {
+        var report = self
+        report.entries = self.entries.map { entry in
+            guard var inspection = entry.inspection else { return entry }
+            inspection.heads = Siblings.withoutBallots(inspection.heads)
+            return Entry(node: entry.node, place: entry.place, inspection: inspection)
+        }
+        return report
+    }
+}
+
+extension NamedRecord {
+    fileprivate var withoutBallots: NamedRecord {
+        NamedRecord(name: self.name, record: Siblings.withoutBallots(self.record))
+    }
+}
