@@ -18,9 +18,9 @@ struct LongLists: Sendable {
             self.segments.insert(id)
         }
         if !self.heads.isEmpty { self.heads[name] = nil }
-        guard let record, let siblings = try? Siblings(encoded: record), !siblings.versions.segments.isEmpty else {
-            return
-        }
+        guard let record, let siblings = try? Siblings(encoded: Siblings.withoutBallots(record)),
+            !siblings.versions.segments.isEmpty
+        else { return }
         self.heads[name.copied] = siblings.merged(at: now).versions.segments
     }
 

@@ -21,8 +21,9 @@ struct KeptObject: Hashable, Sendable {
 struct PartitionIndex: Sendable {
     /// "GYRB", then the version of the format.
     static let magic: UInt32 = 0x4759_5242
-    /// The only version there is.
     static let version: UInt8 = 1
+    /// The version of an index whose records may have ballots. An older program must not continue an incremental backup from it.
+    static let versionWithBallots: UInt8 = 2
     private static let fileNameBytesMax = 255
     private static let filesMax = 1 << 20
     private static let recordBytesMax: UInt64 = 1 << 31
@@ -30,6 +31,8 @@ struct PartitionIndex: Sendable {
     /// Q of the cluster, and the partition.
     let partitionCount: Int
     let partition: Int
+    /// Whether one of the records may have ballots.
+    var hasBallots = false
     /// The names of the files with the records.
     var files: [String] = []
     /// In storage order.
@@ -45,7 +48,7 @@ struct PartitionIndex: Sendable {
     var encoded: ByteBuffer {
         var out = ByteWriter()
         out.writeInteger(Self.magic)
-        out.writeInteger(Self.version)
+        out.writeInteger(self.hasBallots ? Self.versionWithBallots : Self.version)
         out.writeInteger(UInt32(self.partitionCount))
         out.writeInteger(UInt32(self.partition))
         out.writeVarint(UInt64(self.files.count))
@@ -69,7 +72,9 @@ struct PartitionIndex: Sendable {
     init(decoding buffer: ByteBuffer, withObjects: Bool = true) throws(DecodeError) {
         var reader = ByteReader(buffer)
         guard try reader.readFixed(as: UInt32.self) == Self.magic else { throw .invalid(field: "magic") }
-        guard try reader.readFixed(as: UInt8.self) == Self.version else { throw .invalid(field: "version") }
+        let version = try reader.readFixed(as: UInt8.self)
+        guard version == Self.version || version == Self.versionWithBallots else { throw .invalid(field: "version") }
+        self.hasBallots = version == Self.versionWithBallots
         self.partitionCount = Int(try reader.readFixed(as: UInt32.self))
         self.partition = Int(try reader.readFixed(as: UInt32.self))
         let fileCount = try reader.readVarint()

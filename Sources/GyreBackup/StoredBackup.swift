@@ -178,13 +178,13 @@ struct SelectedRecords: Sendable {
         }
     }
 
-    /// The record of one of `entries`.
+    /// The record of one of `entries`, without its ballots. They order writes only within the cluster that issued them.
     func siblings(of entry: Entry) throws(BackupError) -> Siblings {
         guard let reader = self.readers[entry.place.file] else { preconditionFailure("an entry of another selection") }
         let file = self.files[entry.place.file]
         let record = try self.directory.record(
             of: entry.name, digest: entry.digest, at: entry.place, in: reader, named: file)
-        guard let siblings = try? Siblings(encoded: record) else {
+        guard let siblings = try? Siblings(encoded: Siblings.withoutBallots(record)) else {
             throw BackupError("\(self.directory.file(file)) was written by a newer version of Gyre")
         }
         return siblings

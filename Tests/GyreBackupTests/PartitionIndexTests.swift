@@ -27,6 +27,18 @@ struct PartitionIndexTests {
         #expect(hex == golden)
     }
 
+    @Test func hasVersion2OnlyIfItsRecordsHaveBallots() throws {
+        var index = try Self.sample()
+        var expected = index.encoded
+        #expect(try !PartitionIndex(decoding: expected).hasBallots)
+        index.hasBallots = true
+        expected.setInteger(UInt8(2), at: 4)
+        #expect(index.encoded == expected)
+        #expect(try PartitionIndex(decoding: expected).hasBallots)
+        expected.setInteger(UInt8(3), at: 4)
+        #expect(throws: DecodeError.invalid(field: "version")) { try PartitionIndex(decoding: expected) }
+    }
+
     @Test func isReadAsItWasWritten() throws {
         let index = try Self.sample()
         let read = try PartitionIndex(decoding: index.encoded)

@@ -4,6 +4,7 @@ import contextlib
 import ctypes
 import itertools
 import json
+import re
 import shutil
 import subprocess
 import threading
@@ -260,7 +261,7 @@ def test_restore_does_not_skip_an_unreadable_newest_backup(shared, store):
     ("name", "damage"),
     [
         pytest.param("checksums.txt", lambda text: "".join(text.splitlines(keepends=True)[:4]), id="truncated checksums"),
-        pytest.param("receipt.json", lambda text: text.replace('"format":3', '"format":5'), id="receipt of a newer version"),
+        pytest.param("receipt.json", lambda text: re.sub(r'"format":\d+', '"format":6', text), id="receipt of a newer version"),
         pytest.param("receipt.json", lambda text: text[:40], id="truncated receipt"),
     ],
 )
