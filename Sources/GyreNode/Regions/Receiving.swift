@@ -1,5 +1,6 @@
 import GyreBase
 import GyreCausality
+import GyreMembership
 import GyreMessages
 import GyreStorage
 import NIOCore
@@ -36,9 +37,19 @@ extension Node {
         let entry = item.record
         self.regions.inbox.beginMerge()
         guard hasSegments, !self.isNoMember, !self.isForeign(entry.name.token),
-            self.regions.connections[item.arrival.connection] != nil,
+            self.regions.connections[item.arrival.connection] != nil, self.isReadByAll(entry.record),
             self.mergeRecord(entry.record, of: entry.name, from: .region(item.arrival, place: item.place)) == .accepted
         else { return self.end(item.arrival, item.place, isMerged: false) }
+    }
+
+    /// Whether all nodes can read `record`. If not, the sender tries again later.
+    ///
+    /// A record with ballots raises the format of the data directory, which would exclude a node with an older program. The other
+    /// region sends such records only if it knows no older node, but one may have joined a moment ago.
+    private func isReadByAll(_ record: ByteBuffer) -> Bool {
+        guard self.diskFormat < .ballots, Siblings.hasBallots(record) else { return true }
+        return self.regionsRead(.ballots)
+            && self.membership.members.allSatisfy { $0.state == .removed || $0.format >= .ballots }
     }
 
     mutating func onMerged(_ arrival: Arrival, _ place: Int, _ outcome: StorageOutcome) {
