@@ -61,6 +61,8 @@ public struct ExplainedNode: Hashable, Sendable {
     public let isBehind: Bool
     /// The same as `context`, for people.
     package let vector: VersionVector?
+    /// The highest ballot of each cluster in its record; empty unless the key was written in a strict bucket.
+    package let ballots: [Ballots.Entry]
 }
 
 extension Explanation {
@@ -89,7 +91,7 @@ extension Explanation {
                 siblings: known.map { $0.versions.map(Sibling.init) } ?? [], bytes: inspection?.bytes ?? 0,
                 hintsWaiting: targets.count { $0 == entry.node }, isCorrupt: inspection?.isCorrupt ?? false,
                 leafSum: inspection?.leaf, isBehind: isPrimary && inspection != nil && (known ?? Siblings()) != all,
-                vector: known?.context
+                vector: known?.context, ballots: known?.ballots.entries ?? []
             )
         }
         self.readers = report.readers.map { nodeName($0, among: members) }

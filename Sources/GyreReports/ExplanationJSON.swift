@@ -1,4 +1,5 @@
 import GyreBase
+package import GyreCausality
 package import GyreClient
 
 extension Explanation {
@@ -30,6 +31,19 @@ extension Explanation {
             ("hints_waiting", .integer(Int64(node.hintsWaiting))), ("corrupt", .bool(node.isCorrupt)),
             ("dots", .list(node.siblings.map { .text($0.dot) })),
             ("leaf_sum", node.leafSum.map { .text(hexadecimal($0)) } ?? .null), ("behind", .bool(node.isBehind)),
+            ("ballots", .list(node.ballots.map(Self.json))),
         ])
     }
+
+    private static func json(_ entry: Ballots.Entry) -> JSONText {
+        .object([
+            ("cluster_id", .text(entry.cluster.description)), ("ballot", .text(entry.ballot.text)),
+            ("dots", .list(entry.pinned.map { .text($0.description) })),
+        ])
+    }
+}
+
+extension WriteBallot {
+    /// The number and the proposer, sixteen hexadecimal digits each. These texts sort in the same order as the ballots.
+    package var text: String { "\(hexadecimal(self.number)).\(hexadecimal(self.proposer))" }
 }

@@ -15,7 +15,8 @@ struct ExplainCommand: AsyncParsableCommand {
 
             DIGEST is a hash of the record that the node stores for the key, and LEAF SUM is the hash of the Merkle \
             tree leaf that contains the key. Below the table, 'dots' identifies the write that created each sibling \
-            as NODE:COUNTER, and 'vector clock' shows which writes the replica has seen.
+            as NODE:COUNTER, and 'vector clock' shows which writes the replica has seen. A strict key also has a \
+            'ballot', which orders its writes.
             """
     )
 
@@ -87,7 +88,8 @@ struct ExplainCommand: AsyncParsableCommand {
             }
             let dots = node.siblings.map { named($0.dot) }.joined(separator: " ")
             let seen = vector.entries.map { named($0.description) }.joined(separator: " ")
-            holders.append((digest, [node.name], "dots \(dots.isEmpty ? "-" : dots)   vector clock \(seen)"))
+            let ballots = node.ballots.map { "   ballot \($0.ballot.text) of cluster \($0.cluster)" }.joined()
+            holders.append((digest, [node.name], "dots \(dots.isEmpty ? "-" : dots)   vector clock \(seen)\(ballots)"))
         }
         return holders.map { "\($0.names.joined(separator: ", ")): \($0.cause)" }
     }
