@@ -80,6 +80,18 @@ package enum MetricCatalogue {
         gauge(
             "transactions_open", "transactions",
             "Transactions that are prepared on this node but not yet committed or aborted."),
+        counter(
+            "strict_locked_sets", "batches",
+            "Batches of SETs of one strict key that took the lock, because they could not be written directly."),
+        counter(
+            "strict_locked_reads", "reads",
+            "Reads of strict keys that took the lock, because the owners differed or were changing."),
+        counter(
+            "strict_confirmations", "records",
+            "Records of strict keys that were stored again before they were read, because the owners differed."),
+        counter(
+            "strict_verifications", "records",
+            "Hints and repairs of strict keys that were checked with the other owners before they were stored."),
         counter("reads_answered", "reads", "Gets coordinated by this node that reached R replicas."),
         counter("unavailable", "requests", "Requests refused because too few replicas were reachable."),
         counter(
