@@ -113,7 +113,7 @@ import Testing
 
     @Test(arguments: [
         Refusal(
-            testDescription: "another format version", bytes: [0x02, 0, 0], error: .invalid(field: "siblings format")
+            testDescription: "another format version", bytes: [0x03, 0, 0], error: .invalid(field: "siblings format")
         ),
         Refusal(testDescription: "an unknown flag", bytes: [0x41, 0, 0], error: .invalid(field: "siblings format")),
         Refusal(

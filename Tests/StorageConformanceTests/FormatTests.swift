@@ -43,9 +43,10 @@ struct FormatTests {
         #expect(
             NodeRecord.allCases.map { self.hex($0.key) } == [
                 "0001", "0002", "0003", "0004", "0005", "0006", "0007", "0008", "0011", "0012", "0013", "0014",
-                "0015", "0016", "0017", "0018", "0019", "001a", "001b", "001c",
+                "0015", "0016", "0017", "0018", "0019", "001a", "001b", "001c", "001d",
             ])
         #expect(self.hex(NodeRecord.lease.value(ByteBuffer(integer: UInt64(500)))) == Golden.lease)
+        #expect(self.hex(NodeRecord(.ballots).value(ByteBuffer(integer: UInt64(500)))) == Golden.ballots)
         #expect(throws: DecodeError.checksumMismatch) {
             try NodeRecord.owner.body(NodeRecord.lease.value(ByteBuffer(integer: UInt64(500))))
         }
@@ -122,6 +123,7 @@ private enum Golden {
     static let key = "013f91eb67a490d6520563617274736170706c65"
     static let live = "01cf85b58cb0ef8dec01010100000000000000a10700070000000003e800000003726564"
     static let tombstone = "014e4d8099cc4785c301000100000000000000a107"
+    static let ballots = "01c5e25f4228a1bfca00000000000001f4"
     static let deletedKey = "040000000000000000" + Self.key.dropFirst(2)
     static let deletedDigest = "4e4d8099cc4785c3"
     static let expiryKey = "04000000000007a120232d5de580189d8f05636172747370656172"
