@@ -13,7 +13,20 @@ import sys
 import time
 
 from harness import Launcher, is_error, until
-from integration.upgrade.stores import RECORDINGS, YEAR_2100, describe, extract, grow_values, job, push_jobs, serve, serve_without_peers
+from integration.upgrade.stores import (
+    RECORDINGS,
+    YEAR_2100,
+    cluster_id,
+    describe,
+    extract,
+    grow_values,
+    job,
+    push_jobs,
+    serve,
+    serve_without_peers,
+    wait_for_ballots,
+    write_every_type,
+)
 
 
 def format6(node):
@@ -74,6 +87,18 @@ def format18(node):
     client = node.client()
     assert client("INCRBY", "count", 7) == 7
     assert client("MSET", "a", 1, "b", 2) == "OK"
+
+
+def format19(node):
+    """0.14.0: values of every type, without ballots."""
+    until(lambda: cluster_id(node.data), "the node has a cluster ID")
+    write_every_type(node.client())
+
+
+def format20(node):
+    """0.15.0: values of every type, with ballots."""
+    wait_for_ballots(node)
+    write_every_type(node.client())
 
 
 def store(cluster):
@@ -160,7 +185,8 @@ def pack(node, name):
 
 
 def main():
-    single_nodes = {write.__name__: write for write in (format6, format11, format13, format14, format15, format16, format18)}
+    writers = (format6, format11, format13, format14, format15, format16, format18, format19, format20)
+    single_nodes = {write.__name__: write for write in writers}
     if len(sys.argv) != 3 or sys.argv[1] not in [*single_nodes, "store"]:
         sys.exit(__doc__)
     name, binary = sys.argv[1:]

@@ -4,11 +4,12 @@ import hashlib
 import json
 import subprocess
 
+from harness import until
 from harness.cli import ROOT
 
 RECORDINGS = ROOT / "Tests/upgrade"
 # The newest format that a data directory takes automatically.
-DISK_FORMAT = 19
+DISK_FORMAT = 20
 
 # The values that the recordings hold.
 TEXT = "0123456789" * 10
@@ -54,6 +55,39 @@ def grow_values(client, numbers):
         for change in changes.split("|"):
             reply = client(*change.split())
             assert isinstance(reply, int), f"{change}: {reply}"
+
+
+def ballots(node, key, **options):
+    """The ballots that each owner stores for a key of the first Redis database."""
+    return [owner["ballots"] for owner in node.json("explain", "--bucket=redis", key, **options)["owners"]]
+
+
+def wait_for_ballots(node):
+    """Waits until the node gives ballots to its writes. This leaves a tombstone."""
+    with node.client() as client:
+        until(lambda: client("INCR", "probe") and any(ballots(node, "probe")), "writes have ballots")
+        assert client("DEL", "probe") == 1
+
+
+def write_every_type(client):
+    """Writes values that are stored in different ways: in the store, in a value file, as a journal with runs, and as a tombstone."""
+    grow_values(client, range(200))
+    assert client("SET", "plain", "value") == "OK"
+    assert client("SET", "lasting", "v", "EXAT", YEAR_2100) == "OK"
+    assert client("MSET", "a", 1, "b", 2) == "OK"
+    assert client("SET", "gone", "value", "NX") == "OK"
+    assert client("DEL", "gone") == 1
+
+
+def check_every_type(client, count=200):
+    """Checks what `write_every_type` wrote, after `grow_values` has continued up to `count`."""
+    names = [str(1000 + number) for number in range(count)]
+    assert client("MGET", "text", "count", "plain", "a", "b", "gone") == [TEXT * count, str(count), "value", "1", "2", None]
+    assert client("EXPIRETIME", "lasting") == YEAR_2100
+    assert client("LRANGE", "list", 0, -1) == names
+    assert sorted(client("SMEMBERS", "set")) == names
+    assert client("ZRANGE", "sorted", 0, -1) == names[::-1]
+    assert sorted(client("HVALS", "hash")) == names
 
 
 def serve_without_peers(cluster, data):

@@ -9,6 +9,8 @@ from stores import (
     RECORDINGS,
     TEXT,
     YEAR_2100,
+    ballots,
+    check_every_type,
     cluster_id,
     describe,
     disk_format,
@@ -18,6 +20,7 @@ from stores import (
     push_jobs,
     serve,
     serve_without_peers,
+    wait_for_ballots,
 )
 
 
@@ -157,3 +160,31 @@ def test_format_18_store_gets_a_cluster_id_and_keeps_it(cluster):
         assert client("INCR", "count") == count
         assert client("MGET", "a", "b") == ["1", "2"]
         assert cluster_id(data) == first_id
+
+
+def test_format_19_values_get_ballots_with_their_next_write(cluster):
+    data = extract("format19", cluster.directory)
+    recorded_id = cluster_id(data)
+    node = serve(cluster, data)
+    wait_for_ballots(node)
+    client = node.client()
+    check_every_type(client)
+    assert ballots(node, "list") == [[]]
+    grow_values(client, range(200, 203))
+    client = crash_and_restart(node)
+    check_every_type(client, 203)
+    for key in "text", "count", "list":
+        ((ballot,),) = ballots(node, key)
+        assert ballot["cluster_id"] == recorded_id
+
+
+def test_format_20_ballots_continue_above_the_stored_ones(cluster):
+    node = serve(cluster, extract("format20", cluster.directory))
+    client = node.client()
+    ((before,),) = ballots(node, "list")
+    check_every_type(client)
+    grow_values(client, range(200, 203))
+    check_every_type(crash_and_restart(node), 203)
+    ((after,),) = ballots(node, "list")
+    assert after["cluster_id"] == before["cluster_id"]
+    assert after["ballot"] > before["ballot"]

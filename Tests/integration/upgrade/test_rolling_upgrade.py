@@ -13,6 +13,7 @@ from upgrade_clients import HTTP, Bank, Counter, Heritage, Members, Pairs, Redis
 
 TRANSACTIONS_FORMAT = 10
 REGIONS_FORMAT = 16
+CLUSTER_ID_FORMAT = 19
 # How long the clients work with each combination of versions.
 LOAD_SECONDS = 3
 
@@ -84,9 +85,11 @@ class Upgrade:
         time.sleep(LOAD_SECONDS)
         if old_nodes and not self.is_reversible:
             assert max(self.disk_formats()) < DISK_FORMAT
-            assert self.cluster_ids() == {None}
         else:
             until(lambda: self.disk_formats() == {DISK_FORMAT}, f"all data directories have format {DISK_FORMAT}")
+        if old_nodes and self.old_format < CLUSTER_ID_FORMAT:
+            assert self.cluster_ids() == {None}
+        else:
             until(lambda: None not in self.cluster_ids(), "all nodes have a cluster ID")
             self.cluster_id = self.cluster_id or cluster_id(node.data)
             assert self.cluster_ids() == {self.cluster_id}

@@ -1,0 +1,40 @@
+"""Upgrades two linked regions, one after the other. GYRE_OLD_BINARY is the earlier version."""
+
+import pytest
+from harness import served, until
+from stores import DISK_FORMAT, ballots, disk_format, wait_for_ballots
+
+
+def upgrade(nodes, binary):
+    for node in nodes:
+        node.restart(binary=binary)
+
+
+@pytest.mark.long
+def test_region_with_a_node_down_adopts_the_format_of_the_records_that_it_receives(cluster, old):
+    eu = cluster(1, prefix="eu", region="eu", partitions=8, binary=old)
+    us = cluster(3, prefix="us", region="us", partitions=8, binary=old)
+    eu[0].gyre("region", "add", "us", us[0].address)
+    eu[0].gyre("region", "wait")
+
+    # While one region runs the old program, neither writes ballots.
+    upgrade(us, cluster.binary)
+    us.wait_until_healthy()
+    assert served(lambda: us[0].client()("INCR", "count")) == 1
+    until(lambda: eu[0].client()("GET", "count") == "1", "the old program has the write")
+    assert ballots(us[0], "count") == [[], [], []]
+    assert max(disk_format(node.data) for node in us) < DISK_FORMAT
+
+    us[2].kill()
+    until(lambda: "down" in [member["state"] for member in us[0].json("status", code=None)["nodes"]], "us3 is down")
+    upgrade(eu, cluster.binary)
+    wait_for_ballots(eu[0])
+    assert eu[0].client()("INCR", "count") == 2
+    until(lambda: us[0].client()("GET", "count") == "2", "the record with a ballot has arrived")
+    until(lambda: {disk_format(node.data) for node in us.running} == {DISK_FORMAT}, "the old program cannot open the directories")
+
+    us.start()
+    wait_for_ballots(us[0])
+    assert us[0].client()("INCR", "count") == 3
+    until(lambda: eu[0].client()("GET", "count") == "3", "the first region has the increments of both")
+    assert [len(owner) for owner in ballots(eu[0], "count")] == [2]
