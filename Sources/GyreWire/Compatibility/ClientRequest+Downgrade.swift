@@ -30,6 +30,8 @@ extension ClientRequest {
             (.clusterIdentity, "--merge or --force for regions")
         case .inquire(let inquiry) where [.changeRegions, .regionBarrier, .changes].contains(inquiry.topic):
             (.regions, "regions or the change feed")
+        case .inquire(let inquiry) where [.strictRedisOn, .strictRedisOff].contains(inquiry.topic):
+            (.ballots, "strict-redis")
         case .bucketSet(_, let changes) where changes.contains { if case .home = $0 { true } else { false } }:
             (.regions, "regions")
         case .inquire, .relay: (.inquiries, "this command")
