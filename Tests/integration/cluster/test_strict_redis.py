@@ -1,0 +1,76 @@
+"""The strict-redis setting, and what the commands say about it, as docs/operating/configuration.md describes."""
+
+from audit_log import audit_records
+from harness import Error, until
+
+COMMAND = "gyre strict-redis on"
+IN_FORCE = "strict guarantee: in force for all Redis databases"
+
+
+def wait_until_in_force(nodes):
+    until(lambda: nodes[0].json("status")["strict"]["databases_in_force"] == 16, "the guarantee is in force")
+
+
+def test_a_running_cluster_of_five_is_switched_on_and_off(cluster):
+    nodes = cluster(5, partitions=16, start=False)
+    nodes[0].configure(audit=cluster.directory / "audit")
+    nodes.start()
+    first = nodes[0]
+    client = first.client()
+    assert client("SET", "cart", "apples") == "OK"
+    status = first.json("status", "--check")
+    assert [COMMAND in note for note in status["notes"]] == [True]
+    assert first.json("plan")["notes"] == status["notes"]
+    assert first.json("bucket", "show", "redis")["strict"] == "off"
+
+    assert first.json("strict-redis", "on")["strict_redis"]
+    audit_records(first, action="strict-redis on")
+    wait_until_in_force(nodes)
+    assert first.gyre("strict-redis").stdout == f"strict-redis is on\n{IN_FORCE}\n"
+    assert first.gyre("status").stdout.endswith(f"{IN_FORCE}\nhealthy\n")
+    assert nodes[4].gyre("bucket", "show", "redis").stdout.endswith("sloppy     off  (default)\nstrict     in force\n")
+    properties = nodes[3].http("GET", "/buckets/redis/props").json()["props"]
+    assert (properties["sloppy"], properties["strict"]) == (False, "in_force")
+    assert first.json("bucket", "list")["buckets"] == []
+
+    # With three nodes down, some keys have fewer than two owners, but two nodes remain for a sloppy quorum.
+    for node in nodes[2:]:
+        node.stop()
+    keys = [f"key:{number}" for number in range(40)]
+    assert any(isinstance(client("SET", key, 1), Error) for key in keys)
+    result = first.gyre("strict-redis", "off")
+    assert result.stdout.startswith("strict-redis is off\nnote: ")
+    assert "no response from n3, n4, n5" in result.stderr
+    assert [client("SET", key, 2) for key in keys] == ["OK"] * len(keys)
+
+    nodes[4].configure(strict_redis="on")
+    nodes.start()
+    assert nodes[4].json("bucket", "show", "redis")["sloppy"]
+    until(lambda: "overrides --strict-redis on" in nodes[4].log(), "n5 warns about its option")
+
+    first.add_user("reader", "read,write,list:*")
+    assert "admin" in first.gyre("strict-redis", "on", user="reader", code=64).stderr
+    assert "on or off" in first.gyre("strict-redis", "maybe", code=64).stderr
+    assert not first.json("strict-redis", user="reader")["strict_redis"]
+
+
+def test_growing_beyond_three_nodes_is_not_silent(cluster):
+    nodes = cluster(3, partitions=16)
+    first = nodes[0]
+    wait_until_in_force(nodes)
+    assert first.json("status")["notes"] == []
+    assert COMMAND in first.json("plan", "replicas", "2")["notes"][0]
+
+    nodes.add(hold=True, wait=False)
+    until(lambda: first.json("join")["joining"] == ["n4"], "n4 waits to join")
+    assert COMMAND in first.gyre("plan", "join", "n4").stdout
+    first.gyre("join", "n4", "--wait")
+    nodes.wait_until_healthy()
+    lines = first.gyre("status").stdout.splitlines()
+    assert lines[-2].startswith("note: with more than 3 nodes, Redis databases are not strict")
+    assert lines[-1] == "healthy"
+    assert first.json("bucket", "show", "redis")["strict"] == "off"
+
+    assert first.json("plan", "leave", "n4")["notes"] == []
+    first.gyre("leave", "n4", "--wait")
+    wait_until_in_force(nodes)
