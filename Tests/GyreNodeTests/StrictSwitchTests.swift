@@ -13,7 +13,9 @@ import Testing
 
     @Test(arguments: [1, 3, 5])
     func anEmptyClusterIsInForceAtOnceWithoutARepair(nodes: Int) throws {
-        let cluster = try TestCluster(count: nodes, replicas: min(nodes, 3), reads: min(nodes, 2), writes: min(nodes, 2), isRedisStrict: nodes > 3 ? true : nil)
+        let cluster = try TestCluster(
+            count: nodes, replicas: min(nodes, 3), reads: min(nodes, 2), writes: min(nodes, 2),
+            isRedisStrict: nodes > 3 ? true : nil)
         for _ in 0..<200 {
             cluster.advance(.milliseconds(10))
             #expect(cluster.nodes.allSatisfy { $0.node.switchRepairCounts == nil })
@@ -36,7 +38,8 @@ import Testing
         #expect(cluster.nodes[3].node.strictnessFigures().sloppyByDefault == 15)
 
         #expect(cluster.setStrictRedis(true) == .inquired(ByteBuffer()))
-        for (bucket, isSloppy) in [("redis", false), ("gyre:list-segments", false), ("redis:2", true), ("carts", true)] {
+        for (bucket, isSloppy) in [("redis", false), ("gyre:list-segments", false), ("redis:2", true), ("carts", true)]
+        {
             let name = try BucketName(ByteBuffer(string: bucket))
             #expect(cluster.nodes.allSatisfy { $0.node.strictness(of: name).isSloppy == isSloppy }, "\(bucket)")
         }
@@ -124,7 +127,10 @@ import Testing
         let cluster = try TestCluster(count: 5, format: .clusterIdentity, isRedisStrict: true)
         cluster.advance(.seconds(1))
         #expect(try cluster.guarantees(of: "redis") == [.awaitsUpgrade])
-        if case .failed(.badRequest) = cluster.setStrictRedis(false) {} else { Issue.record("the command was accepted") }
+        if case .failed(.badRequest) = cluster.setStrictRedis(false) {
+        } else {
+            Issue.record("the command was accepted")
+        }
         #expect(cluster.nodes.allSatisfy { $0.node.isRedisStrict && !$0.disk.kept.contains(.strictness) })
         #expect(!cluster.sent.contains { if case .strictness = $0.message { true } else { false } })
     }

@@ -88,7 +88,8 @@ final class TestCluster {
     init(
         count: Int, replicas: Int = 3, reads: Int = 2, writes: Int = 2, founder: Int? = nil, held: Int? = nil,
         waits: Bool = false, requestLogMax: Int = 16_384, old: Int? = nil, format: FormatVersion = .newest,
-        expiryDelay: TimeSpan = DeletionOptions().expiryDelay, given: Quorum.Given = .all, rebuilding: Int? = nil
+        expiryDelay: TimeSpan = DeletionOptions().expiryDelay, given: Quorum.Given = .all, rebuilding: Int? = nil,
+        isRedisStrict: Bool? = nil
     ) throws {
         let records = try (0..<count).map { index in
             var record = try Self.record(index)
@@ -105,6 +106,7 @@ final class TestCluster {
         let quorum = try Quorum(replicas: replicas, reads: reads, writes: writes, given: given)
         var options = NodeOptions(quorum: quorum, cluster: "test")
         options.partitionCount = 16
+        options.isRedisStrict = isRedisStrict
         options.requestLogMax = requestLogMax
         options.deletion.expiryDelay = expiryDelay
         // Where nodes know each other, their cluster has formed in an earlier life.

@@ -45,6 +45,15 @@ struct HintTests {
     }
 
     @Test(arguments: EngineKind.allCases)
+    func theDocumentOfStrictBucketsIsKept(_ kind: EngineKind) throws {
+        let store = try Store(kind)
+        let document = ByteBuffer(integer: UInt64(7))
+        _ = try store.commit([.keep(store.tag(), document: .strictness, document)])
+        try store.reopen()
+        #expect(store.recovered.strictness == document)
+    }
+
+    @Test(arguments: EngineKind.allCases)
     func areListedByTargetInStorageOrderAndCounted(_ kind: EngineKind) throws {
         let store = try Store(kind)
         for number in 1...5 {
