@@ -18,6 +18,7 @@ struct BucketCommandTests {
         #expect(set.out.contains("ttl        604800s\n") && set.out.contains("sloppy     off\n"))
         let list = try await node.gyre(["bucket", "list"]).out.split(separator: "\n")
         #expect(list.count == 2 && list[1].hasPrefix("carts") && list[1].contains("lww"))
+        #expect(shown.out.hasSuffix("strict     off (conflicts=siblings)\n") && list[0].hasSuffix("STRICT"))
         #expect(try await node.stop() == 0)
     }
 
@@ -25,7 +26,8 @@ struct BucketCommandTests {
     func json() async throws {
         let node = try await ServedNode.start()
         let names: Set<String> = [
-            "bucket", "n", "r", "w", "pr", "pw", "conflicts", "ttl_s", "sloppy", "own", "version",
+            "bucket", "n", "r", "w", "pr", "pw", "conflicts", "ttl_s", "sloppy", "strict", "strict_reason", "own",
+            "version",
         ]
         let shown = try await node.gyre(["bucket", "show", "b", "--json"]).json
         #expect(Set(shown.keys) == names)

@@ -53,7 +53,8 @@ struct StatusCommandTests {
         for text in [wide, piped] {
             #expect(text.split(separator: "\n").first?.split(separator: " ") == headings, "\(text)")
         }
-        #expect(piped.split(separator: "\n").count == 5 && piped.contains("\ncluster ID "))
+        #expect(piped.split(separator: "\n").count == 6 && piped.contains("\ncluster ID "))
+        #expect(piped.contains("\nnote: with more than 1 node, Redis databases are not strict"))
 
         let ill = try await check()
         #expect(ill.code == 1 && ill.out.hasPrefix("not healthy: ") && ill.out.contains("gyre-1"), "\(ill)")
