@@ -15,7 +15,11 @@ struct RandomFrames {
         switch self.random.below(25) {
         case 0: .request(tag: self.random.next(), timeoutMilliseconds: self.word32(), self.request())
         case 1: .response(tag: self.random.next(), self.response())
-        case 2: .peer(.replicate(tag: self.random.next(), name: self.name(), record: self.bytes(max: 300)))
+        case 2:
+            .peer(
+                .replicate(
+                    tag: self.random.next(), name: self.name(), record: self.bytes(max: 300),
+                    role: self.pick([.copy, .proposal, .confirmation])))
         case 3:
             .peer(
                 .replicated(
@@ -49,7 +53,10 @@ struct RandomFrames {
     }
 
     private mutating func lockMessage() -> PeerMessage {
-        switch self.random.below(9) {
+        switch self.random.below(12) {
+        case 11: .lock(.withdraw(tag: self.random.next(), name: self.name()))
+        case 10: .lock(.outbid(tag: self.random.next(), counter: self.random.next()))
+        case 9: .lock(.promise(self.promise()))
         case 8: .lock(.acquireAndRead(tag: self.random.next(), milliseconds: self.word32(), name: self.name()))
         case 5: .lock(.renew(tag: self.random.next(), round: self.word32(), name: self.name()))
         case 6: .lock(.renewed(tag: self.random.next(), round: self.word32()))
@@ -61,6 +68,14 @@ struct RandomFrames {
         default:
             .clocks(wall: WallTime(milliseconds: self.random.next()), hybrid: HybridTime(rawValue: self.random.next()))
         }
+    }
+
+    private mutating func promise() -> PromiseRequest {
+        let grant: PromiseRequest.Grant = self.coin() ? .held(self.random.next()) : .wanted(milliseconds: self.word32())
+        return PromiseRequest(
+            tag: self.random.next(), name: self.name(),
+            ballot: WriteBallot(number: self.random.next(), proposer: self.random.next()), grant: grant,
+            depth: self.pick([.digest, .record, .tail(after: .start)]), isFirm: self.coin())
     }
 
     private mutating func tombstones() -> TombstoneMessage {
