@@ -18,16 +18,23 @@ package enum Simulation {
     /// How long exchanges may take to make all owners equal after all faults.
     static let equalityMost = TimeSpan.seconds(110)
 
-    /// Runs one seed to its end, or to the first broken promise.
-    package static func run(_ options: SimulationOptions) -> SimulationResult {
+    /// Runs one seed to its end, or to the first broken promise. `trace` receives the lines about `options.tracedKey`.
+    package static func run(
+        _ options: SimulationOptions, trace: @escaping (String) -> Void = { _ in }
+    ) -> SimulationResult {
         if options.faults.contains(.addresses) { return IdentityWorld.run(options) }
         if options.regions > 1 { return RegionRun.run(options) }
-        let world = SimWorld(options: options)
+        let world = options.workload == .strict ? SimWorld(strict: options) : SimWorld(options: options)
+        world.trace = options.tracedKey.map { KeyTrace(world, key: $0, write: trace) }
         var violation: Violation?
         do throws(Violation) {
-            try world.boot()
-            try world.serve()
-            try world.converge()
+            if let strict = world.plan.strict {
+                try world.runStrict(strict)
+            } else {
+                try world.boot()
+                try world.serve()
+                try world.converge()
+            }
         } catch {
             violation = error
         }
@@ -77,6 +84,7 @@ extension SimWorld {
         self.scheduleFaults()
         if self.plan.races { self.scheduleRace() }
         if self.plan.speaksRedis { self.queue.schedule(.redisClient, after: .milliseconds(100)) }
+        if self.plan.switchesMode { self.queue.schedule(.modeSwitch, after: .milliseconds(100)) }
         let span = TimeSpan.seconds(Int64(self.options.virtualSeconds))
         try self.run(until: self.queue.now.advanced(by: span))
     }
@@ -108,7 +116,7 @@ extension SimWorld {
     }
 
     /// INV 8: every live node places every partition alike, within bounded time.
-    private func awaitAgreement(_ when: String) throws(Violation) {
+    func awaitAgreement(_ when: String) throws(Violation) {
         let changes = self.plan.faults.contains(.membership) || self.plan.faults.contains(.replicas)
         let most = changes ? Simulation.changesMost : Simulation.agreementMost
         let limit = self.queue.now.advanced(by: most)

@@ -57,11 +57,11 @@ package struct SimulationBatch: Sendable {
     }
 
     /// Rare things that no run met, in the order of their names: holes in what was tested.
-    package func unmetMarks(of faults: Set<FaultClass>) -> [CoverageMark] {
-        let hasAddresses = faults.contains(.addresses)
-        return CoverageMark.allCases.filter {
-            CoverageMark.ofAddresses.contains($0) == hasAddresses && self.marks[$0] == nil
-        }
-        .sorted()
+    package func unmetMarks(of options: SimulationOptions) -> [CoverageMark] {
+        let special = CoverageMark.ofAddresses + CoverageMark.ofStrictKeys
+        var expected = CoverageMark.allCases.filter { !special.contains($0) }
+        if options.faults.contains(.addresses) { expected = CoverageMark.ofAddresses }
+        if options.workload == .strict { expected = CoverageMark.ofStrictKeys }
+        return expected.filter { self.marks[$0] == nil }.sorted()
     }
 }

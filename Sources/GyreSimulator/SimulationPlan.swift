@@ -69,6 +69,12 @@ struct SimulationPlan: Sendable {
     var sendsEarly = false
     /// Whether Redis clients use counters, collections and transactions.
     var speaksRedis = false
+    /// Whether the nodes are started with `--strict-redis on`.
+    var isStrictRedis = false
+    /// Whether an operator switches the Redis database between the strict and the sloppy mode now and then.
+    var switchesMode = false
+    /// The clients of `--workload strict`; nil in other runs.
+    var strict: StrictPlan?
     /// Whether nodes are dialled at several addresses: a new connection then takes the place of one that still seems to be open, and
     /// nobody is told that the old one is gone.
     var replacesConnections = false
@@ -106,6 +112,12 @@ struct SimulationPlan: Sendable {
 
     /// W at that N.
     func writes(at replicas: Int) -> Int { self.hasDefaultQuorum ? replicas / 2 + 1 : min(self.writes, replicas) }
+
+    /// Whether fallback nodes can serve the Redis database at some time in the run.
+    var redisHasFallbacks: Bool {
+        let isAlwaysStrict = self.isStrictRedis && !self.switchesMode && self.format >= .ballots
+        return self.isSloppy && !isAlwaysStrict && self.everyReplicas.contains { self.machineCount > $0 }
+    }
 
     /// Whether some N leaves keys on one disk, so that none may be lost.
     var hasSingleCopies: Bool { self.everyReplicas.contains(1) }
@@ -229,6 +241,14 @@ struct SimulationPlan: Sendable {
         self.upgradeInterval = .milliseconds(Int64(options.virtualSeconds) * 1_000 / restarts)
     }
 
+    /// Draws the mode of the Redis database. With majority quorums, it uses ballots while it has no fallbacks.
+    mutating func drawRedisMode(for bug: PlantedBug?, _ random: inout SeededRandom) {
+        guard self.speaksRedis else { return }
+        // Without fallbacks, every transfer of the bank must be atomic.
+        self.isStrictRedis = bug?.isOfBank ?? random.chance(1, in: 3)
+        self.switchesMode = bug == nil && random.chance(1, in: 3)
+    }
+
     /// Leaves out the workloads whose guarantees nodes of the starting format do not give.
     mutating func restrictWorkloadToFormat() {
         if self.format < .messages { self.speaksRedis = false }
@@ -304,6 +324,8 @@ struct SimulationPlan: Sendable {
             + (self.managesUsers ? " users" : "")
             + (self.lists ? " lists" : "") + (self.clears ? " clears" : "") + (self.races ? " races" : "")
             + (self.speaksRedis ? " redis" : "") + (self.sendsEarly ? " send-early" : "")
+            + (self.isStrictRedis ? " strict-redis" : "") + (self.switchesMode ? " switches" : "")
+            + (self.strict?.summary ?? "")
             + (self.replicaChoices.isEmpty
                 ? "" : " replicas=\(self.replicaChoices.map(String.init).joined(separator: ","))")
             + (self.hasDefaultQuorum ? " majorities" : "")

@@ -29,7 +29,7 @@ private let everyFault = Set(FaultClass.ofMachines)
         #expect(result.violation == nil, "seed \(seed): \(result.plan)")
     }
 
-    @Test(.enabled(if: TestSize.isLong), arguments: FaultClass.allCases, UInt64(100)..<101)
+    @Test(.enabled(if: TestSize.isLong), arguments: FaultClass.ofOneCluster + [.addresses], UInt64(100)..<101)
     func keepEveryPromiseUnderOneFault(fault: FaultClass, seed: UInt64) throws {
         let result = Simulation.run(try SimulationOptions(seed: seed, virtualSeconds: 10, faults: [fault]))
         #expect(result.violation == nil, "seed \(seed), \(fault.rawValue): \(result.plan)")

@@ -4,25 +4,6 @@ import GyreCausality
 import GyreStorage
 import NIOCore
 
-/// What a record says, as sets of writes instead of vectors: the naive twin of `Siblings`.
-struct NaiveRecord: Hashable, Sendable {
-    /// The writes whose values are shown.
-    var live = BitSet()
-    /// All writes ever heard of, live ones included.
-    var seen = BitSet()
-
-    /// What both together know: a value is kept unless the other side has seen it and does not show it.
-    mutating func merge(_ other: NaiveRecord) {
-        var theirs = other.live
-        theirs.subtract(self.seen.subtracting(self.live))
-        var mine = self.live
-        mine.subtract(other.seen.subtracting(other.live))
-        mine.formUnion(theirs)
-        self.live = mine
-        self.seen.formUnion(other.seen)
-    }
-}
-
 /// Every write of one key that was ever attempted at a disk, with its causal history as a plain set.
 ///
 /// Histories are taken where writes happen: at the coordinator's disk, which the simulator sees. Against them every
@@ -44,6 +25,8 @@ struct KeyHistory: Sendable {
         var siblings: BitSet
         /// What it superseded: all that its declared context covers, or all that an overwriting coordinator held.
         var superseded: BitSet
+        /// The ballot under which it was written, if the key was strict.
+        let proposal: WriteProposal?
         /// Later writes that superseded this one.
         var removers = BitSet()
         /// Whether a delete that covers it was attempted.
@@ -72,6 +55,8 @@ struct KeyHistory: Sendable {
     var acknowledged: Set<UInt64> = []
     /// What acknowledged deletes removed.
     var deletedForGood = BitSet()
+    /// The highest ballot that a record of the key has had.
+    private var highestBallot = WriteBallot.zero
     /// Contexts that were found sound since the last write, by hash of the record.
     private var verified: Set<UInt64> = []
     /// Whether a delete may leave a value that its coordinator had seen, as a clear does with one that is new. Whoever hears of that delete first
@@ -102,7 +87,7 @@ struct KeyHistory: Sendable {
     }
 
     /// Takes in a put that a coordinator is about to apply over `before`; returns its index.
-    mutating func apply(_ version: Version, write: UInt64, seen: Seen, before: NaiveRecord) throws(Violation) -> Int {
+    mutating func apply(_ version: Version, write: UInt64, seen: Seen, proposal: WriteProposal?, before: NaiveRecord) throws(Violation) -> Int {
         guard self.indices[version.dot] == nil else {
             throw Violation("INV 3", "dot \(version.dot) was issued twice for \(self.text)")
         }
@@ -114,7 +99,7 @@ struct KeyHistory: Sendable {
         self.entries.append(
             Entry(
                 dot: version.dot, write: write, valueHash: StableHash.xxh3(version.value), time: version.time,
-                closure: closure, siblings: before.live.subtracting(superseded), superseded: superseded))
+                closure: closure, siblings: before.live.subtracting(superseded), superseded: superseded, proposal: proposal))
         self.indices[version.dot] = index
         self.indicesByWrite[write, default: []].append(index)
         for old in superseded { self.entries[old].removers.insert(index) }
@@ -140,7 +125,8 @@ struct KeyHistory: Sendable {
     /// What a node that `isAlone` no longer shows cannot come back, and so hides nothing.
     func checkOrder(of write: UInt64, after earlier: [UInt64], among count: Int, isAlone: Bool) throws(Violation) {
         for old in earlier.flatMap({ self.indices(of: $0) }) where old < count && !self.entries[old].lost {
-            for new in self.indices(of: write) where !self.entries[new].superseded.contains(old) {
+            for new in self.indices(of: write) 
+            where !self.entries[new].superseded.contains(old) && !self.outranks(new, old) {
                 let (a, b) = (self.entries[old], self.entries[new])
                 guard (a.time, a.dot) > (b.time, b.dot), !isAlone || b.siblings.contains(old) else { continue }
                 throw Violation(
@@ -151,6 +137,27 @@ struct KeyHistory: Sendable {
                 )
             }
         }
+    }
+
+    /// Whether both writes have ballots and the first has the higher one. It then replaces the second without having seen it.
+    func outranks(_ new: Int, _ old: Int) -> Bool {
+        guard let higher = self.entries[new].proposal, let lower = self.entries[old].proposal else { return false }
+        return higher.ballot > lower.ballot
+    }
+
+    /// Whether `record` has seen the write at `index`, or a write that replaces it by its ballot.
+    func isAccountedFor(_ index: Int, in record: NaiveRecord) -> Bool {
+        record.seen.contains(index) || record.seen.contains { self.outranks($0, index) }
+    }
+
+    /// Whether the write at `index` may be missing from a record that has seen it and no write that superseded it. Any higher
+    /// ballot drops a marked write that was not acknowledged, but only a later write replaces an acknowledged one.
+    private func mayBeDropped(_ index: Int, from record: NaiveRecord) -> Bool {
+        let entry = self.entries[index]
+        guard let proposal = entry.proposal else { return false }
+        if record.seen.contains(where: { self.outranks($0, index) }) { return true }
+        let isAcknowledged = self.acknowledged.contains(entry.write) && self.indices(of: entry.write).last == index
+        return !isAcknowledged && self.highestBallot > proposal.ballot
     }
 
     /// The coordinator's disk lost the write named `dot` before it was synced.
@@ -221,8 +228,11 @@ struct KeyHistory: Sendable {
                     "INV 2",
                     "\(place()): \(self.text) contains \(version.dot), although its tombstone was garbage-collected")
             }
-            record.live.insert(index)
+            if !siblings.ballots.marks(version.dot) { record.unmarked.insert(index) }
+            if siblings.ballots.entries.first?.pinned.contains(version.dot) ?? false { record.pinned.insert(index) }
         }
+        record.ballot = siblings.ballots.entries.first?.ballot ?? .zero
+        self.highestBallot = max(self.highestBallot, record.ballot)
         for entry in siblings.context.entries where !self.isKnown(entry) {
             throw Violation(
                 "INV 4", "\(place()): the context of \(self.text) contains \(entry), which is not a write to this key")
@@ -255,11 +265,14 @@ struct KeyHistory: Sendable {
 
     /// Whether two records say the same, writes that vanished aside.
     func agree(_ a: NaiveRecord, _ b: NaiveRecord) -> Bool {
-        a == b || a.live == b.live && a.seen.subtracting(self.vanished) == b.seen.subtracting(self.vanished)
+        if a == b { return true }
+        return a.unmarked == b.unmarked && a.pinned == b.pinned && a.ballot == b.ballot
+            && a.seen.subtracting(self.vanished) == b.seen.subtracting(self.vanished)
     }
 
     private func verifyPast(of record: NaiveRecord, where place: @autoclosure () -> String) throws(Violation) {
         let vanished = self.vanished
+        let live = record.live
         for index in record.seen {
             let entry = self.entries[index]
             if entry.vanished { continue }
@@ -271,11 +284,14 @@ struct KeyHistory: Sendable {
                         + "predecessor \(self.entries[missing].dot)"
                 )
             }
-            let isSuperseded = !entry.removers.subtracting(vanished).isDisjoint(with: record.seen)
-            if record.live.contains(index) {
-                guard isSuperseded else { continue }
+            let removers = entry.removers.subtracting(vanished).intersection(record.seen)
+            if live.contains(index) {
+                // A write that was dropped supersedes nothing.
+                guard removers.contains(where: { live.contains($0) || !self.mayBeDropped($0, from: record) }) else {
+                    continue
+                }
                 throw Violation("INV 4", "\(place()): \(self.text) still contains \(entry.dot), which was superseded")
-            } else if !isSuperseded, !entry.deleted {
+            } else if removers.isEmpty, !entry.deleted, !self.mayBeDropped(index, from: record) {
                 throw Violation(
                     "INV 4",
                     "\(place()): the context of \(self.text) covers \(entry.dot), but that value is "
@@ -283,16 +299,5 @@ struct KeyHistory: Sendable {
                 )
             }
         }
-    }
-}
-
-extension NaiveRecord {
-    /// A hash that is equal in every process, unlike `hashValue`.
-    fileprivate var stableHash: UInt64 {
-        var hash = TraceHash()
-        for index in self.live { hash.record(UInt64(index)) }
-        hash.record(.max)
-        for index in self.seen { hash.record(UInt64(index)) }
-        return hash.value
     }
 }

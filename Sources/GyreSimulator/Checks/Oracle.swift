@@ -39,6 +39,8 @@ struct Oracle: Sendable {
         let write: UInt64
         let node: Int
         let life: UInt64
+        /// A plain `SET` that lost to a higher ballot runs once more, under the lock.
+        let isPlainSet: Bool
     }
 
     init(names: [ObjectName], nodeCount: Int, clears: Bool) {
@@ -149,15 +151,17 @@ struct Oracle: Sendable {
                 throw Violation("INV 3", "dot \(version.dot) was issued a second time, for \(self.keys[key].text)")
             }
             let write = Self.write(of: version.value)
-            guard self.applied.insert(Application(write: write, node: node, life: life)).inserted else {
+            let application = Application(write: write, node: node, life: life, isPlainSet: proposal?.isPlainSet ?? false)
+            guard self.applied.insert(application).inserted else {
                 throw Violation("INV 11", "node \(node) applied write \(write) twice")
             }
-            let index = try self.keys[key].apply(version, write: write, seen: seen, before: before)
+            let index = try self.keys[key].apply(version, write: write, seen: seen, proposal: proposal, before: before)
             try self.checkCount(of: write, key)
             let entry = self.keys[key].entries[index]
-            var live = before.live.subtracting(entry.superseded)
-            live.insert(index)
-            self.twins[node][place] = NaiveRecord(live: live, seen: entry.closure)
+            var twin = before
+            twin.remove(entry.superseded)
+            twin.add(index, under: proposal?.ballot)
+            self.twins[node][place] = twin
             return version.dot
         case .delete(let seen, _):
             if case .given(let context) = seen {
@@ -165,8 +169,7 @@ struct Oracle: Sendable {
             }
             let removed = self.keys[key].applyDelete(seen: seen, before: before)
             var twin = before
-            twin.live.subtract(removed)
-            twin.seen.formUnion(removed)
+            twin.remove(removed)
             self.twins[node][place] = twin
             return nil
         }
@@ -177,7 +180,8 @@ struct Oracle: Sendable {
         let history = self.keys[key]
         let effects = history.indices(of: write).map { history.entries[$0] }.filter { !$0.lost }
         let sent = self.sent[write, default: 0]
-        guard effects.count > sent else { return }
+        let plainSets = effects.count { $0.proposal?.isPlainSet ?? false }
+        guard max(plainSets, effects.count - plainSets) > sent else { return }
         throw Violation(
             "INV 11",
             "write \(write) of \(history.text) took effect more often than the client sent it: dots "
@@ -389,12 +393,12 @@ struct Oracle: Sendable {
         return self.keys[key].covered(by: context)
     }
 
-    /// Whether every write in `acknowledged` is in the causal past of `record` (INV 5).
+    /// Whether every write in `acknowledged` is in the causal past of `record`, or replaced by a higher ballot (INV 5).
     func missing(from record: NaiveRecord, of name: ObjectName, acknowledged: [UInt64]) -> UInt64? {
         guard let key = self.keyIndices[name] else { return nil }
         return acknowledged.first { write in
             !self.keys[key].isBuried(write: write)
-                && !self.keys[key].indices(of: write).contains { record.seen.contains($0) }
+                && !self.keys[key].indices(of: write).contains { self.keys[key].isAccountedFor($0, in: record) }
         }
     }
 

@@ -36,7 +36,10 @@ extension SimWorld {
     }
 
     /// The keys of Redis clients that all owners must agree on.
-    var redisNames: [ObjectName] { self.plan.speaksRedis ? RedisHistory.collections.compactMap(RedisHistory.name) : [] }
+    var redisNames: [ObjectName] {
+        if let keys = self.strictClients?.keys { return keys.map(\.name) }
+        return self.plan.speaksRedis ? RedisHistory.collections.compactMap(RedisHistory.name) : []
+    }
 
     func latest(_ key: String) -> Version? { RedisHistory.name(key).flatMap { self.latest($0) } }
 

@@ -5,6 +5,9 @@ import GyreStorage
 
 /// Faults: what breaks, for how long, and how it heals.
 extension SimWorld {
+    /// Whether faults may strike at present.
+    var injectsFaults: Bool { self.isServing && !self.isCalm }
+
     /// Schedules the first fault of every family that the plan has.
     func scheduleFaults() {
         for fault in self.plan.faults { self.queue.schedule(.fault(fault), after: self.drawInterval(of: fault)) }
@@ -17,13 +20,14 @@ extension SimWorld {
 
     /// A fault strikes, and the next of its family is scheduled.
     func onFault(_ fault: FaultClass) throws(Violation) {
-        guard self.isServing else { return }
+        guard self.injectsFaults, self.plan.faults.contains(fault) else { return }
         try self.strike(fault)
         self.queue.schedule(.fault(fault), after: self.drawInterval(of: fault))
     }
 
     func strike(_ fault: FaultClass) throws(Violation) {
         self.hash.record(StableHash.xxh3(fault.rawValue))
+        self.trace?.note("fault: \(fault.rawValue)")
         switch fault {
         case .network: self.breakNetwork()
         case .crash: try self.stopSome(losingPower: false)
@@ -34,7 +38,10 @@ extension SimWorld {
             let jump = self.faultRandom.within(-most...most)
             if jump < 0 { self.mark(.clockJumpedBack) }
             self.nodes[victim].wallOffset += jump
-        case .disk: try self.damageDisk()
+        case .disk:
+            guard self.plan.strict != nil, self.faultRandom.chance(1, in: 2) else { return try self.damageDisk() }
+            self.stallDisk(of: Int(self.faultRandom.below(UInt64(self.nodes.count))))
+        case .pause: self.pause(Int(self.faultRandom.below(UInt64(self.nodes.count))))
         case .membership: try self.changeMembership()
         case .replicas: self.changeReplicas()
         case .upgrade: try self.continueUpgrade()
@@ -56,6 +63,7 @@ extension SimWorld {
     func loseDisk(of index: Int) throws(Violation) {
         self.victim = index
         self.hasLostDisk = true
+        self.trace?.note("node \(index) (\(self.nodes[index].id)) loses its disk")
         try self.stop(index, losingPower: true)
         for key in self.workload.names.indices { try self.loseRecord(of: key, at: index, withHints: true) }
         self.oracle.onDiskLost(node: index)
@@ -88,11 +96,21 @@ extension SimWorld {
 
     private func rot(at index: Int) throws(Violation) {
         self.victim = index
+        if let keys = self.strictClients?.keys { return self.rot(oneOf: keys, at: index) }
         let key = Int(self.faultRandom.below(UInt64(self.workload.names.count)))
         let bit = self.faultRandom.next()
         let name = self.workload.names[key]
         guard self.nodes[index].disk.held(name) != nil, self.owners(of: name, at: index).count > 1 else { return }
         try self.rot(key, at: index, bit: bit)
+    }
+
+    private func rot(oneOf keys: [StrictKey], at index: Int) {
+        guard let key = keys.randomElement(using: &self.faultRandom), self.nodes[index].disk.held(key.name) != nil,
+            self.owners(of: key.name, at: index).count > 1
+        else { return }
+        self.nodes[index].disk.rot(key.name, bit: self.faultRandom.next())
+        self.trace?.note("the record of \(key.text) rots on node \(index)")
+        self.mark(.recordRotted)
     }
 
     /// One bit of what a node has of a key turns over, and no other node may lose anything in this run.
@@ -164,6 +182,11 @@ extension SimWorld {
         self.links.mendAll()
         self.links.rates = LinkRates()
         if self.plan.faults.contains(.upgrade) { try self.endUpgrade() }
-        for index in self.nodes.indices { try self.start(index) }
+        self.trace?.note("the faults end")
+        for index in self.nodes.indices {
+            self.nodes[index].diskResumesAt = .start
+            try self.resume(index)
+            try self.start(index)
+        }
     }
 }

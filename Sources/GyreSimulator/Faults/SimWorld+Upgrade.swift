@@ -18,10 +18,11 @@ extension SimWorld {
         try self.restart(machine, at: format, after: .milliseconds(self.upgradeRandom.within(1...downtimeMax)))
     }
 
-    /// Upgrades the remaining nodes in half of the runs. In the other half, a mixed cluster has to converge.
+    /// Upgrades the remaining nodes in half of the runs. In the other half, a mixed cluster has to converge, unless the
+    /// workload needs strict keys.
     func endUpgrade() throws(Violation) {
         let old = self.members.filter { $0.format < .newest }
-        guard self.upgradeRandom.chance(1, in: 2) else {
+        guard self.upgradeRandom.chance(1, in: 2) || self.plan.strict != nil else {
             if !old.isEmpty, old.count < self.members.count { self.mark(.endedMixed) }
             return
         }

@@ -25,6 +25,7 @@ extension SimWorld {
         do { try FrameEncoder.encode(self.misquoted(message), into: &bytes) } catch {
             throw Violation("wire", "node \(index) created a message that cannot be encoded: \(error)")
         }
+        self.trace?.onMessage(message, from: index, to: target, hasArrived: false)
         self.hash.record(UInt64(index) << 32 | UInt64(target))
         self.hash.record(bytes)
         self.arrivals.removeAll(keepingCapacity: true)
@@ -71,6 +72,7 @@ extension SimWorld {
             throw Violation("wire", "node \(from) sent a frame that is not a peer message")
         }
         self.hash.record(UInt64(to))
+        self.trace?.onMessage(message, from: from, to: to, hasArrived: true)
         if case .published(let channel, let text) = message {
             return self.nodes[to].life?.redis?.service.receive(text, on: channel, from: self.nodes[from].id) ?? ()
         }

@@ -6,7 +6,8 @@ import GyreRedis
 import GyreStorage
 import NIOCore
 
-/// Accounts whose sum is 0, and which only transactions change (INV 23). They are treated as in a bucket with `sloppy=off`, so this holds under every fault.
+/// Accounts whose sum is 0, and which only transactions change (INV 23). Without fallback nodes this holds under every
+/// fault. With them, it holds until a node runs a transaction key by key, and afterwards only the counts are checked.
 struct Bank {
     /// Written as counters and as strings.
     static let accounts = ["b:0", "b:1", "b:2"]
@@ -19,6 +20,8 @@ struct Bank {
     var transfers = 0
     /// How often nodes whose lives are over had let reads pass an open transaction.
     var bypassedBefore: UInt64 = 0
+    /// Whether a node with fallbacks has declined to run a transaction on the accounts atomically.
+    var mayBeUnbalanced = false
 
     static func has(_ name: ObjectName) -> Bool { name.key.readableBytesView.starts(with: "b:".utf8) }
 }
@@ -79,11 +82,11 @@ extension SimWorld {
         let bypassed = self.nodes.reduce(self.redis.bank.bypassedBefore) {
             $0 + ($1.life?.node.counters.transactionsBypassed ?? 0)
         }
-        return bypassed == 0
-            && self.plan.everyReplicas.allSatisfy { replicas in
-                let hasFallbacks = self.plan.isSloppy && self.plan.machineCount > replicas
-                return self.plan.reads(at: replicas) * 2 > replicas && !hasFallbacks
-            }
+        guard !self.plan.redisHasFallbacks, self.plan.everyReplicas.allSatisfy({ self.plan.reads(at: $0) * 2 > $0 })
+        else { return false }
+        // In a strict database, no read may pass an open transaction.
+        let isStrict = self.plan.format >= .ballots && self.plan.everyReplicas.allSatisfy { self.plan.writes(at: $0) * 2 > $0 }
+        return isStrict || bypassed == 0
     }
 
     private func audit(at host: SimRedisHost) {
@@ -111,7 +114,9 @@ extension SimWorld {
             ["MGET \(twins[0]) \(twins[1])"],
         ]
         connection.send(ways[way]) { replies throws(Violation) in
-            guard let found = replies.last?.items?.map(\.number), way == 0 || self.readsMeetHolders else { return }
+            guard let found = replies.last?.items?.map(\.number), way == 0 || self.readsMeetHolders,
+                !self.redis.bank.mayBeUnbalanced
+            else { return }
             guard found[0] == found[1], found[0] >= least, found.dropFirst(2).reduce(0, +) == 0 else {
                 throw Violation(
                     "INV 23",
@@ -127,7 +132,7 @@ extension SimWorld {
         let found = ((Bank.twins + Bank.accounts).map { self.latest($0)?.value } + [ledger]).map {
             $0.flatMap(Counter.number) ?? 0
         }
-        guard found[0] == found[1], found.dropFirst(2).reduce(0, +) == 0 else {
+        guard found[0] == found[1] && found.dropFirst(2).reduce(0, +) == 0 || self.redis.bank.mayBeUnbalanced else {
             throw Violation("INV 23", "the final balances \(found) are inconsistent")
         }
         for key in Bank.twins { try self.checkCount(of: key, self.latest(key)?.value, "INV 23") }

@@ -92,7 +92,10 @@ package final class SimConnection {
                 self.client.begin(command, at: self.host.instant)
                 self.client.run(command, arguments)
             }
-            if self.replies.count == self.awaited?.count { try self.awaited.take()?.then(self.replies) }
+            // An `EXEC` that runs key by key has several replies, of which the client takes only the header.
+            guard let awaited = self.awaited, self.replies.count >= awaited.count else { return }
+            self.awaited = nil
+            try awaited.then(Array(self.replies.prefix(awaited.count)))
         }
     }
 }

@@ -70,7 +70,9 @@ final class SimRedisHost: RedisHost {
     func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void) {
         var request = request
         // Where disks are lost, only a write that all owners have must stay: as in a bucket that asks for all.
-        let asksAll = self.world.plan.faults.contains(.disk) || self.world.plan.faults.contains(.membership)
+        // The strict workload relies on majorities alone.
+        let faults = self.world.plan.faults
+        let asksAll = self.world.plan.strict == nil && (faults.contains(.disk) || faults.contains(.membership))
         switch request {
         case .write(.put(let put))
         where self.world.options.plantedBug == .headBeforeSegment && put.name.bucket == SegmentID.bucket:
@@ -106,7 +108,11 @@ final class SimRedisHost: RedisHost {
 
     func commitsAtomically(_ names: [ObjectName]) -> Bool {
         if [.commitKeyByKey, .watchWithoutLocks].contains(self.world.options.plantedBug) { return false }
-        return names.contains(where: Bank.has) || self.machine.life?.node.commitsAtomically(names) ?? false
+        let isAtomic = self.machine.life?.node.commitsAtomically(names) ?? false
+        if !isAtomic, names.contains(where: Bank.has), self.world.plan.redisHasFallbacks {
+            self.world.redis.bank.mayBeUnbalanced = true
+        }
+        return isAtomic
     }
 
     func usesBallots(in bucket: ByteBuffer) -> Bool {
@@ -116,6 +122,10 @@ final class SimRedisHost: RedisHost {
     }
 
     var majority: Int { self.machine.life?.node.quorum.majority ?? 1 }
+
+    /// The place of its node in the world.
+    var index: Int { self.machine.index }
+
     var diskFormat: FormatVersion { self.machine.diskFormat }
     func mergesByRules(_ name: ObjectName) -> Bool { self.machine.life?.node.mergesByRules(in: name.bucket) ?? false }
 

@@ -60,6 +60,10 @@ final class SimNode {
     var replicas: Int?
     /// When it last came up.
     var startedAt = Instant.start
+    /// What has become due since the process was paused; nil if it is not paused.
+    var deferredEvents: [WorldEvent]?
+    /// The disk writes and syncs nothing before this moment.
+    var diskResumesAt = Instant.start
 
     /// What a process holds in memory.
     final class Life {
@@ -105,9 +109,14 @@ final class SimNode {
     /// The machine has the place of an identity that is dead; nil for its own.
     func notePlace(of old: NodeID?) { self.replaces = old }
 
+    /// What a correct wall clock shows when the world's clock shows `time`.
+    static func trueTime(at time: Instant) -> WallTime {
+        WallTime(milliseconds: 1_700_000_000_000 + UInt64(time.nanoseconds / 1_000_000))
+    }
+
     /// The clocks of the node when the world's clock shows `time`. The monotonic one starts anew with every life.
     func clocks(at time: Instant) -> Now {
-        let wall = 1_700_000_000_000 + time.nanoseconds / 1_000_000 + self.wallOffset
+        let wall = Int64(Self.trueTime(at: time).milliseconds) + self.wallOffset
         return Now(
             instant: Instant(nanoseconds: time.since(self.startedAt).nanoseconds),
             wall: WallTime(milliseconds: UInt64(max(0, wall))))

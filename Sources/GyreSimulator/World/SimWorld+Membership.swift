@@ -201,7 +201,7 @@ extension SimWorld {
     func onStep(_ step: RingStep, at index: Int) throws(Violation) -> Bool {
         self.steps[step, default: 0] += 1
         self.rivalProposal(step, at: index)
-        guard self.isServing, self.plan.armedSteps.contains(step), !self.stepsCrashed.contains(step),
+        guard self.injectsFaults, self.plan.armedSteps.contains(step), !self.stepsCrashed.contains(step),
             self.nodes[index].role == .member, self.faultRandom.chance(1, in: 2)
         else { return false }
         self.stepsCrashed.append(step)

@@ -29,7 +29,7 @@ extension SimWorld {
 
     /// Asks for another N just when a node proposes something, so that the two proposals meet.
     func rivalProposal(_ step: RingStep, at index: Int) {
-        guard self.plan.faults.contains(.replicas), self.isServing else { return }
+        guard self.plan.faults.contains(.replicas), self.injectsFaults else { return }
         if step == .proposalsUnited, self.nodes[index].life?.node.ringState.nextReplicas != nil {
             self.mark(.replicasUnited)
         }

@@ -54,6 +54,12 @@ final class SimWorld {
     var lockedByFewBefore: UInt64 = 0
     /// What Redis clients have done.
     var redis: RedisHistory
+    /// The clients of the strict workload.
+    var strictClients: StrictClients?
+    /// Draws the switches between the strict and the sloppy mode.
+    var modeRandom: SeededRandom
+    /// Prints what happens to one key.
+    var trace: KeyTrace?
     /// What operators do with users.
     var users: SimUsers
     /// Keys that some client has tried to delete.
@@ -68,6 +74,8 @@ final class SimWorld {
     var marks: [CoverageMark: UInt64] = [:]
     /// Whether clients go on.
     var isServing = false
+    /// Whether clients work without faults for the moment.
+    var isCalm = false
     /// Counts partitions, so that an old one's end does not end a new one.
     var partitionNumber: UInt64 = 0
     /// Counts the answers to the reads that the end of a run demands: since the last round, and how many were refused.
@@ -107,61 +115,6 @@ final class SimWorld {
     /// By the nodes it goes from and to: when the last message on its way arrives.
     var lastArrivals: [Instant] = []
 
-    /// A world that draws its plan from the seed.
-    convenience init(options: SimulationOptions) {
-        let root = SeededRandom(seed: options.seed)
-        var planRandom = root.split("plan")
-        var plan = SimulationPlan(options: options, random: &planRandom)
-        var replicaRandom = root.split("replicas")
-        // Among all families it is one run in three, since it needs a cluster that is whole now and then.
-        if options.faults.contains(.replicas), options.plantedBug?.isOfReplicas ?? true,
-            options.faults.count < FaultClass.ofOneCluster.count || replicaRandom.chance(1, in: 3)
-        {
-            plan.drawReplicas(options, &replicaRandom)
-        }
-        var bucketRandom = root.split("buckets")
-        // A run that shows a planted mistake stays the run that it was.
-        plan.setsBuckets = bucketRandom.chance(1, in: 4) && options.plantedBug == nil
-        var listRandom = root.split("listings")
-        plan.lists = listRandom.chance(1, in: 4) && options.plantedBug == nil
-        var clearRandom = root.split("clears")
-        plan.clears = clearRandom.chance(1, in: 4) && options.plantedBug == nil || options.plantedBug == .clearTooLate
-        // Then whatever is deleted is deleted by a clear.
-        if plan.clears { plan.deletePercent = 0 }
-        var startRandom = root.split("start")
-        if startRandom.chance(1, in: 4), plan.faults == [.membership], options.plantedBug == nil {
-            plan.startSpread = .seconds(4)
-        }
-        var earlyRandom = root.split("early")
-        plan.opensEarly = earlyRandom.chance(1, in: 4) && plan.faults.contains(.crash) && options.plantedBug == nil
-        if plan.opensEarly, earlyRandom.chance(1, in: 2) { plan.startSpread = .seconds(4) }
-        var raceRandom = root.split("races")
-        plan.races =
-            raceRandom.chance(1, in: 3) && options.plantedBug == nil || options.plantedBug == .digestBeforeGrant
-        plan.sendsEarly = options.plantedBug.map { $0 == .sendBeforeOwnDisk } ?? (options.seed % 4 == 3)
-        var redisRandom = root.split("redis")
-        plan.speaksRedis =
-            redisRandom.chance(2, in: 5) && options.plantedBug == nil || options.plantedBug?.isOfRedis ?? false
-        var addressRandom = root.split("addresses")
-        plan.replacesConnections = addressRandom.chance(1, in: 4) && options.plantedBug == nil
-        var orderRandom = root.split("order")
-        plan.keepsOrder =
-            Set(plan.faults).isSubset(of: [.clock, .crash]) && !plan.opensEarly && orderRandom.chance(1, in: 2)
-            && [nil, .dateByOwnClock].contains(options.plantedBug)
-        var accessRandom = root.split("access")
-        plan.managesUsers =
-            accessRandom.chance(1, in: 4) && options.plantedBug == nil || options.plantedBug?.isOfAccess ?? false
-        var upgradeRandom = root.split("upgrade")
-        if options.drawsUpgrade(&upgradeRandom) {
-            plan.drawUpgrade(options, oldest: .unversioned, &upgradeRandom)
-            // Most formats changed something that only Redis clients use.
-            if upgradeRandom.chance(1, in: 2) { plan.speaksRedis = true }
-        }
-        plan.restrictWorkloadToFormat()
-        let keys = (0..<plan.keyCount).map { "k\($0)" }
-        self.init(options: options, plan: plan, keys: keys, bucketRandom: bucketRandom)
-    }
-
     /// A world with a given plan, whose clients use the given keys; each 1 to 4,096 bytes long and unlike all others.
     init(options: SimulationOptions, plan: SimulationPlan, keys: [String], bucketRandom: SeededRandom) {
         self.options = options
@@ -169,6 +122,7 @@ final class SimWorld {
         self.bucketRandom = bucketRandom
         self.listRandom = root.split("listings", index: 1)
         self.upgradeRandom = root.split("upgrade", index: 1)
+        self.modeRandom = root.split("modes", index: 1)
         self.clockRandom = root.split("clocks")
         self.clearRandom = root.split("clears", index: 1)
         self.users = SimUsers(random: root.split("access", index: 1))
@@ -216,7 +170,9 @@ final class SimWorld {
         self.queue.pass(to: time)
     }
 
-    private func take(_ event: WorldEvent) throws(Violation) {
+    /// Makes an event happen, or keeps it for later.
+    func take(_ event: WorldEvent) throws(Violation) {
+        if self.postpones(event) { return }
         switch event {
         case .tick(let node, let life):
             guard self.nodes[node].lives == life, self.nodes[node].life != nil else { return }
@@ -236,6 +192,7 @@ final class SimWorld {
         case .diskRead(let node, let life, let request, let rest):
             guard self.nodes[node].lives == life, self.nodes[node].life != nil else { return }
             let reply = self.nodes[node].disk.read(request)
+            self.trace?.onDisk(request, reply.outcome, at: node)
             guard rest > .zero else { return try self.feed(node, .storage(reply)) }
             self.queue.schedule(.diskAnswer(node: node, life: life, reply), after: rest)
         case .diskAnswer(let node, let life, let reply):
@@ -248,6 +205,8 @@ final class SimWorld {
         case .clientWakes(let client): self.onClientWakes(client)
         case .clientTimeout(let operation, let attempt): try self.onClientTimeout(operation, attempt: attempt)
         case .fault(let fault): try self.onFault(fault)
+        case .strike(let fault, let node): try self.strike(fault, at: node)
+        case .resume(let node, let life): if self.nodes[node].lives == life { try self.resume(node) }
         case .mend(let number):
             guard number == self.partitionNumber else { return }
             self.links.mendAll()
@@ -255,6 +214,8 @@ final class SimWorld {
         case .operatorSpeaks(let wish): try self.onOperator(wish)
         case .race(let race, let runner): try self.onRace(race, runner)
         case .redisClient: self.onRedisClient()
+        case .strictClient(let client, let turn): self.strictClients?.onWake(client, turn: turn)
+        case .modeSwitch: try self.onModeSwitch()
         case .redis(let node, let life, let body):
             if self.nodes[node].lives == life, self.nodes[node].life != nil { try body() }
         case .heal: self.isServing = false
@@ -284,6 +245,7 @@ final class SimWorld {
         self.upgradeIfRefused(machine)
         machine.lives += 1
         machine.startedAt = self.queue.now
+        self.trace?.note("node \(index) starts")
         self.hash.record(UInt64(index) << 32 | machine.lives)
         var recovered = machine.disk.recovered
         if self.plan.sendsEarly, machine.lives > 1, self.options.plantedBug == nil {
@@ -313,6 +275,7 @@ final class SimWorld {
             options.partitionCount = self.plan.partitionCount
             options.leaseBlock = self.plan.leaseBlock
             options.isSloppy = self.plan.isSloppy
+            if self.plan.isStrictRedis { options.isRedisStrict = true }
             options.exchange.interval = self.plan.exchangeInterval
             (options.regions, options.exchange.hasRounds) = (self.plan.regions, self.plan.comparesInRounds)
             options.exchange.comparesMissedWrites = self.plan.comparesMissedWrites
@@ -349,6 +312,8 @@ final class SimWorld {
         self.lockedByFewBefore += life.node.counters.lockedByFew
         self.redis.bank.bypassedBefore += life.node.counters.transactionsBypassed
         machine.life = nil
+        machine.deferredEvents = nil
+        self.trace?.note("node \(index) \(losingPower ? "loses power" : "is killed")")
         let (written, kept) = machine.disk.stop(losingPower: losingPower)
         if losingPower {
             if kept < written { self.marks[.powerCutLostStaged, default: 0] += 1 }
@@ -380,6 +345,7 @@ final class SimWorld {
         var staged: [StorageReply] = []
         for (request, outcome, batch) in machine.disk.writeQueue() {
             self.told?.onStaged?(request, outcome)
+            self.trace?.onDisk(request, outcome, at: index)
             self.onWritten?(index, request, outcome)
             try self.checkHintWork(request, outcome, at: index)
             try self.checkRemoval(request, outcome, at: index)
@@ -456,6 +422,7 @@ final class SimWorld {
         switch event {
         case .ring(let hash, _):
             self.hash.record(hash)
+            self.trace?.onRing(at: index)
             try self.noteReplicas(at: index)
         case .member(_, .dead): self.marks[.declaredDead, default: 0] += 1
         case .dotClash(let token):

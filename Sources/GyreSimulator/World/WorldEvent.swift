@@ -33,6 +33,10 @@ enum WorldEvent {
     case clientTimeout(operation: Int, attempt: Int)
     /// A fault of this family strikes.
     case fault(FaultClass)
+    /// A fault of this family strikes one node.
+    case strike(FaultClass, node: Int)
+    /// A paused node continues.
+    case resume(node: Int, life: UInt64)
     /// The partition with this number ends.
     case mend(number: UInt64)
     /// A node starts.
@@ -41,6 +45,10 @@ enum WorldEvent {
     case race(Int, runner: Int)
     /// Redis clients do something.
     case redisClient
+    /// A client of the strict workload sends its next request, unless it has done so since `turn`.
+    case strictClient(Int, turn: Int)
+    /// An operator switches the mode of the Redis database.
+    case modeSwitch
     /// The Redis layer of a node goes on.
     case redis(node: Int, life: UInt64, () throws(Violation) -> Void)
     /// An operator asks for something, again if need be.

@@ -34,10 +34,20 @@ struct SimulateCommand: AsyncParsableCommand {
     @Option(
         help: """
             Faults to inject: all, none, or a comma-separated list of network, crash, power, clock, disk, membership, \
-            replicas and upgrade. The value 'addresses', which must be used alone, simulates two clusters that reuse \
-            each other's addresses.
+            replicas, upgrade and, with --workload strict, pause. The value 'addresses', which must be used alone, \
+            simulates two clusters that reuse each other's addresses.
             """)
     var faults = "all"
+
+    @Option(
+        help: """
+            What the clients do: mixed, or strict. The strict workload runs only Redis clients on a strict database, \
+            and checks that their history is linearizable.
+            """)
+    var workload = "mixed"
+
+    @Option(help: "Print the commands, messages and disk operations that concern this key, and all faults.")
+    var traceKey: String?
 
     @Option(
         help: """
@@ -82,6 +92,7 @@ struct SimulateCommand: AsyncParsableCommand {
         }
         guard (1...3).contains(self.regions) else { throw ValidationError("--regions must be between 1 and 3") }
         let options = try self.options(for: self.seed)
+        try self.validateWorkload(options)
         guard options.faults.contains(.addresses) else {
             if options.plantedBug?.isOfIdentity ?? false {
                 throw ValidationError("this --plant value requires --faults addresses")
@@ -95,6 +106,28 @@ struct SimulateCommand: AsyncParsableCommand {
                 "--faults addresses chooses its own clusters and faults, so it cannot be used with other "
                     + "faults, --nodes, --format or --regions"
             )
+        }
+    }
+
+    private func validateWorkload(_ options: SimulationOptions) throws {
+        let isOneCluster = options.regions == 1 && !options.faults.contains(.addresses) && self.scenario == nil
+        guard self.traceKey == nil || isOneCluster && self.seeds == 1 && !self.json else {
+            throw ValidationError(
+                "--trace-key traces one run of one cluster, so it cannot be used with --seeds, --json, --regions, "
+                    + "--scenario or --faults addresses")
+        }
+        guard options.workload == .strict else {
+            if options.faults.contains(.pause) { throw ValidationError("--faults pause requires --workload strict") }
+            return
+        }
+        guard isOneCluster else {
+            throw ValidationError("--workload strict cannot be used with --regions, --scenario or --faults addresses")
+        }
+        guard let format = options.format, format < .ballots else { return }
+        guard format >= .keyOperations, self.faults.split(separator: ",").contains("upgrade") else {
+            throw ValidationError(
+                "--workload strict requires a --format of at least \(FormatVersion.ballots), or of at least "
+                    + "\(FormatVersion.keyOperations) with --faults upgrade")
         }
     }
 
@@ -118,7 +151,7 @@ struct SimulateCommand: AsyncParsableCommand {
         if self.json {
             StandardStreams.writeLine(self.document(batch, seconds: seconds).line)
         } else {
-            self.report(batch, faults: first.faults, seconds: seconds)
+            self.report(batch, of: first, seconds: seconds)
         }
         if !batch.total.failed.isEmpty { throw ExitCode(1) }
     }
@@ -143,7 +176,9 @@ struct SimulateCommand: AsyncParsableCommand {
                     for offset in stride(from: lane, to: seeds, by: 2) {
                         var options = first
                         options.seed += offset
-                        let result = Self.$currentSeed.withValue(options.seed) { Simulation.run(options) }
+                        let result = Self.$currentSeed.withValue(options.seed) {
+                            Simulation.run(options) { StandardStreams.writeLine($0) }
+                        }
                         outcome.total.add(result)
                         outcome.last = result
                     }
@@ -171,6 +206,9 @@ struct SimulateCommand: AsyncParsableCommand {
                 seed: seed, nodes: self.nodes, virtualSeconds: try self.virtualSeconds(), faults: try self.families(),
                 plantedBug: plantedBug)
             options.regions = max(self.regions, plantedBug?.isOfRegions ?? false ? 2 : 1)
+            options.workload = try self.workloadKind()
+            options.tracedKey = self.traceKey
+            if options.workload == .strict, self.faults == "all" { options.faults.insert(.pause) }
             options.format = try self.startFormat(regions: options.regions)
             return options
         } catch let error as SimulationError {
@@ -181,6 +219,13 @@ struct SimulateCommand: AsyncParsableCommand {
                 throw ValidationError("--time must be between \(least)s and \(most)s, not \(value)s")
             }
         }
+    }
+
+    private func workloadKind() throws -> WorkloadKind {
+        guard let kind = WorkloadKind(rawValue: self.workload) else {
+            throw ValidationError("--workload must be mixed or strict, not '\(self.workload)'")
+        }
+        return kind
     }
 
     private func startFormat(regions: Int) throws -> FormatVersion? {
@@ -224,6 +269,7 @@ struct SimulateCommand: AsyncParsableCommand {
 
     private func replay(_ result: SimulationResult) -> String {
         var words = ["gyre simulate --seed \(result.seed) --time \(self.time) --faults \(self.faults)"]
+        if self.workload != WorkloadKind.mixed.rawValue { words.append("--workload \(self.workload)") }
         if let nodes = self.nodes { words.append("--nodes \(nodes)") }
         if let format = self.format { words.append("--format \(format)") }
         if self.regions > 1 { words.append("--regions \(self.regions)") }
@@ -231,7 +277,7 @@ struct SimulateCommand: AsyncParsableCommand {
         return words.joined(separator: " ")
     }
 
-    private func report(_ outcome: Outcome, faults: Set<FaultClass>, seconds: Double) {
+    private func report(_ outcome: Outcome, of options: SimulationOptions, seconds: Double) {
         let batch = outcome.total
         for result in batch.failed {
             StandardStreams.writeLine(
@@ -248,7 +294,8 @@ struct SimulateCommand: AsyncParsableCommand {
             "\(countText(self.seeds, "seed")): \(batch.passed) passed, \(batch.failed.count) failed; "
                 + "\(batch.virtualSeconds) virtual seconds, \(batch.events) events in \(tenths / 10).\(tenths % 10) s"
         )
-        let unmetMarks = batch.unmetMarks(of: faults)
+        if options.workload == .strict { StandardStreams.writeLine(Self.checkedOperations(batch)) }
+        let unmetMarks = batch.unmetMarks(of: options)
         if self.seeds >= 100, self.regions == 1, !unmetMarks.isEmpty {
             StandardStreams.writeLine("cases not covered: \(unmetMarks.map(\.rawValue).joined(separator: ", "))")
         }
@@ -259,6 +306,13 @@ struct SimulateCommand: AsyncParsableCommand {
             StandardStreams.writeLine(
                 "ring change steps without a crash: \(uncrashed.isEmpty ? "none" : uncrashed.joined(separator: ", "))")
         }
+    }
+
+    private static func checkedOperations(_ batch: SimulationBatch) -> String {
+        func count(_ mark: CoverageMark) -> UInt64 { batch.marks[mark, default: 0] }
+        return "operations checked: \(count(.strictRead)) reads and \(count(.strictWrite)) writes "
+            + "(\(count(.strictTransaction)) on several keys), \(count(.strictRefused)) refused, "
+            + "\(count(.strictFenced) + count(.strictUnknown)) writes with an unknown outcome"
     }
 
     private func document(_ outcome: Outcome, seconds: Double) -> JSONText {

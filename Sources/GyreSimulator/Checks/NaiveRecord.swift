@@ -1,0 +1,60 @@
+import BitCollections
+import GyreCausality
+
+/// What a record says, as sets of writes instead of vectors: the naive twin of `Siblings`.
+struct NaiveRecord: Hashable, Sendable {
+    /// The writes that are shown until another write supersedes them.
+    var unmarked = BitSet()
+    /// The writes that were proposed under `ballot`. They are shown until a higher ballot drops them.
+    var pinned = BitSet()
+    /// All writes ever heard of, live ones included.
+    var seen = BitSet()
+    /// The highest ballot of a strict key, and zero for all other keys.
+    var ballot = WriteBallot.zero
+
+    /// The writes whose values are shown.
+    var live: BitSet { self.pinned.isEmpty ? self.unmarked : self.unmarked.union(self.pinned) }
+
+    /// What both together know. An unmarked value is kept unless the other side has seen it and does not show it. The
+    /// higher ballot decides which values are pinned.
+    mutating func merge(_ other: NaiveRecord) {
+        let theirs = other.unmarked.subtracting(self.seen.subtracting(self.unmarked))
+        self.unmarked.subtract(other.seen.subtracting(other.unmarked))
+        self.unmarked.formUnion(theirs)
+        self.seen.formUnion(other.seen)
+        if other.ballot == self.ballot { self.pinned.formIntersection(other.pinned) }
+        if other.ballot > self.ballot {
+            self.pinned = other.pinned
+            self.ballot = other.ballot
+        }
+    }
+
+    /// Takes away the writes that a put or a delete supersedes.
+    mutating func remove(_ writes: BitSet) {
+        self.unmarked.subtract(writes)
+        self.pinned.subtract(writes)
+        self.seen.formUnion(writes)
+    }
+
+    /// Adds the write at `index`. With a ballot, the write is marked and all values are pinned.
+    mutating func add(_ index: Int, under ballot: WriteBallot?) {
+        self.seen.insert(index)
+        guard let ballot else {
+            self.unmarked.insert(index)
+            return
+        }
+        self.pinned = self.live
+        self.pinned.insert(index)
+        self.ballot = ballot
+    }
+
+    /// A hash that is equal in every process, unlike `hashValue`.
+    var stableHash: UInt64 {
+        var hash = TraceHash()
+        for set in [self.unmarked, self.pinned, self.seen] {
+            for index in set { hash.record(UInt64(index)) }
+            hash.record(.max)
+        }
+        return hash.value
+    }
+}

@@ -1,0 +1,158 @@
+/// A mistake made on purpose at the border between the node and its world. A value, never global.
+///
+/// `docs/internals/testing.md` says for each what it stands for and which invariant it breaks.
+package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
+    /// The disk answers when bytes are written, not when they are synced.
+    case acknowledgeBeforeSync
+    /// The disk forgets the counter lease over a restart, while the node keeps its identity.
+    case reissueDot
+    /// A merge keeps the record with the later wall time.
+    case mergeByTime
+    /// A read shows fewer siblings than its context covers.
+    case contextTooWide
+    /// A put does not supersede all that its context covers.
+    case contextTooNarrow
+    /// Read repair replaces what the replica has got since.
+    case readRepairWritesLoser
+    /// What is meant for the last owner goes to the one before it, which answers for both.
+    case twoReplicasOnOneNode
+    /// One node takes the wrong owner for the partitions at the end of the ring.
+    case skipWrapAround
+    /// A fully deleted record is removed at once, with its context.
+    case removeTombstoneEarly
+    /// A merge keeps one sibling of several.
+    case forgetSiblingsOnMerge
+    /// A coordinator that sends its record during its own sync takes no new name after a crash.
+    case sendBeforeOwnDisk
+    /// A read shows what is written but not synced.
+    case readBeforeSync
+    /// A hint is acknowledged when it is written, not when it is synced.
+    case countHintInMemory
+    /// A full hint store answers as if it had kept the hint.
+    case dropHintAtCap
+    /// Hints are removed when they are sent, not when they are acknowledged.
+    case dropHintBeforeAck
+    /// Nodes hear nothing of each other's clocks, and date what they write by their own.
+    case dateByOwnClock
+    /// Adding to a counter stores the new sum like any other value.
+    case countByValue
+    /// An increment supersedes what was read from all owners, and is added to what its coordinator holds.
+    case countOnOwnRecord
+    /// Changing a set stores it like any other value, in place of all that is there.
+    case gatherByValue
+    /// The commands of a transaction run without locks, though keys are watched.
+    case watchWithoutLocks
+    /// The head of a long list is committed while a segment that it names is still on its way.
+    case headBeforeSegment
+    /// Other owners tell what they had when the last grant of a lock was asked for, and not when it was given.
+    case digestBeforeGrant
+    /// The keys of a transaction are written one by one.
+    case commitKeyByKey
+    /// A read of several keys stands although a transaction has written them meanwhile.
+    case readWithoutProbe
+    /// A holder says yes although it has not prepared.
+    case voteWithoutEntry
+    /// A holder forgets at a start what it has prepared.
+    case forgetEntry
+    /// A decider forgets at a start what it has promised and accepted.
+    case forgetDecision
+    /// A coordinator commits although no other decider has accepted that.
+    case commitWithoutDecision
+    /// A recovery overlooks what other deciders have accepted or learned.
+    case recoverToAbort
+    /// A decision is forgotten before all holders have the outcome.
+    case forgetBeforeDone
+    /// A write that was handed to an owner is handed to it again over their next connection.
+    case forwardAgain
+    /// A clear takes what was written after it had begun.
+    case clearTooLate
+    /// Tombstones are collected although a member keeps hints.
+    case collectBesideHints
+    /// Tombstones are collected while a member still has operations under way that began before they were listed.
+    case collectUnderWay
+    /// A member does not wait for the markers of the others.
+    case collectWithoutMarkers
+    /// A marker overtakes what was sent before it, as over a second connection.
+    case markersOvertake
+    /// One owner is not asked which tombstones it has.
+    case collectUnasked
+    /// What is removed was not listed before the markers.
+    case collectUnlisted
+    /// A tombstone is removed although the key was written again.
+    case collectRewritten
+    /// A node goes on to allow what it once saw a user to be allowed.
+    case rememberRights
+    /// Of two changes of a user the later one is kept, whatever the other has taken away.
+    case forgetTakings
+    /// When N changes, an owner that stays takes its partitions for whole without a comparison.
+    case stayUncompared
+    /// While N rises, a write needs no more disks in the next ring than in the one before.
+    case keepOldWrites
+    /// The region that leads a round drops its tombstones, whatever the others have.
+    case collectInOneRegion
+    /// What is said about tombstones does not wait for the records on a link.
+    case linkWithoutMarker
+    /// The place in the change log moves when a record is sent, not when W disks have it.
+    case passBeforeMerged
+    /// It moves past a record that is not found, and nobody compares in its stead.
+    case passMissingRecord
+    /// A node that is not upgraded yet tells the others that it reads the newest format.
+    case overstateFormat
+    /// A node whose seeds do not answer founds a cluster without them.
+    case foundAfterTimeout
+    /// Half of the seeds suffice to found a cluster.
+    case foundWithHalfOfSeeds
+    /// A founder ignores its own seeds if the seeds of another founder have answered.
+    case countSeedsOfProposerOnly
+    /// A founder syncs the proposed cluster ID with its first mark, when the proposal can still change.
+    case storeIDWithFirstMark
+    /// Clients are served as soon as the founders are agreed, before they have the ID.
+    case serveBeforeCommit
+    /// A founder does not take the ID of its own proposal from a peer that has synced it.
+    case ignoreIDOfOwnProposal
+    /// A member without an ID does not take that of an owner in its ring.
+    case ignoreIDOfOwner
+    /// A member without an ID takes that of a node that is only proposed as an owner.
+    case takeIDOfProposedOwner
+    /// A new node takes the ID of any node that dials it.
+    case takeIDOfAnyDialler
+    /// A node that has a ring and no ID takes the ID of a seed.
+    case takeIDOfSeedDespiteRing
+    /// A node with an ID sends to a program that is older than IDs.
+    case acceptOlderListener
+    /// A node that loses its store also loses its cluster ID.
+    case loseIDWithStore
+    /// A wiped node without seeds does not return to the cluster that misses it.
+    case keepIDOfUnusedNode
+    /// A wiped node without seeds returns to its cluster although it has taken writes since.
+    case giveUpIDDespiteData
+    /// An unused node without seeds joins any cluster that dials it.
+    case rejoinUnderAnyName
+    /// Each node draws a cluster ID when it is upgraded.
+    case drawIDAtUpgrade
+    /// Each node derives a cluster ID from its ring when it is upgraded.
+    case deriveIDFromRing
+    /// Two nodes connect if one knows the other, whatever their cluster IDs are.
+    case compareMembersInsteadOfIDs
+
+    /// Whether it takes several regions.
+    package var isOfRegions: Bool {
+        [.collectInOneRegion, .linkWithoutMarker, .passBeforeMerged, .passMissingRecord].contains(self)
+    }
+
+    /// Whether it is about changes of N, which runs with the other mistakes do without.
+    package var isOfReplicas: Bool { self == .stayUncompared || self == .keepOldWrites }
+
+    /// Whether it is about users, which runs with the other mistakes do without.
+    package var isOfAccess: Bool { self == .rememberRights || self == .forgetTakings }
+
+    /// Whether it is about collecting tombstones, which runs with the other mistakes do without.
+    package var isOfCollection: Bool {
+        switch self {
+        case .collectBesideHints, .collectUnderWay, .collectWithoutMarkers, .markersOvertake, .collectUnasked,
+            .collectUnlisted, .collectRewritten:
+            true
+        default: false
+        }
+    }
+}

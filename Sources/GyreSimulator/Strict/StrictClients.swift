@@ -1,0 +1,281 @@
+import GyreBase
+import GyreCausality
+import GyreHistory
+import GyreMessages
+import GyreRedis
+import NIOCore
+
+/// The Redis clients of `--workload strict`. Each sends one request after another, through any node.
+final class StrictClients {
+    /// A request that has not been answered.
+    private struct Pending {
+        let node: Int
+        let life: UInt64
+        let operation: Int
+    }
+
+    /// How long a client waits before it sends its next request. The earlier request can still be answered.
+    private static let patience = TimeSpan.milliseconds(400)
+
+    private unowned let world: SimWorld
+    private var random: SeededRandom
+    let groups: [[StrictKey]]
+    var history = StrictHistory()
+    /// Whether an error reply is a violation.
+    var expectsSuccess = false
+    /// Whether the database is strict. Until it is, a transaction may run key by key, and any reply is accepted.
+    var isStrict = true
+    /// Most requests go to one group for a while. This causes contention, and lets the other keys rest long enough for
+    /// their tombstones to be collected.
+    private var focus = 0
+    private var focusEnds = Instant.start
+    /// By client: counts its requests, so that only the last one's reply or timeout wakes the client.
+    private var turns: [Int]
+    private var valueCount = 0
+    private var pending: [Pending] = []
+
+    init(_ world: SimWorld, plan: StrictPlan, random: SeededRandom) {
+        self.world = world
+        self.random = random
+        self.groups = plan.groups
+        self.turns = Array(repeating: 0, count: plan.clientCount)
+    }
+
+    var keys: [StrictKey] { self.groups.flatMap(\.self) }
+
+    /// The first request that is still unanswered although its node has not stopped since.
+    var unanswered: HistoryOperation? {
+        let request = self.pending.first { request in
+            let machine = self.world.nodes[request.node]
+            return machine.life != nil && machine.lives == request.life
+        }
+        return request.map { self.history.operations[$0.operation] }
+    }
+
+    private var now: Instant { self.world.queue.now }
+
+    /// Lets all clients work until the world stops serving them.
+    func start() {
+        for client in self.turns.indices { self.wake(client, after: self.drawPause()) }
+    }
+
+    /// Sends the next request of a client.
+    func onWake(_ client: Int, turn: Int) {
+        guard self.world.isServing, self.turns[client] == turn else { return }
+        self.turns[client] += 1
+        let hosts = self.world.members.compactMap { $0.life?.redis }.filter(\.servesClients)
+        self.wake(client, after: Self.patience)
+        guard let host = hosts.randomElement(using: &self.random) else { return }
+        self.send(from: client, to: host) {
+            guard self.turns[client] == turn + 1 else { return }
+            self.turns[client] += 1
+            self.wake(client, after: self.drawPause())
+        }
+        self.world.strikeDuringRequest(at: host.index)
+    }
+
+    /// Reads the whole value of a key.
+    func read(_ key: StrictKey, at host: SimRedisHost) {
+        self.pipeline([key.read], as: "reader at node \(host.index)", at: host) {}
+    }
+
+    private func wake(_ client: Int, after span: TimeSpan) {
+        self.world.queue.schedule(.strictClient(client, turn: self.turns[client]), after: span)
+    }
+
+    private func drawPause() -> TimeSpan {
+        TimeSpan(nanoseconds: self.random.within(1_000...2 * self.world.plan.thinkTime.nanoseconds))
+    }
+
+    private func drawGroup() -> [StrictKey] {
+        if self.now >= self.focusEnds {
+            self.focus = Int(self.random.below(UInt64(self.groups.count)))
+            self.focusEnds = self.now.advanced(by: .milliseconds(self.random.within(200...3_000)))
+        }
+        let isFocused = self.random.chance(29, in: 30)
+        return self.groups[isFocused ? self.focus : Int(self.random.below(UInt64(self.groups.count)))]
+    }
+
+    private func drawCommand(on key: StrictKey) -> StrictCommand {
+        self.valueCount += 1
+        let expiry = SimNode.trueTime(at: ExpiryPeriod.end(around: self.now))
+        return key.drawCommand(number: self.valueCount, expiry: expiry, &self.random)
+    }
+
+    // MARK: - Requests
+
+    private func send(from client: Int, to host: SimRedisHost, then: @escaping () -> Void) {
+        let name = "client \(client) at node \(host.index)"
+        let group = self.drawGroup().shuffled(using: &self.random)
+        let keys = Array(group.prefix(Int(self.random.within(2...3))))
+        // A transaction on a group of one key sends two commands for that key.
+        let commands = (keys.count > 1 ? keys : keys + keys).map(self.drawCommand)
+        let key = keys[0]
+        switch self.random.below(keys.count > 1 ? 14 : 28) {
+        case 0:
+            self.transact(commands, requiring: nil, as: name, on: host.connect(), at: host, then: then)
+        case 1:
+            let declared = keys.prefix(Int(self.random.within(0...Int64(keys.count))))
+            self.runScript(commands, declaring: declared.map(\.text), as: name, at: host, then: then)
+        case 2 where key.kind != .expiring:
+            self.watch(key, before: commands, as: name, at: host, then: then)
+        case 3:
+            self.pipeline(commands + [self.drawCommand(on: key)], as: name, at: host, then: then)
+        case 4 where key.kind != .expiring:
+            host.connect().send([key.touch]) { replies throws(Violation) in
+                try self.checkSuccess(replies[0], of: key.touch)
+                then()
+            }
+        case 5 where key.kind == .register:
+            self.put(key, as: name, at: host, then: then)
+        case 6...9 where keys.count > 1 && key.kind == .register:
+            self.useSeveralStrings(keys, as: name, at: host, then: then)
+        default:
+            self.pipeline([commands[0]], as: name, at: host, then: then)
+        }
+    }
+
+    /// Sends commands that are separate operations.
+    private func pipeline(
+        _ commands: [StrictCommand], as client: String, at host: SimRedisHost, then: @escaping () -> Void
+    ) {
+        let operations = commands.map { self.begin([$0.meaning], as: client, at: host) }
+        host.connect().send(commands.map(\.line)) { replies throws(Violation) in
+            for (index, command) in commands.enumerated() {
+                let isPlainSet = if case .set = command.meaning.action { true } else { false }
+                try self.finish(operations[index], replies[index], isLocked: !isPlainSet) { [$0] }
+            }
+            then()
+        }
+    }
+
+    private func transact(
+        _ commands: [StrictCommand], requiring watched: HistoryCommand?, as client: String,
+        on connection: SimConnection, at host: SimRedisHost, then: @escaping () -> Void
+    ) {
+        let conditions = watched.map { [$0] } ?? []
+        let operation = self.begin(conditions + commands.map(\.meaning), as: client, at: host)
+        connection.send(["MULTI"] + commands.map(\.line) + ["EXEC"]) { replies throws(Violation) in
+            let reply = replies[commands.count + 1]
+            if watched != nil, reply == .nullArray {
+                self.history.end(operation, .failed, at: self.now)
+                self.noteEnd(of: operation)
+            } else {
+                try self.finish(operation, reply, isLocked: true) { conditions.map { _ in .ok } + ($0.items ?? [$0]) }
+            }
+            then()
+        }
+    }
+
+    private func runScript(
+        _ commands: [StrictCommand], declaring keys: [String], as client: String, at host: SimRedisHost,
+        then: @escaping () -> Void
+    ) {
+        // A slow script has to renew its locks.
+        let sleep = !self.expectsSuccess && self.random.chance(1, in: 60) ? 2_500 : 1
+        let source = (commands.map(\.line) + ["SLEEP \(sleep)"]).joined(separator: ";")
+        let operation = self.begin(commands.map(\.meaning), as: client, at: host)
+        host.connect().send(["EVAL \"\(source)\" \(keys.count) \(keys.joined(separator: " "))"]) {
+            replies throws(Violation) in
+            try self.finish(operation, replies[0], isLocked: true) { $0.items ?? [$0] }
+            then()
+        }
+    }
+
+    /// Watches and reads a key, and then runs a transaction that depends on the value.
+    private func watch(
+        _ key: StrictKey, before commands: [StrictCommand], as client: String, at host: SimRedisHost,
+        then: @escaping () -> Void
+    ) {
+        let connection = host.connect()
+        let read = self.begin([key.read.meaning], as: client, at: host)
+        connection.ask(["WATCH \(key.text)", key.read.line]) { replies throws(Violation) in
+            try self.checkSuccess(replies[0], of: "WATCH \(key.text)")
+            try self.finish(read, replies[1], isLocked: false) { [$0] }
+            guard replies[0] == .ok, let result = self.history.operations[read].results?.first else {
+                connection.close()
+                return then()
+            }
+            let condition = HistoryCommand(key.text, .require(result.value))
+            self.transact(commands, requiring: condition, as: client, on: connection, at: host, then: then)
+        }
+    }
+
+    /// Sends `MGET` or `MSET`.
+    private func useSeveralStrings(
+        _ keys: [StrictKey], as client: String, at host: SimRedisHost, then: @escaping () -> Void
+    ) {
+        self.valueCount += 1
+        let value = "v\(self.valueCount)"
+        let isRead = self.random.chance(3, in: 5)
+        let line = keys.reduce(isRead ? "MGET" : "MSET") { "\($0) \($1.text)" + (isRead ? "" : " \(value)") }
+        let commands = keys.map { HistoryCommand($0.text, isRead ? .get : .set(value)) }
+        let operation = self.begin(commands, as: client, at: host)
+        host.connect().send([line]) { replies throws(Violation) in
+            try self.finish(operation, replies[0], isLocked: true) { reply in reply.items ?? keys.map { _ in reply } }
+            then()
+        }
+    }
+
+    /// Sends a put as HTTP and the Swift client do.
+    private func put(_ key: StrictKey, as client: String, at host: SimRedisHost, then: @escaping () -> Void) {
+        self.valueCount += 1
+        let value = "v\(self.valueCount)"
+        let ifAbsent = self.random.chance(1, in: 2)
+        let command = HistoryCommand(key.text, ifAbsent ? .setIfAbsent(value) : .set(value))
+        let operation = self.begin([command], as: "native \(client)", at: host)
+        let request = PutRequest(
+            id: RequestID(client: 1, sequence: UInt64(self.valueCount)), name: key.name, seen: .overwrite,
+            value: ByteBuffer(string: value), ifAbsent: ifAbsent)
+        host.ask(.put(request), timeout: .seconds(3)) { response in
+            let reply: Reply =
+                switch response {
+                case .stored: .ok
+                case .failed(.exists): .null
+                case .failed(let failure): Reply(failure)
+                default: Reply(Failure.unexpectedResponse)
+                }
+            host.later { () throws(Violation) in
+                try self.finish(operation, reply, isLocked: ifAbsent) { [$0] }
+                then()
+            }
+        }
+    }
+
+    // MARK: - Recording
+
+    private func begin(_ commands: [HistoryCommand], as client: String, at host: SimRedisHost) -> Int {
+        let operation = self.history.begin(commands, by: client, at: self.now)
+        self.pending.append(Pending(node: host.index, life: self.world.nodes[host.index].lives, operation: operation))
+        self.world.trace?.onOperation(self.history.operations[operation], hasEnded: false)
+        return operation
+    }
+
+    /// Records the reply to an operation. `split` returns the reply to each of its commands.
+    private func finish(
+        _ operation: Int, _ reply: Reply, isLocked: Bool, split: (Reply) -> [Reply]
+    ) throws(Violation) {
+        for part in reply.items ?? [reply] { try self.checkSuccess(part, of: "\(self.history.operations[operation])") }
+        do {
+            if reply.code == nil {
+                try self.history.complete(operation, with: split(reply), at: self.now)
+            } else {
+                try self.history.fail(operation, with: reply, isLocked: isLocked, at: self.now)
+            }
+        } catch {
+            if self.isStrict { throw error }
+        }
+        self.noteEnd(of: operation)
+    }
+
+    private func noteEnd(of operation: Int) {
+        self.pending.removeAll { $0.operation == operation }
+        self.world.hash.record(UInt64(operation))
+        self.world.trace?.onOperation(self.history.operations[operation], hasEnded: true)
+    }
+
+    private func checkSuccess(_ reply: Reply, of request: @autoclosure () -> String) throws(Violation) {
+        guard self.expectsSuccess, case .error(let text) = reply else { return }
+        throw Violation("availability", "\(request()) failed at \(self.now) although there is no fault: \(text)")
+    }
+}

@@ -1,0 +1,76 @@
+import GyreBase
+import GyreHistory
+import GyreRedis
+
+/// What the clients of the strict workload have asked and were told (INV 35).
+struct StrictHistory {
+    /// An operation counts as unknown from the moment it is sent, because its node may stop before it replies.
+    private(set) var operations: [HistoryOperation] = []
+    private var initialValues: [String: HistoryValue] = [:]
+    /// The operations before this index ran while the guarantee was not in force.
+    private var firstChecked = 0
+
+    /// The operations that the guarantee covers.
+    var checked: ArraySlice<HistoryOperation> { self.operations[self.firstChecked...] }
+
+    /// Adds an operation that has just been sent, and returns its index.
+    mutating func begin(_ commands: [HistoryCommand], by client: String, at now: Instant) -> Int {
+        self.operations.append(
+            HistoryOperation(
+                client: client, commands: commands, began: now, ended: now, outcome: .unknown(isFenced: false)))
+        return self.operations.count - 1
+    }
+
+    /// Records the replies to the commands of an operation, one for each.
+    mutating func complete(_ index: Int, with replies: [Reply], at now: Instant) throws(Violation) {
+        let operation = self.operations[index]
+        guard replies.count == operation.commands.count else {
+            throw Violation("INV 35", "\(operation) received \(replies.count) replies: \(replies)")
+        }
+        var commands: [HistoryCommand] = []
+        var results: [HistoryResult] = []
+        // A command on a long list can be refused while the rest of its transaction runs.
+        for (command, reply) in zip(operation.commands, replies) where !reply.isRefusal {
+            guard let result = HistoryResult(reply) else {
+                throw Violation("INV 35", "\(operation) received the unexpected reply \(reply)")
+            }
+            commands.append(command)
+            results.append(result)
+        }
+        self.operations[index].commands = commands
+        self.end(index, .completed(results), at: now)
+    }
+
+    /// Records the error with which a whole operation has ended.
+    mutating func fail(_ index: Int, with error: Reply, isLocked: Bool, at now: Instant) throws(Violation) {
+        if error.isRefusal { return self.end(index, .failed, at: now) }
+        guard error.code == "UNKNOWN" || error.code == "TIMEOUT" || error.code == "CORRUPT" else {
+            throw Violation("INV 35", "\(self.operations[index]) received the unexpected reply \(error)")
+        }
+        self.end(index, .unknown(isFenced: isLocked && error.code == "UNKNOWN"), at: now)
+    }
+
+    mutating func end(_ index: Int, _ outcome: HistoryOperation.Outcome, at now: Instant) {
+        self.operations[index].outcome = outcome
+        self.operations[index].ended = now
+    }
+
+    /// Starts the checked part of the history. The last operations are successful reads, one for each key.
+    mutating func restart(afterReads count: Int) {
+        for read in self.operations.suffix(count) {
+            self.initialValues[read.commands[0].key] = read.results?.first?.value
+        }
+        self.firstChecked = self.operations.count
+    }
+
+    /// Throws unless one order of the operations explains all replies and respects real time.
+    func check(expiring keys: [String], until last: Instant) throws(Violation) {
+        var history = self.checked.filter { !$0.commands.contains { keys.contains($0.key) } }
+        for key in keys {
+            let operations = self.checked.filter { $0.commands.first?.key == key }
+            history += ExpiryPeriod.addingExpiries(to: operations, of: key, until: last)
+        }
+        guard let finding = HistoryChecker(initialValues: self.initialValues).check(history).first else { return }
+        throw Violation("INV 35", finding.description)
+    }
+}

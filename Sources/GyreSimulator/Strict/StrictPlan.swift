@@ -1,0 +1,68 @@
+import GyreBase
+import GyreNode
+
+/// What a seed draws for the clients of `--workload strict`.
+struct StrictPlan: Sendable {
+    /// Some of `StrictKey.groups`.
+    var groups: [[StrictKey]]
+    var clientCount: Int
+    /// One of this many requests is hit by a fault while it runs.
+    var strikeOdds: UInt64
+    /// Whether the database is sloppy at first, and becomes strict after clients have used it.
+    var startsSloppy: Bool
+
+    var summary: String {
+        " strict=\(self.groups.map { $0[0].text }.joined(separator: ","))" + (self.startsSloppy ? " switch" : "")
+    }
+}
+
+extension SimulationPlan {
+    /// Draws a cluster whose Redis databases are strict, with majority quorums and no other clients.
+    init(strict options: SimulationOptions) {
+        let root = SeededRandom(seed: options.seed)
+        var random = root.split("strict")
+        var options = options
+        options.nodes = options.nodes ?? [3, 3, 5, 5, 7][Int(random.below(5))]
+        self.init(options: options, random: &random)
+        self.replicas = min([1, 2, 3, 3, 3, 3, 3, 5][Int(random.below(8))], self.nodeCount)
+        let namesFamilies = options.faults.count < FaultClass.ofOneCluster.count
+        if options.faults.contains(.replicas), namesFamilies || random.chance(1, in: 4) {
+            self.drawReplicas(options, &random)
+        }
+        if options.faults.contains(.pause), random.chance(3, in: 4) { self.faults.append(.pause) }
+        if options.drawsUpgrade(&random) {
+            self.drawUpgrade(options, oldest: .keyOperations, &random)
+            self.upgradeInterval = .seconds(1)
+        }
+        self.hasDefaultQuorum = true
+        self.reads = self.replicas / 2 + 1
+        self.writes = self.replicas / 2 + 1
+        self.speaksRedis = true
+        self.keepsOrder = false
+        self.isGentle = false
+        self.clientCount = 0
+        self.keyCount = 0
+        self.collects = true
+        self.deletion.expiryDelay = .seconds(1)
+        self.sendsEarly = options.seed % 4 == 3
+        self.replacesConnections = random.chance(1, in: 4)
+        // Without a majority nothing happens, so the faults are rarer than in other runs.
+        self.faultInterval = .milliseconds(random.within(1_000...4_000) * Int64(max(1, self.faults.count)))
+        self.thinkTime = .milliseconds([5, 20, 60][Int(random.below(3))])
+        self.drawStrictClients(&random)
+    }
+
+    private mutating func drawStrictClients(_ random: inout SeededRandom) {
+        let startsSloppy = self.redisHasFallbacks && random.chance(1, in: 6)
+        self.isStrictRedis = self.redisHasFallbacks && !startsSloppy
+        var groups = StrictKey.groups.shuffled(using: &random)
+        // When most clocks are wrong, the moment of expiry is arbitrary. A history that starts late would also have to
+        // know when its initial value expires.
+        if self.faults.contains(.clock) || startsSloppy || self.format < .ballots {
+            groups.removeAll { $0[0].kind == .expiring }
+        }
+        self.strict = StrictPlan(
+            groups: Array(groups.prefix(Int(random.within(1...4)))), clientCount: Int(random.within(2...6)),
+            strikeOdds: [60, 200, 1_000][Int(random.below(3))], startsSloppy: startsSloppy)
+    }
+}
