@@ -271,11 +271,15 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case paused
     /// A disk held back its writes.
     case diskStalled
+    /// The monotonic clock of a node jumped.
+    case leasesCutShort
+    /// A key that was written with and without ballots ended with a value that no later acknowledged write followed.
+    case lastWriteKept
 
     /// The marks that only runs of the strict workload can meet.
     package static let ofStrictKeys: [CoverageMark] = [
         .strictRead, .strictWrite, .strictTransaction, .strictRefused, .strictFenced, .strictUnknown, .becameStrict,
-        .paused, .diskStalled,
+        .paused, .diskStalled, .leasesCutShort, .lastWriteKept,
     ]
 
     /// The marks that only runs of the family `addresses` can meet.

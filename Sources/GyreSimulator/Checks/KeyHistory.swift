@@ -87,7 +87,9 @@ struct KeyHistory: Sendable {
     }
 
     /// Takes in a put that a coordinator is about to apply over `before`; returns its index.
-    mutating func apply(_ version: Version, write: UInt64, seen: Seen, proposal: WriteProposal?, before: NaiveRecord) throws(Violation) -> Int {
+    mutating func apply(_ version: Version, write: UInt64, seen: Seen, proposal: WriteProposal?, before: NaiveRecord)
+        throws(Violation) -> Int
+    {
         guard self.indices[version.dot] == nil else {
             throw Violation("INV 3", "dot \(version.dot) was issued twice for \(self.text)")
         }
@@ -99,7 +101,8 @@ struct KeyHistory: Sendable {
         self.entries.append(
             Entry(
                 dot: version.dot, write: write, valueHash: StableHash.xxh3(version.value), time: version.time,
-                closure: closure, siblings: before.live.subtracting(superseded), superseded: superseded, proposal: proposal))
+                closure: closure, siblings: before.live.subtracting(superseded), superseded: superseded,
+                proposal: proposal))
         self.indices[version.dot] = index
         self.indicesByWrite[write, default: []].append(index)
         for old in superseded { self.entries[old].removers.insert(index) }
@@ -125,7 +128,7 @@ struct KeyHistory: Sendable {
     /// What a node that `isAlone` no longer shows cannot come back, and so hides nothing.
     func checkOrder(of write: UInt64, after earlier: [UInt64], among count: Int, isAlone: Bool) throws(Violation) {
         for old in earlier.flatMap({ self.indices(of: $0) }) where old < count && !self.entries[old].lost {
-            for new in self.indices(of: write) 
+            for new in self.indices(of: write)
             where !self.entries[new].superseded.contains(old) && !self.outranks(new, old) {
                 let (a, b) = (self.entries[old], self.entries[new])
                 guard (a.time, a.dot) > (b.time, b.dot), !isAlone || b.siblings.contains(old) else { continue }
@@ -139,7 +142,8 @@ struct KeyHistory: Sendable {
         }
     }
 
-    /// Whether both writes have ballots and the first has the higher one. It then replaces the second without having seen it.
+    /// Whether both writes have ballots and the first has the higher one. It then replaces the second without having
+    /// seen it.
     func outranks(_ new: Int, _ old: Int) -> Bool {
         guard let higher = self.entries[new].proposal, let lower = self.entries[old].proposal else { return false }
         return higher.ballot > lower.ballot
@@ -150,8 +154,9 @@ struct KeyHistory: Sendable {
         record.seen.contains(index) || record.seen.contains { self.outranks($0, index) }
     }
 
-    /// Whether the write at `index` may be missing from a record that has seen it and no write that superseded it. Any higher
-    /// ballot drops a marked write that was not acknowledged, but only a later write replaces an acknowledged one.
+    /// Whether the write at `index` may be missing from a record that has seen it and no write that superseded it. Any
+    /// higher ballot drops a marked write that was not acknowledged, but only a later write replaces an acknowledged
+    /// one.
     private func mayBeDropped(_ index: Int, from record: NaiveRecord) -> Bool {
         let entry = self.entries[index]
         guard let proposal = entry.proposal else { return false }

@@ -146,12 +146,13 @@ struct Oracle: Sendable {
         let key = place.key
         let before = self.twin(node, place)
         switch update {
-        case .put(let version, let seen, _, _, _, _, _, _, _):
+        case .put(let version, let seen, _, _, _, _, _, _, let proposal):
             guard self.issued.insert(version.dot).inserted else {
                 throw Violation("INV 3", "dot \(version.dot) was issued a second time, for \(self.keys[key].text)")
             }
             let write = Self.write(of: version.value)
-            let application = Application(write: write, node: node, life: life, isPlainSet: proposal?.isPlainSet ?? false)
+            let application = Application(
+                write: write, node: node, life: life, isPlainSet: proposal?.isPlainSet ?? false)
             guard self.applied.insert(application).inserted else {
                 throw Violation("INV 11", "node \(node) applied write \(write) twice")
             }

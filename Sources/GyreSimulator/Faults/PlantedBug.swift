@@ -134,6 +134,52 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case deriveIDFromRing
     /// Two nodes connect if one knows the other, whatever their cluster IDs are.
     case compareMembersInsteadOfIDs
+    /// A higher ballot does not drop the versions of lower ballots.
+    case keepLowerBallots
+    /// An owner accepts a record whose ballot is below its promise.
+    case ignorePromise
+    /// A restart forgets the leased ceiling, which stands in for all promises.
+    case forgetPromises
+    /// The release of a lock ends its promise, although the holder has proposed a record.
+    case withdrawAfterProposal
+    /// An owner that stores a higher ballot acknowledges a locked write.
+    case countSuperseded
+    /// An owner that has promised a higher ballot acknowledges a write.
+    case countBelowPromise
+    /// A plain `SET` that an owner has refused counts as overwritten.
+    case countRefusedSet
+    /// The acknowledgment of a new disk counts before the disk is filled.
+    case countWhileRebuilding
+    /// `GET` returns the record with the higher ballot although only one owner has it.
+    case readUnconfirmed
+    /// A locked command uses a record that only one owner has, without confirming it.
+    case skipConfirmation
+    /// The same, but only if the owners differ in unmarked versions.
+    case supersedeUnconfirmed
+    /// A plain `SET` supersedes an unmarked version.
+    case setOverUnmarked
+    /// A plain `SET` runs again after one owner has refused it.
+    case repeatAfterOneRefusal
+    /// A plain `SET` runs again although an owner has seen its value.
+    case repeatIfSeen
+    /// A plain `SET` runs again although the higher ballot is only promised.
+    case repeatIfPromised
+    /// A forwarded `SET` gets its ballot when it arrives.
+    case ballotOnArrival
+    /// An owner acknowledges a write without waiting for a prepared transaction.
+    case acceptWhilePrepared
+
+    /// Whether it is about strict keys, and so requires the strict workload.
+    package var isOfBallots: Bool {
+        switch self {
+        case .keepLowerBallots, .ignorePromise, .forgetPromises, .withdrawAfterProposal, .countSuperseded,
+            .countBelowPromise, .countRefusedSet, .countWhileRebuilding, .readUnconfirmed, .skipConfirmation,
+            .supersedeUnconfirmed, .setOverUnmarked, .repeatAfterOneRefusal, .repeatIfSeen, .repeatIfPromised,
+            .ballotOnArrival, .acceptWhilePrepared:
+            true
+        default: false
+        }
+    }
 
     /// Whether it takes several regions.
     package var isOfRegions: Bool {

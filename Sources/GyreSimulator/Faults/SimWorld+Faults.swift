@@ -185,6 +185,7 @@ extension SimWorld {
         self.trace?.note("the faults end")
         for index in self.nodes.indices {
             self.nodes[index].diskResumesAt = .start
+            self.nodes[index].withheldWrites = [:]
             try self.resume(index)
             try self.start(index)
         }

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreMessages
 
 /// Paused processes, slow disks and faults that aim at a request. Only runs of the strict workload have them.
 extension SimWorld {
@@ -30,9 +31,46 @@ extension SimWorld {
         self.mark(.diskStalled)
     }
 
-    /// Shorter than a request, than a lease, or longer than a lease and the failure detector's timeout.
+    /// Lets the monotonic clock of a node jump, which ends the leases that it has granted earlier than their holders
+    /// expect.
+    func skipTime(at index: Int) {
+        let span = TimeSpan.milliseconds(self.faultRandom.within(1...6_000))
+        self.nodes[index].startedAt = Instant(nanoseconds: self.nodes[index].startedAt.nanoseconds - span.nanoseconds)
+        self.trace?.note("the monotonic clock of node \(index) jumps by \(span.wholeMilliseconds) ms")
+        self.mark(.leasesCutShort)
+    }
+
+    /// Delays or drops a message that carries a write, if its link withholds those. Locks and reads still pass, so the
+    /// other nodes continue without the write.
+    func withhold(_ message: PeerMessage, from: Int, to: Int) {
+        guard let fault = self.nodes[from].withheldWrites[to], self.queue.now < fault.until else { return }
+        switch message {
+        case .replicate, .hint, .forward(_, _, .write), .transaction(_, .outcome):
+            self.arrivals = fault.areLost ? [] : self.arrivals.map { max($0, fault.until) }
+        default:
+            break
+        }
+    }
+
+    private func disturbLinks(from index: Int) {
+        let stallsAll = self.faultRandom.chance(1, in: 4)
+        for other in self.nodes.indices where other != index && self.faultRandom.chance(3, in: 4) {
+            let span = self.drawStall()
+            let until = self.queue.now.advanced(by: span)
+            if stallsAll {
+                self.links.clog(from: index, to: other, until: until)
+            } else {
+                self.nodes[index].withheldWrites[other] = (until, areLost: self.faultRandom.chance(1, in: 3))
+            }
+            let what = stallsAll ? "messages" : "writes"
+            self.trace?.note("\(what) from node \(index) to node \(other) stall for \(span.wholeMilliseconds) ms")
+        }
+    }
+
+    /// Much shorter than the timeout of a request, about as long, or longer.
     private func drawStall() -> TimeSpan {
-        let longest: Int64 = [30, 1_000, 8_000][Int(self.faultRandom.below(3))]
+        let timeout = self.plan.strict?.requestTimeout.wholeMilliseconds ?? Self.requestTimeout.wholeMilliseconds
+        let longest = [30, timeout, 3 * timeout][Int(self.faultRandom.below(3))]
         return .milliseconds(self.faultRandom.within(1...longest))
     }
 
@@ -62,13 +100,15 @@ extension SimWorld {
 
     /// A request takes milliseconds, which faults at random times seldom meet. Some requests therefore bring their own.
     func strikeDuringRequest(at index: Int) {
-        let faults = self.plan.faults.filter { [.crash, .power, .pause, .disk, .network].contains($0) }
+        // A restarted node grants no locks for seconds, so crashes must be rare.
+        let families: [FaultClass] = [.network, .network, .network, .network, .pause, .disk, .clock, .crash, .power]
         guard self.injectsFaults, let strict = self.plan.strict, self.faultRandom.chance(1, in: strict.strikeOdds),
-            let fault = faults.randomElement(using: &self.faultRandom)
+            let fault = families.randomElement(using: &self.faultRandom), self.plan.faults.contains(fault)
         else { return }
         let other = self.members.randomElement(using: &self.faultRandom)?.index ?? index
         let victim = self.faultRandom.chance(1, in: 2) ? index : other
-        let longest = 2 * self.plan.syncMost.nanoseconds + 6 * self.links.drawLatency().nanoseconds
+        let rounds = fault == .network ? self.faultRandom.within(0...1) : 2
+        let longest = rounds * (self.plan.syncMost.nanoseconds + 3 * self.links.drawLatency().nanoseconds)
         self.queue.schedule(
             .strike(fault, node: victim), after: TimeSpan(nanoseconds: self.faultRandom.within(0...longest)))
     }
@@ -78,6 +118,7 @@ extension SimWorld {
         guard self.injectsFaults, self.nodes[index].life != nil else { return }
         switch fault {
         case .crash, .power:
+            guard self.members.allSatisfy({ $0.life != nil }) else { return }
             try self.stop(index, losingPower: fault == .power)
             self.queue.schedule(.start(node: index), after: .milliseconds(self.faultRandom.within(1...2_000)))
         case .pause:
@@ -85,12 +126,10 @@ extension SimWorld {
         case .disk:
             self.stallDisk(of: index)
         case .network:
-            for other in self.nodes.indices where other != index && self.faultRandom.chance(2, in: 3) {
-                let span = self.drawStall()
-                self.links.clog(from: index, to: other, until: self.queue.now.advanced(by: span))
-                self.trace?.note("the link from node \(index) to node \(other) stalls for \(span.wholeMilliseconds) ms")
-            }
-        case .clock, .membership, .replicas, .upgrade, .addresses:
+            self.disturbLinks(from: index)
+        case .clock:
+            self.skipTime(at: index)
+        case .membership, .replicas, .upgrade, .addresses:
             preconditionFailure("the family \(fault) is not aimed at requests")
         }
     }

@@ -64,7 +64,8 @@ extension IdentityWorld {
                 self.crash(machine, losingPower: fault == .power)
             }
         case .addresses: self.swapAddresses()
-        case .disk, .clock, .membership, .replicas, .upgrade: preconditionFailure("\(fault) is not drawn in this world")
+        case .disk, .clock, .membership, .replicas, .upgrade, .pause:
+            preconditionFailure("\(fault) is not drawn in this world")
         }
     }
 

@@ -15,7 +15,9 @@ extension SimWorld {
         if case .exchange(_, _, _, let question) = message { self.noteExchange(question) }
         if case .forward = message { self.marks[.forwarded, default: 0] += 1 }
         if case .transaction(_, .recover) = message { self.mark(.recovered) }
-        guard let message = self.forged(self.outdated(message, from: index), from: index, to: intended) else { return }
+        guard let message = self.forged(self.outdated(message, from: index), from: index, to: intended),
+            let message = self.withBallotBug(message, from: index, to: intended)
+        else { return }
         if self.answersUncompared(message, from: index, to: intended) { return }
         let target = self.misdirected(message, from: index, to: intended)
         let connection = self.connections.number(at: index, to: target)
@@ -35,6 +37,7 @@ extension SimWorld {
         if case .clocks = message { return self.sendClocks(bytes, from: index, to: target, connection) }
         if case .tombstones = message { return self.sendInOrder(bytes, from: index, to: target, connection) }
         self.links.send(from: index, to: target, at: self.queue.now, arrivals: &self.arrivals)
+        self.withhold(message, from: index, to: target)
         for time in self.arrivals {
             self.lastArrivals[index * self.nodes.count + target] = max(
                 self.lastArrivals[index * self.nodes.count + target], time)
@@ -79,7 +82,8 @@ extension SimWorld {
         if case .replicate(let tag, let name, let record, _, _) = message, tag == 0 {
             self.nodes[to].disk.noteRepair(record, of: name)
         }
-        try self.feed(to, .peer(self.apparentSender(of: message, from: from, to: to), message))
+        let received = self.withBallotBug(onArrival: message, from: from, to: to)
+        try self.feed(to, .peer(self.apparentSender(of: message, from: from, to: to), received))
         try self.forgeAnswers(to: message, from: from, at: to)
     }
 

@@ -85,7 +85,8 @@ extension SimWorld {
         guard !self.plan.redisHasFallbacks, self.plan.everyReplicas.allSatisfy({ self.plan.reads(at: $0) * 2 > $0 })
         else { return false }
         // In a strict database, no read may pass an open transaction.
-        let isStrict = self.plan.format >= .ballots && self.plan.everyReplicas.allSatisfy { self.plan.writes(at: $0) * 2 > $0 }
+        let isStrict =
+            self.plan.format >= .ballots && self.plan.everyReplicas.allSatisfy { self.plan.writes(at: $0) * 2 > $0 }
         return isStrict || bypassed == 0
     }
 

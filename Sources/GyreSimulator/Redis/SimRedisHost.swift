@@ -69,6 +69,10 @@ final class SimRedisHost: RedisHost {
 
     func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void) {
         var request = request
+        var timeout = timeout
+        if let strict = self.world.plan.strict, self.world.injectsFaults, !self.world.plan.faults.isEmpty {
+            timeout = min(timeout, strict.requestTimeout)
+        }
         // Where disks are lost, only a write that all owners have must stay: as in a bucket that asks for all.
         // The strict workload relies on majorities alone.
         let faults = self.world.plan.faults

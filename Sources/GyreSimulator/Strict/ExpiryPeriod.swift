@@ -5,8 +5,7 @@ import GyreHistory
 /// the moment of expiry, so the history is rewritten to allow any outcome close to the end of a period.
 enum ExpiryPeriod {
     static let length = TimeSpan.seconds(7)
-    /// Longer than the largest difference between two clocks in a run without clock faults.
-    static let margin = TimeSpan.milliseconds(100)
+    static let margin = StrictHistory.clockErrorMax
 
     /// The end of the period that contains `instant`, or that ended less than the margin before it.
     static func end(around instant: Instant) -> Instant {

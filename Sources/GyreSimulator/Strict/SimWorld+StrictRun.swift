@@ -40,6 +40,10 @@ extension SimWorld {
         try self.awaitReplies(clients)
         try self.readAll(clients, through: self.members)
         try self.checkHistory(clients)
+        for key in clients.keys where key.kind == .mixedQuorums {
+            try clients.history.checkLastWrite(of: key)
+            self.mark(.lastWriteKept)
+        }
         try self.countChecked(clients.history.checked)
     }
 
@@ -93,8 +97,7 @@ extension SimWorld {
     }
 
     private func checkHistory(_ clients: StrictClients) throws(Violation) {
-        let expiring = clients.keys.filter { $0.kind == .expiring }.map(\.text)
-        try clients.history.check(expiring: expiring, until: self.queue.now.advanced(by: ExpiryPeriod.margin))
+        try clients.history.check(clients.keys, until: self.queue.now.advanced(by: ExpiryPeriod.margin))
     }
 
     /// A run without an acknowledged write has shown nothing.

@@ -20,7 +20,7 @@ final class StrictClients {
     private unowned let world: SimWorld
     private var random: SeededRandom
     let groups: [[StrictKey]]
-    var history = StrictHistory()
+    var history: StrictHistory
     /// Whether an error reply is a violation.
     var expectsSuccess = false
     /// Whether the database is strict. Until it is, a transaction may run key by key, and any reply is accepted.
@@ -38,6 +38,7 @@ final class StrictClients {
         self.world = world
         self.random = random
         self.groups = plan.groups
+        self.history = StrictHistory(clocksAgree: world.plan.hasTimelyBallots)
         self.turns = Array(repeating: 0, count: plan.clientCount)
     }
 
@@ -111,7 +112,9 @@ final class StrictClients {
         // A transaction on a group of one key sends two commands for that key.
         let commands = (keys.count > 1 ? keys : keys + keys).map(self.drawCommand)
         let key = keys[0]
-        switch self.random.below(keys.count > 1 ? 14 : 28) {
+        var form = self.random.below(keys.count > 1 ? 14 : 28)
+        if key.kind == .mixedQuorums { form = 3 + form % 4 }
+        switch form {
         case 0:
             self.transact(commands, requiring: nil, as: name, on: host.connect(), at: host, then: then)
         case 1:
@@ -126,7 +129,7 @@ final class StrictClients {
                 try self.checkSuccess(replies[0], of: key.touch)
                 then()
             }
-        case 5 where key.kind == .register:
+        case 5 where key.kind == .register || key.kind == .mixedQuorums:
             self.put(key, as: name, at: host, then: then)
         case 6...9 where keys.count > 1 && key.kind == .register:
             self.useSeveralStrings(keys, as: name, at: host, then: then)
@@ -221,12 +224,12 @@ final class StrictClients {
     private func put(_ key: StrictKey, as client: String, at host: SimRedisHost, then: @escaping () -> Void) {
         self.valueCount += 1
         let value = "v\(self.valueCount)"
-        let ifAbsent = self.random.chance(1, in: 2)
+        let ifAbsent = key.kind == .register && self.random.chance(1, in: 2)
         let command = HistoryCommand(key.text, ifAbsent ? .setIfAbsent(value) : .set(value))
         let operation = self.begin([command], as: "native \(client)", at: host)
         let request = PutRequest(
             id: RequestID(client: 1, sequence: UInt64(self.valueCount)), name: key.name, seen: .overwrite,
-            value: ByteBuffer(string: value), ifAbsent: ifAbsent)
+            value: ByteBuffer(string: value), ifAbsent: ifAbsent, writes: key.kind == .mixedQuorums ? .one : .standard)
         host.ask(.put(request), timeout: .seconds(3)) { response in
             let reply: Reply =
                 switch response {

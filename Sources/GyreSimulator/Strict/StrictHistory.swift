@@ -4,11 +4,18 @@ import GyreRedis
 
 /// What the clients of the strict workload have asked and were told (INV 35).
 struct StrictHistory {
+    /// More than the largest difference between two clocks in a run without clock faults.
+    static let clockErrorMax = TimeSpan.milliseconds(100)
+
+    /// Whether a plain `SET` that ended with `-UNKNOWN` must also lose to later writes.
+    let clocksAgree: Bool
     /// An operation counts as unknown from the moment it is sent, because its node may stop before it replies.
     private(set) var operations: [HistoryOperation] = []
     private var initialValues: [String: HistoryValue] = [:]
     /// The operations before this index ran while the guarantee was not in force.
     private var firstChecked = 0
+
+    init(clocksAgree: Bool) { self.clocksAgree = clocksAgree }
 
     /// The operations that the guarantee covers.
     var checked: ArraySlice<HistoryOperation> { self.operations[self.firstChecked...] }
@@ -47,7 +54,8 @@ struct StrictHistory {
         guard error.code == "UNKNOWN" || error.code == "TIMEOUT" || error.code == "CORRUPT" else {
             throw Violation("INV 35", "\(self.operations[index]) received the unexpected reply \(error)")
         }
-        self.end(index, .unknown(isFenced: isLocked && error.code == "UNKNOWN"), at: now)
+        let isFenced = error.code == "UNKNOWN" && (isLocked || self.clocksAgree)
+        self.end(index, .unknown(isFenced: isFenced), at: isLocked ? now : now.advanced(by: Self.clockErrorMax))
     }
 
     mutating func end(_ index: Int, _ outcome: HistoryOperation.Outcome, at now: Instant) {
@@ -64,13 +72,34 @@ struct StrictHistory {
     }
 
     /// Throws unless one order of the operations explains all replies and respects real time.
-    func check(expiring keys: [String], until last: Instant) throws(Violation) {
-        var history = self.checked.filter { !$0.commands.contains { keys.contains($0.key) } }
-        for key in keys {
-            let operations = self.checked.filter { $0.commands.first?.key == key }
-            history += ExpiryPeriod.addingExpiries(to: operations, of: key, until: last)
+    func check(_ keys: [StrictKey], until last: Instant) throws(Violation) {
+        var history: [HistoryOperation] = []
+        for key in keys where key.kind != .mixedQuorums {
+            let operations = self.checked.filter { $0.commands.first?.key == key.text }
+            history +=
+                key.kind == .expiring
+                ? ExpiryPeriod.addingExpiries(to: operations, of: key.text, until: last) : operations
         }
         guard let finding = HistoryChecker(initialValues: self.initialValues).check(history).first else { return }
         throw Violation("INV 35", finding.description)
+    }
+
+    /// INV 36: no acknowledged write began after the write whose value the last read of `key` has returned. This
+    /// includes the writes from before the database became strict.
+    func checkLastWrite(of key: StrictKey) throws(Violation) {
+        let operations = self.operations.filter { $0.commands.first?.key == key.text }
+        guard let read = operations.last, let result = read.results?.first else {
+            preconditionFailure("a run ends with a successful read of every key")
+        }
+        var supersededFrom = Instant.start
+        if case .string(let value) = result {
+            guard let source = operations.first(where: { $0.commands[0].action == .set(value) }),
+                source.outcome != .failed
+            else { throw Violation("INV 36", "\(read) returned a value that was refused or never written") }
+            guard source.results != nil else { return }
+            supersededFrom = source.ended.advanced(by: Self.clockErrorMax)
+        }
+        guard let lost = operations.last(where: { $0.results == [.ok] && $0.began > supersededFrom }) else { return }
+        throw Violation("INV 36", "the acknowledged write \(lost) is lost: \(read)")
     }
 }

@@ -10,6 +10,9 @@ struct StrictKey: Hashable {
         case register
         /// A string that expires at the end of the `ExpiryPeriod` in which it was written.
         case expiring
+        /// A string that is also written with W = 1, and so without ballots. It is not linearizable, but must not lose
+        /// an acknowledged write.
+        case mixedQuorums
         case counter
         /// A list whose elements are padded to this length, so that it becomes a journal or a long list.
         case list(elementBytes: Int)
@@ -19,6 +22,7 @@ struct StrictKey: Hashable {
     static let groups: [[StrictKey]] = [
         [StrictKey(text: "string", kind: .register)],
         [StrictKey(text: "expiring", kind: .expiring)],
+        [StrictKey(text: "weak", kind: .mixedQuorums)],
         [StrictKey(text: "counter", kind: .counter)],
         [StrictKey(text: "journal", kind: .list(elementBytes: 400))],
         [StrictKey(text: "long", kind: .list(elementBytes: 1_500))],
@@ -60,6 +64,8 @@ struct StrictKey: Hashable {
             return self.stringWrite("v\(number)", option: option, roll: roll)
         case .expiring:
             return self.stringWrite("v\(number)", option: " PXAT \(expiry.milliseconds)", roll: roll)
+        case .mixedQuorums:
+            return self.command(.set("v\(number)"), "SET", "v\(number)")
         case .counter:
             if roll < 80 { return self.command(.increment(by: 1), "INCR") }
             if roll < 92 { return self.command(.set("\(number)000"), "SET", "\(number)000") }
@@ -85,7 +91,8 @@ struct StrictKey: Hashable {
 
     private func command(_ action: HistoryCommand.Action, _ name: String, _ arguments: String? = nil) -> StrictCommand {
         StrictCommand(
-            meaning: HistoryCommand(self.text, action), line: "\(name) \(self.text)" + (arguments.map { " \($0)" } ?? ""))
+            meaning: HistoryCommand(self.text, action),
+            line: "\(name) \(self.text)" + (arguments.map { " \($0)" } ?? ""))
     }
 }
 

@@ -8,11 +8,14 @@ struct StrictPlan: Sendable {
     var clientCount: Int
     /// One of this many requests is hit by a fault while it runs.
     var strikeOdds: UInt64
+    /// The timeout of requests while faults strike. With a short one, many more writes are left unfinished.
+    var requestTimeout: TimeSpan
     /// Whether the database is sloppy at first, and becomes strict after clients have used it.
     var startsSloppy: Bool
 
     var summary: String {
-        " strict=\(self.groups.map { $0[0].text }.joined(separator: ","))" + (self.startsSloppy ? " switch" : "")
+        " strict=\(self.groups.map { $0[0].text }.joined(separator: ","))"
+            + " timeout=\(self.requestTimeout.wholeMilliseconds)ms" + (self.startsSloppy ? " switch" : "")
     }
 }
 
@@ -22,9 +25,12 @@ extension SimulationPlan {
         let root = SeededRandom(seed: options.seed)
         var random = root.split("strict")
         var options = options
-        options.nodes = options.nodes ?? [3, 3, 5, 5, 7][Int(random.below(5))]
+        let usualNodes =
+            options.plantedBug == nil ? [3, 3, 5, 5, 7] : options.plantedBug == .ballotOnArrival ? [5] : [3]
+        options.nodes = options.nodes ?? usualNodes.randomElement(using: &random)
         self.init(options: options, random: &random)
-        self.replicas = min([1, 2, 3, 3, 3, 3, 3, 5][Int(random.below(8))], self.nodeCount)
+        let replicas = options.plantedBug == nil ? [1, 2, 3, 3, 3, 3, 3, 5][Int(random.below(8))] : 3
+        self.replicas = min(replicas, self.nodeCount)
         let namesFamilies = options.faults.count < FaultClass.ofOneCluster.count
         if options.faults.contains(.replicas), namesFamilies || random.chance(1, in: 4) {
             self.drawReplicas(options, &random)
@@ -50,7 +56,11 @@ extension SimulationPlan {
         self.faultInterval = .milliseconds(random.within(1_000...4_000) * Int64(max(1, self.faults.count)))
         self.thinkTime = .milliseconds([5, 20, 60][Int(random.below(3))])
         self.drawStrictClients(&random)
+        if let bug = options.plantedBug { self.sharpenBallots(for: bug, faults: options.faults, &random) }
     }
+
+    /// Whether the ballots of all nodes follow the true time closely. A wrong clock or a restart puts a counter ahead.
+    var hasTimelyBallots: Bool { Set(self.faults).isSubset(of: [.network, .pause]) && self.format >= .ballots }
 
     private mutating func drawStrictClients(_ random: inout SeededRandom) {
         let startsSloppy = self.redisHasFallbacks && random.chance(1, in: 6)
@@ -61,8 +71,16 @@ extension SimulationPlan {
         if self.faults.contains(.clock) || startsSloppy || self.format < .ballots {
             groups.removeAll { $0[0].kind == .expiring }
         }
+        // A write with W = 1 is lost with its disk, and is ordered by its timestamp.
+        if !Set(self.faults).isDisjoint(with: [.clock, .disk, .membership]) {
+            groups.removeAll { $0[0].kind == .mixedQuorums }
+        }
+        let isHasty = !self.faults.isEmpty && random.chance(1, in: 2)
+        let strikeOdds: [UInt64] = isHasty ? [5, 20, 60] : [40, 150, 600]
         self.strict = StrictPlan(
             groups: Array(groups.prefix(Int(random.within(1...4)))), clientCount: Int(random.within(2...6)),
-            strikeOdds: [60, 200, 1_000][Int(random.below(3))], startsSloppy: startsSloppy)
+            strikeOdds: strikeOdds[Int(random.below(3))],
+            requestTimeout: isHasty ? .milliseconds(50 + 5 * self.syncMost.wholeMilliseconds) : .seconds(3),
+            startsSloppy: startsSloppy)
     }
 }

@@ -76,6 +76,7 @@ struct SimDisk: Sendable {
     var recovered: RecoveredState {
         var state = self.engine.recovered
         if self.bug == .reissueDot { state.counterFloor = 1 }
+        if self.bug == .forgetPromises { state.ballots = nil }
         if self.bug == .forgetEntry || self.bug == .forgetDecision {
             let kind: TransactionRecord.Kind = self.bug == .forgetEntry ? .entry : .decision
             state.transactions.removeAll { $0.key.readableBytesView.last == kind.rawValue }
@@ -155,8 +156,8 @@ struct SimDisk: Sendable {
         return (taken + piece).map { request in
             let (asked, planted) = self.planted(request)
             var replies: [StorageReply] = []
-            if planted == nil { self.engine.stage([asked], into: &replies) }
-            let outcome = self.plantedAnswer(to: request, planted ?? replies[0].outcome)
+            if planted == nil { self.engine.stage(self.withBallotBug(self.bug, asked), into: &replies) }
+            let outcome = self.plantedAnswer(to: request, planted ?? replies[replies.count - 1].outcome)
             self.due.append(StorageReply(tag: request.tag, outcome: outcome))
             if case .updated(let bytes, let digest, _, _) = outcome, case .update(_, let name, _) = request {
                 self.written[name] = (bytes, digest)
@@ -273,7 +274,9 @@ extension SimDisk {
 
     /// What the disk answers instead of the truth.
     private mutating func plantedAnswer(to request: StorageRequest, _ outcome: StorageOutcome) -> StorageOutcome {
-        guard case .hint(let tag, .keep(_, let name, let record, _)) = request else { return outcome }
+        guard case .hint(let tag, .keep(_, let name, let record, _)) = request else {
+            return self.withBallotBug(self.bug, outcome, of: request)
+        }
         if self.bug == .countHintInMemory { self.hintTags.insert(tag) }
         if self.bug == .dropHintAtCap, case .refused(.hintsFull) = outcome {
             return .merged(RecordDigest(of: record, name: name), clash: false, change: nil)

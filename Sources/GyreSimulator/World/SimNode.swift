@@ -62,6 +62,8 @@ final class SimNode {
     var startedAt = Instant.start
     /// What has become due since the process was paused; nil if it is not paused.
     var deferredEvents: [WorldEvent]?
+    /// By receiver: the writes that it sends before `until` arrive only then, or never.
+    var withheldWrites: [Int: (until: Instant, areLost: Bool)] = [:]
     /// The disk writes and syncs nothing before this moment.
     var diskResumesAt = Instant.start
 

@@ -123,6 +123,9 @@ struct SimulateCommand: AsyncParsableCommand {
         guard isOneCluster else {
             throw ValidationError("--workload strict cannot be used with --regions, --scenario or --faults addresses")
         }
+        guard options.plantedBug?.isOfBallots ?? true else {
+            throw ValidationError("this --plant value cannot be used with --workload strict")
+        }
         guard let format = options.format, format < .ballots else { return }
         guard format >= .keyOperations, self.faults.split(separator: ",").contains("upgrade") else {
             throw ValidationError(
@@ -206,7 +209,7 @@ struct SimulateCommand: AsyncParsableCommand {
                 seed: seed, nodes: self.nodes, virtualSeconds: try self.virtualSeconds(), faults: try self.families(),
                 plantedBug: plantedBug)
             options.regions = max(self.regions, plantedBug?.isOfRegions ?? false ? 2 : 1)
-            options.workload = try self.workloadKind()
+            options.workload = plantedBug?.isOfBallots ?? false ? .strict : try self.workloadKind()
             options.tracedKey = self.traceKey
             if options.workload == .strict, self.faults == "all" { options.faults.insert(.pause) }
             options.format = try self.startFormat(regions: options.regions)

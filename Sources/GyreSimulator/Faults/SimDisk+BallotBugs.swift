@@ -1,0 +1,66 @@
+import GyreBase
+import GyreCausality
+import GyreStorage
+import NIOCore
+
+/// Injected bugs in the disk requests of strict keys.
+extension SimDisk {
+    /// The requests that the disk carries out in place of `request`. The last one provides the reply.
+    func withBallotBug(_ bug: PlantedBug?, _ request: StorageRequest) -> [StorageRequest] {
+        switch (bug, request) {
+        case (.ignorePromise, .merge(let tag, let name, let record, let isBackground, let receivedAt, let check?)):
+            let lax = BallotCheck(cluster: check.cluster, isProposal: check.isProposal, isBelowPromise: false)
+            return [.merge(tag, name, record: record, isBackground: isBackground, receivedAt: receivedAt, check: lax)]
+        case (.setOverUnmarked, .update(let tag, let name, let update)):
+            guard let old = update.proposal else { return [request] }
+            let proposal = WriteProposal(cluster: old.cluster, ballot: old.ballot, isPlainSet: false)
+            return [.update(tag, name, update.with(proposal))]
+        case (.keepLowerBallots, .update(let tag, let name, let update)):
+            // The record gets the ballot first, and then an unmarked version, which no higher ballot drops.
+            var record = self.siblings(name)
+            guard let proposal = update.proposal, !proposal.isPlainSet, !record.isEmpty,
+                proposal.ballot > record.ballots[proposal.cluster]
+            else { return [request] }
+            record.propose(proposal.ballot, of: proposal.cluster)
+            return [.merge(tag, name, record: record.encoded), .update(tag, name, update.with(nil))]
+        default:
+            return [request]
+        }
+    }
+
+    /// What the disk answers instead of refusing a proposal.
+    func withBallotBug(_ bug: PlantedBug?, _ outcome: StorageOutcome, of request: StorageRequest) -> StorageOutcome {
+        guard bug != nil, case .refused(let refusal) = outcome,
+            case .merge(_, let name, let record, _, _, let check?) = request, check.isProposal
+        else { return outcome }
+        let ballot = Siblings.ballot(of: check.cluster, in: record)
+        let isLocked = ballot == ballot.second
+        switch (bug, refusal) {
+        case (.countSuperseded, .superseded) where isLocked,
+            (.countRefusedSet, .superseded) where !isLocked,
+            (.countBelowPromise, .promised):
+            return .merged(RecordDigest(of: record, name: name), clash: false, change: nil)
+        case (.repeatIfSeen, .superseded), (.repeatIfPromised, .promised):
+            return .refused(.superseded(wasSeen: false))
+        default:
+            return outcome
+        }
+    }
+}
+
+extension Update {
+    fileprivate var proposal: WriteProposal? {
+        if case .put(_, _, _, _, _, _, _, _, let proposal) = self { proposal } else { nil }
+    }
+
+    fileprivate func with(_ proposal: WriteProposal?) -> Update {
+        guard
+            case .put(
+                let version, let seen, let ifAbsent, let now, let collecting, let isDated, let byRules, let skips, _) =
+                self
+        else { return self }
+        return .put(
+            version, seen: seen, ifAbsent: ifAbsent, now: now, collecting: collecting, isDated: isDated,
+            byRules: byRules, skipsClientLimits: skips, proposal: proposal)
+    }
+}
