@@ -52,6 +52,11 @@ extension Failure {
         if case .stored = response { nil } else { Failure(response) }
     }
 
+    /// Whether a write that has failed in this way may still take effect.
+    package var mayHaveEffect: Bool {
+        if case .unknown = self { true } else { self == .timeout }
+    }
+
     /// Whether another request got in the way, so that the operation should release its locks and start again.
     ///
     /// This includes `exists`, because `lockBusy` and `conflict` arrive as `exists` when another node has answered.

@@ -18,10 +18,12 @@ package enum ReplicateOutcome: UInt8, Hashable, Sendable {
     case hintsFull = 5
     /// The proposal was not stored: the replica stores a higher ballot, and has never seen the proposed versions.
     case superseded = 6
-    /// The proposal was not stored for another reason that concerns its ballot, such as a higher promise.
+    /// The proposal was not stored, because the replica has promised a higher ballot.
     case outbid = 7
     /// The proposal is on the replica's disk, but does not count, because the replica is still being rebuilt.
     case uncounted = 8
+    /// The proposal was not stored: the replica stores a higher ballot, and may have had the proposed versions before.
+    case overwritten = 9
 }
 
 /// What the sender of a record expects from the replica (docs/internals/strict-keys.md).
@@ -149,6 +151,8 @@ package enum LockMessage: Hashable, Sendable {
     case outbid(tag: UInt64, counter: UInt64)
     /// The same as `release`, from a holder that has proposed nothing. It ends the promise too.
     case withdraw(tag: UInt64, name: ObjectName)
+    /// To a node that fills a partition: every new ballot must have a higher number than this. Not answered.
+    case floor(UInt64)
 }
 
 /// A locked read of a strict key, which is the prepare phase of its next write.

@@ -426,7 +426,9 @@ package struct Node: ~Copyable {
         case .client(let address):
             if case .failed(.diskFull) = response { self.counters.diskFull += 1 }
             self.effects.append(.reply(address, response))
-        case .peer(let node, let tag): self.send(node, .forwarded(tag: tag, response))
+        case .peer(let node, let tag):
+            if case .failed(let failure) = response { self.noteRefusal(failure, ofForward: tag, from: node) }
+            self.send(node, .forwarded(tag: tag, response))
         }
     }
 

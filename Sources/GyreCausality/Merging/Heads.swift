@@ -49,7 +49,7 @@ package struct Heads {
 
     /// Reads versions, with or without their values.
     package init(_ versions: [Version], at now: WallTime) {
-        self.all = versions.map(Head.init)
+        self.all = (versions.count > 1 ? Self.withoutDeleted(versions) : versions).map(Head.init)
         if self.all.count > 1 { self.endOutdated() }
         let standing = self.all.count > 1 ? self.all.filter(\.lives) : []
         for index in self.all.indices {
@@ -77,6 +77,19 @@ package struct Heads {
         guard self.all.count > 1, self.kind == nil else { return }
         if self.counter.value == nil, self.carrier == nil { self.counter.forgetBase() }
         if self.counter.livingBase == nil, !self.counter.hasIncrements { self.life = nil }
+    }
+
+    /// Leaves out the versions that a delete marker has seen. A ballot pins such a version if the delete was coordinated
+    /// without a ballot, by a node that did not have the version yet.
+    private static func withoutDeleted(_ versions: [Version]) -> [Version] {
+        var remaining = versions
+        for marker in versions where marker.metadata.isEnding {
+            guard var field = marker.metadata.control(.seen).map(ByteReader.init),
+                let seen = try? VersionVector(decoding: &field)
+            else { continue }
+            remaining.removeAll { seen.covers($0.dot) && !$0.metadata.isEnding }
+        }
+        return remaining
     }
 
     /// Rules 2 and 3.

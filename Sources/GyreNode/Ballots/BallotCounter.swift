@@ -114,7 +114,11 @@ extension Node {
     /// A tombstone may be removed here while another owner keeps it, so no later write may get a lower ballot.
     mutating func noteRemovable(_ tombstone: Siblings) {
         guard let cluster = self.clusterID, tombstone.ballots[cluster] > .zero else { return }
-        let ballot = tombstone.ballots[cluster]
+        self.raiseBallotFloor(to: tombstone.ballots[cluster])
+    }
+
+    /// From now on, also after a restart, this node coordinates and promises only ballots above this one.
+    mutating func raiseBallotFloor(to ballot: WriteBallot) {
         self.ballots.counter.observe(ballot.number, at: self.now.instant)
         self.ballots.counter.raiseTombstoneFloor(to: ballot)
         self.leaseBallots(upTo: ballot)

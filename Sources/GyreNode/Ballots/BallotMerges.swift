@@ -74,7 +74,10 @@ extension Node {
             guard let current = promise?.current, current.holder == holder, current.tag == tag else {
                 return self.ballots.deferred.append(.storage(merge.tag.rawValue, .promised))
             }
-            return self.write(merge, isProposal: true, isBelowPromise: false)
+            self.write(merge, isProposal: true, isBelowPromise: false)
+            // A new ballot can drop a value that other regions and the change feed have already been told.
+            if merge.ballot == current.ballot { self.logChange(of: merge.name) }
+            return
         }
         let isProposal = if case .proposal = merge.standing { true } else { false }
         if promise?.current?.ballot == merge.ballot.first {
@@ -151,7 +154,7 @@ extension Node {
         let answer: ReplicateOutcome
         switch outcome {
         case .refused(.behind): return self.onReplicaMerged(from: node, tag, name, bytes: bytes, outcome)
-        case .refused(.superseded(let wasSeen)): answer = wasSeen || isRebuilding ? .outbid : .superseded
+        case .refused(.superseded(let wasSeen)): answer = wasSeen || isRebuilding ? .overwritten : .superseded
         case .refused(.promised):
             if node != self.me { self.tellBallotCounter(to: node) }
             answer = .outbid

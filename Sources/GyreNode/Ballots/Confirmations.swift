@@ -85,12 +85,11 @@ extension Node {
         var needsBallot = stale.contains { Siblings.ballot(of: strict.cluster, in: $0.held) != stored }
         if case .verify(let copy) = self.locks[index].chore, stored < Siblings.ballot(of: strict.cluster, in: copy) {
             // A ballot cannot be stored without a record, so the copy takes effect if the owners have none.
-            if record.readableBytes == 0 { record = copy }
+            if record.readableBytes == 0, !Siblings.isTail(copy) { record = copy }
             needsBallot = true
         }
         guard needsBallot || !stale.isEmpty else { return true }
-        guard var siblings = try? Siblings(encoded: record), !siblings.hasTail || self.locks[index].wish.after != nil
-        else {
+        guard var siblings = try? Siblings(encoded: record) else {
             self.endLock(index, .failed(.conflict))
             return false
         }

@@ -1,5 +1,7 @@
 import GyreBase
+import GyreCausality
 import GyreMembership
+import GyreMessages
 
 /// What a comparison waits for if the other node is filling a partition (docs/internals/strict-keys.md).
 ///
@@ -15,11 +17,13 @@ struct FillingGate {
 }
 
 extension Node {
-    /// What must end before `node` may compare these tokens with this node; nil if nothing.
+    /// What must end before `node` may compare these tokens with this node; nil if nothing. Also tells `node` the floor.
     mutating func fillingGate(for node: NodeID, about tokens: ClosedRange<Token>) -> FillingGate? {
         guard self.diskFormat >= .ballots,
             self.otherRing != nil || self.membership.record(of: node) == nil || self.isPeerRebuilding(node)
         else { return nil }
+        // That node has not seen the tombstones that were removed here.
+        if self.ballots.counter.floor > .zero { self.send(node, .lock(.floor(self.ballots.counter.floor.number))) }
         var gets: [Int] = []
         self.gets.indices(into: &gets) { $0.strictRequest != nil && tokens.contains($0.name.token) }
         let grants = self.locks.grants.leases(in: tokens).filter { self.usesBallots(in: $0.name.bucket) }

@@ -1,5 +1,7 @@
 import GyreBase
 import GyreMessages
+import GyreStorage
+import NIOCore
 
 /// A lock that was taken for a get, and that further gets of the key may join until it reads.
 struct SharedGet {
@@ -11,8 +13,11 @@ struct SharedGet {
 }
 
 extension Node {
-    /// Answers a get of a strict key under the lock, because its owners differ or are changing.
-    mutating func getUnderLock(_ get: GetRequest, _ target: ReplyTarget, deadline: Instant) {
+    /// Answers a get of a strict key under the lock, because its owners differ or are changing. `shown` has the digests
+    /// that they have shown.
+    mutating func getUnderLock(
+        _ get: GetRequest, _ target: ReplyTarget, deadline: Instant, shown: [(node: NodeID, digest: UInt64)] = []
+    ) {
         self.counters.strictLockedReads += 1
         if let shared = self.ballots.sharedGets[get.name], shared.request == get,
             let index = self.locks.tags[shared.id].flatMap({ self.locks.index(of: $0) }),
@@ -23,6 +28,21 @@ extension Node {
         let id = self.nextOwnRequest()
         self.ballots.sharedGets[get.name] = SharedGet(id: id, request: get)
         self.beginLock(id, get, put: nil, chore: .get, target, timeout: deadline.since(self.now.instant))
+        if let index = self.locks.tags[id].flatMap({ self.locks.index(of: $0) }) { self.locks[index].shown = shown }
+    }
+
+    /// Sends the record to the owners that lack it. One that was not among the lock's owners would otherwise make every
+    /// later get take the lock.
+    mutating func repairAfterGet(_ index: Int) {
+        let digest = RecordDigest(of: self.locks[index].read.record, name: self.locks[index].name).rawValue
+        for (node, shown) in self.locks[index].shown
+        where shown != digest && !self.locks[index].readers.contains(node)
+            && self.locks[index].read.record.readableBytes > 0
+        {
+            self.locks[index].stale.append(node)
+        }
+        self.counters.readRepairs += UInt64(self.locks[index].stale.count)
+        self.repairStale(index)
     }
 
     /// The lock with this name has ended.

@@ -105,12 +105,19 @@ extension Node {
         }
         let merges = promise.merges
         promise.merges = []
-        if self.ballots.promises.count >= Promise.countMax {
-            self.ballots.counter.raisePromiseFloor(to: promise.earlier)
-        } else if !promise.isEmpty {
+        if !promise.isEmpty {
             self.ballots.promises[name.copied] = promise
+            self.foldPromises()
         }
         for merge in merges { self.submit(merge) }
+    }
+
+    /// Replaces the promises of ended locks by one promise for all keys, if there are too many of them.
+    private mutating func foldPromises() {
+        guard self.ballots.promises.count - self.locks.grants.count > Promise.countMax else { return }
+        let highest = self.ballots.promises.values.lazy.map(\.earlier).max() ?? .zero
+        self.ballots.counter.raisePromiseFloor(to: highest)
+        self.ballots.promises = self.ballots.promises.filter { $0.value.current != nil || !$0.value.merges.isEmpty }
     }
 
     /// The disk has answered a write to a strict key.

@@ -130,11 +130,7 @@ extension Node {
         self.ballots.sets.queues[name]?.needsLock = false
         self.ballots.sets.count -= queue.batch.count
         let failure = Failure.of(response)
-        let mayHaveEffect =
-            switch failure {
-            case nil, .unknown, .timeout: true
-            default: false
-            }
+        let mayHaveEffect = failure?.mayHaveEffect ?? true
         var previous: RequestID?
         for set in queue.batch {
             if failure == nil, set.write.id != previous { self.announce(.write(set.write), set.target) }

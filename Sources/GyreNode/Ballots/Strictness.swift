@@ -70,6 +70,12 @@ extension Node {
 
     /// Coordinates or forwards a write that has its ballot. The first owner to store it must hold its lock.
     private mutating func route(_ write: WriteRequest, under proposal: WriteProposal, _ route: Route) {
+        // The sender may have used the ballot elsewhere after a refusal, so a duplicate must be refused too.
+        if case .peer(let node, let tag) = route.target,
+            self.answerAgain(RequestID(client: node.rawValue, sequence: tag), route.target)
+        {
+            return
+        }
         var route = route
         route.isStrict = true
         route.proposal = proposal
@@ -87,6 +93,13 @@ extension Node {
             return self.answer(route.target, .failed(.badRequest("only a node can give a write its ballot")))
         }
         self.dispatch(.write(write), write.name, route)
+    }
+
+    /// Remembers that a forwarded request was refused without any effect.
+    mutating func noteRefusal(_ failure: Failure, ofForward tag: UInt64, from node: NodeID) {
+        let id = RequestID(client: node.rawValue, sequence: tag)
+        guard self.diskFormat >= .ballots, !failure.mayHaveEffect, self.requestLog[id] == nil else { return }
+        self.requestLog.finish(id, .failed(failure), at: self.now.instant)
     }
 
     /// Records in the data directory that a record with ballots is about to reach the disk.

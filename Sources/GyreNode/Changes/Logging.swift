@@ -83,6 +83,13 @@ extension Node {
         self.watchedFor == .zero || self.changeLog.finalAt.map { self.now.instant.since($0) > .seconds(5) } ?? false
     }
 
+    /// Logs a change of a key that no put of this node has made.
+    mutating func logChange(of name: ObjectName) {
+        self.changeLog.noteWrite()
+        guard self.changeLog.isInUse || self.isLinked else { return }
+        self.askLog(.note([LoggedName(name, .own)], at: self.now.wall), .noted)
+    }
+
     /// Logs the records of a transaction that are merged here, before its entry goes. Where the author can be told, it alone does.
     mutating func logChanges(of part: Participation) {
         self.changeLog.noteWrite()

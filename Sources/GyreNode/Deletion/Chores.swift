@@ -20,7 +20,7 @@ enum Chore {
 
 extension Node {
     mutating func begin(_ chore: Chore, _ id: RequestID, _ name: ObjectName, _ target: ReplyTarget, timeout: TimeSpan) {
-        let headOnly = if case .clear = chore { true } else { false }
+        let headOnly = if case .settle = chore { false } else { true }
         self.beginLock(id, GetRequest(name: name, headOnly: headOnly), put: nil, chore: chore, target, timeout: timeout)
     }
 

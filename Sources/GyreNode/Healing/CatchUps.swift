@@ -68,7 +68,7 @@ extension Node {
         if let ballot = self.puts.index(of: tag).flatMap({ self.puts[$0].ballot }) {
             // A later ballot may have dropped the put, so its acceptance proves nothing.
             guard self.clusterID.map({ Siblings.ballot(of: $0, in: record) }) == ballot else {
-                return self.onReplicated(from: lag.node, tag, .outbid)
+                return self.onReplicated(from: lag.node, tag, .overwritten)
             }
             role = .proposal
         }

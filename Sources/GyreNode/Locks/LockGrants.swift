@@ -32,6 +32,7 @@ extension Node {
             }
             self.onPromise(from: node, request)
         case .withdraw(let tag, let name): self.withdrawGrant(tag, of: node, for: name)
+        case .floor(let number): self.raiseBallotFloor(to: WriteBallot(number: number, proposer: .max))
         case .outbid(let tag, let counter):
             self.ballots.counter.observe(counter, at: self.now.instant)
             self.onOutbid(tag)

@@ -135,6 +135,8 @@ struct LockOperation {
     var chore: Chore?
     /// Owners that lack something of what was read.
     var stale: [NodeID] = []
+    /// The digests that owners have shown to the get for which the lock was taken.
+    var shown: [(node: NodeID, digest: UInt64)] = []
     /// Nil unless the key is strict.
     var strict: StrictLock?
 }

@@ -191,7 +191,13 @@ extension Node {
         if case .found(let shown) = response { self.locks[index].latest = Siblings.latestTime(of: shown) }
         self.locks[index].stale = stale.map(\.node)
         // The last entry of a journal may still be on its way to an owner from another node, and the next one would overtake it.
-        if !stale.isEmpty, transaction != nil || Siblings.isTail(record) { self.repairStale(index) }
+        // A write without a ballot supersedes a pinned version only if its coordinator has that version.
+        if !stale.isEmpty,
+            transaction != nil || Siblings.isTail(record)
+                || self.locks[index].strict == nil && Siblings.hasBallots(record)
+        {
+            self.repairStale(index)
+        }
         if let transaction {
             self.noteRead(index, in: transaction)
             return self.endLock(index, response)
@@ -204,7 +210,7 @@ extension Node {
         let target = self.locks[index].target
         if case .get = self.locks[index].chore {
             self.counters.readsAnswered += 1
-            self.repairStale(index)
+            self.repairAfterGet(index)
             return self.endLock(index, response)
         }
         if let chore = self.locks[index].chore { return self.finish(chore, index) }

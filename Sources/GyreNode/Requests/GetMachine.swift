@@ -55,6 +55,9 @@ package struct GetMachine: Sendable {
     /// Replicas that still owe an answer.
     package var waiting: SlotSet { self.digestAsked.union(self.recordAsked) }
 
+    /// The digest of a replica that has answered.
+    package func digest(at slot: Int) -> UInt64 { self.digests[slot] }
+
     /// Whether two replicas have shown different digests.
     package var hasDifferences: Bool {
         self.answered.first.map { !self.stale(against: self.digests[$0]).isEmpty } ?? false

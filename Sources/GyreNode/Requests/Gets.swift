@@ -85,7 +85,10 @@ extension Node {
     private mutating func follow(_ index: Int, _ step: GetMachine.Step) {
         if step != .wait, self.gets[index].machine.hasDifferences, case .get(let get) = self.gets[index].strictRequest {
             let operation = self.gets.remove(index)
-            return self.getUnderLock(get, operation.target, deadline: operation.deadline)
+            let shown = operation.machine.answered.map {
+                (operation.replicas.node(at: $0), operation.machine.digest(at: $0))
+            }
+            return self.getUnderLock(get, operation.target, deadline: operation.deadline, shown: shown)
         }
         switch step {
         case .wait:

@@ -297,7 +297,7 @@ extension Node {
         }
         switch outcome {
         case .durable: self.conclude(index, self.puts[index].machine.onAck(place))
-        case .superseded, .outbid, .uncounted:
+        case .superseded, .overwritten, .outbid, .uncounted:
             guard self.puts[index].machine.waiting.contains(place) else { return }
             if outcome == .superseded { self.puts[index].superseded.insert(place) }
             if self.handlesRefusalOfSet(index, at: place, outcome) { return }

@@ -13,9 +13,11 @@ extension Node {
         from node: NodeID, _ tag: UInt64, _ name: ObjectName, _ record: ByteBuffer, need: DiskNeed = .addition,
         role: RecordRole = .copy
     ) {
-        // The successor of a lost disk may have been filled without this proposal.
-        if role != .copy, self.ringChange.whoActs(for: node) != node || self.clusterID == nil {
-            return self.send(node, .replicated(tag: tag, .overloaded))
+        // The successor of a lost disk may have been filled without this ballot.
+        let isReplaced = self.ringChange.whoActs(for: node) != node && Siblings.hasBallots(record)
+        if isReplaced || role != .copy && self.clusterID == nil {
+            if tag != 0 { self.send(node, .replicated(tag: tag, .overloaded)) }
+            return
         }
         switch self.mergeRecord(record, of: name, from: .peer(node, tag: tag, need: need, role)) {
         case .accepted: return

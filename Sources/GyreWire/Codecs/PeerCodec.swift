@@ -232,6 +232,7 @@ extension LockMessage {
         static let promise: UInt8 = 9
         static let outbid: UInt8 = 10
         static let withdraw: UInt8 = 11
+        static let floor: UInt8 = 12
     }
 
     /// Appends the kind, then the parts in the order of the declaration.
@@ -259,6 +260,7 @@ extension LockMessage {
         case .withdraw(let tag, let name):
             Self.encode(Kind.withdraw, tag, into: &buffer)
             name.encode(into: &buffer)
+        case .floor(let number): Self.encode(Kind.floor, number, into: &buffer)
         case .waits(let tag): Self.encode(Kind.waits, tag, into: &buffer)
         case .granted(let tag): Self.encode(Kind.granted, tag, into: &buffer)
         case .refused(let tag): Self.encode(Kind.refused, tag, into: &buffer)
@@ -291,6 +293,7 @@ extension LockMessage {
         case Kind.promise: self = .promise(try PromiseRequest(tag: tag, decoding: &buffer))
         case Kind.outbid: self = .outbid(tag: tag, counter: try buffer.readFixed())
         case Kind.withdraw: self = .withdraw(tag: tag, name: try ObjectName(decoding: &buffer))
+        case Kind.floor: self = .floor(tag)
         case Kind.waits: self = .waits(tag: tag)
         case Kind.granted: self = .granted(tag: tag)
         case Kind.refused: self = .refused(tag: tag)

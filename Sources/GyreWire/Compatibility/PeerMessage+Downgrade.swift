@@ -50,6 +50,7 @@ extension PeerMessage {
             return Self.tombstones(.finish(round: round)).downgraded(to: format)
         case .lock(.promise) where format < .ballots,
             .lock(.outbid) where format < .ballots,
+            .lock(.floor) where format < .ballots,
             .lock(.withdraw) where format < .ballots:
             return nil
         case .lock(.renew) where format < .renewals: return nil
