@@ -51,6 +51,21 @@ struct SimulateCommandTests {
         #expect((document["failed"] as? [Any])?.isEmpty == true)
     }
 
+    @Test(
+        "refuses options that the workload would ignore",
+        arguments: [
+            (["--faults", "pause"], "requires --workload strict"),
+            (["--workload", "strict", "--regions", "2"], "cannot be used with --regions"),
+            (["--workload", "strict", "--format", "19"], "with --faults upgrade"),
+            (["--workload", "other"], "must be mixed or strict"),
+            (["--trace-key", "a", "--seeds", "2"], "traces one run"),
+        ])
+    func conflictingOptions(options: [String], message: String) async throws {
+        let outcome = try await Command.run(["simulate"] + options)
+        #expect(outcome.code != 0)
+        #expect(outcome.error.contains(message), "\(outcome.error)")
+    }
+
     @Test("a seed's document names its trace")
     func seed() async throws {
         let outcome = try await Command.run(["simulate", "--seed", "3", "--time", "2s", "--json"])

@@ -1,0 +1,33 @@
+import GyreBase
+import GyreSimulator
+import Testing
+
+/// Step 30-simulate runs the strict workload on more seeds and cluster sizes in the release binary.
+@Suite struct StrictWorkload {
+    private func options(seed: UInt64, faults: Set<FaultClass>, bug: PlantedBug? = nil) throws -> SimulationOptions {
+        var options = try SimulationOptions(seed: seed, nodes: 3, virtualSeconds: 2, faults: faults, plantedBug: bug)
+        options.workload = .strict
+        return options
+    }
+
+    @Test func refusesNothingWithoutFaults() throws {
+        let result = Simulation.run(try self.options(seed: 1, faults: []))
+        #expect(result.violation == nil, "\(result.plan)")
+        #expect(result.marks[.strictRead, default: 0] > 20)
+        #expect(result.marks[.strictWrite, default: 0] > 20)
+        #expect(result.marks[.strictUnknown] == nil)
+        #expect(result.marks[.strictFenced] == nil)
+    }
+
+    @Test func aTraceShowsTheKeyAndDoesNotChangeTheRun() throws {
+        var options = try self.options(seed: 1, faults: [.network], bug: .ballotOnArrival)
+        let untraced = Simulation.run(options)
+        options.tracedKey = "string"
+        var lines: [String] = []
+        let traced = Simulation.run(options) { lines.append($0) }
+        #expect(traced.traceHash == untraced.traceHash)
+        for text in ["BEGIN client", "sends to node", "receives from node", " pins ", "disk 0: ", "END "] {
+            #expect(lines.contains { $0.contains(text) }, "no line contains '\(text)'")
+        }
+    }
+}
