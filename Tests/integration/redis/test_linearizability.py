@@ -5,7 +5,6 @@ import socket
 import time
 
 import pytest
-
 from harness.resp import is_error
 from harness.wait import served, together, until
 
