@@ -66,6 +66,7 @@ struct BallotFrameTests {
             "\(start) 09 0000000000000007 0000000000000000 0000000000000000 00000000")
         try self.checkLock(.outbid(tag: 1, counter: 9), "0a 0000000000000001 0000000000000009")
         try self.checkLock(.withdraw(tag: 1, name: self.name), "0b \(Self.tagAndName)")
+        try self.checkLock(.floor(9), "0c 0000000000000009")
     }
 
     @Test(arguments: [
@@ -77,7 +78,7 @@ struct BallotFrameTests {
         try self.check(message, .replicate, "\(Self.tagAndName) 0172 \(last)")
     }
 
-    @Test(arguments: [(ReplicateOutcome.superseded, "06"), (.outbid, "07"), (.uncounted, "08")])
+    @Test(arguments: [(ReplicateOutcome.superseded, "06"), (.outbid, "07"), (.uncounted, "08"), (.overwritten, "09")])
     func outcomesOfProposals(outcome: ReplicateOutcome, byte: String) throws {
         try self.check(.replicated(tag: 1, outcome), .replicated, "0000000000000001 \(byte)")
     }
@@ -106,7 +107,7 @@ struct BallotFrameTests {
             (.replicate, "\(Self.tagAndName) 0172 00", "disk need"),
             (.replicate, "\(Self.tagAndName) 0172 13", "disk need"),
             (.replicate, "\(Self.tagAndName) 0172 30", "record role"),
-            (.replicated, "0000000000000001 09", "replicate outcome"),
+            (.replicated, "0000000000000001 0a", "replicate outcome"),
             (.lock, "\(promise) 0c 0000000000000007", "promise flags"),
             (.lock, "\(promise) 10 0000000000000007", "promise flags"),
             (.forward, self.forwardedPut("80 00 00"), "put flags"),
