@@ -23,8 +23,8 @@ def test_a_running_cluster_of_five_is_switched_on_and_off(cluster):
     assert first.json("plan")["notes"] == status["notes"]
     assert first.json("bucket", "show", "redis")["strict"] == "off"
 
-    assert first.json("strict-redis", "on")["strict_redis"]
-    audit_records(first, action="strict-redis on")
+    assert first.json("strict-redis", "on", admin=True)["strict_redis"]
+    audit_records(first, operation="strict-redis on", result="ok")
     wait_until_in_force(nodes)
     assert first.gyre("strict-redis").stdout == f"strict-redis is on\n{IN_FORCE}\n"
     assert first.gyre("status").stdout.endswith(f"{IN_FORCE}\nhealthy\n")
