@@ -32,6 +32,16 @@ extension Node {
         return nil
     }
 
+    /// The owners of the lock have `record`. Unless that has the ballot of the copy, this node needs all of it.
+    mutating func finishVerification(_ index: Int, of copy: ByteBuffer, _ record: ByteBuffer) {
+        guard Siblings.isTail(record), let cluster = self.locks[index].strict?.cluster,
+            Siblings.ballot(of: cluster, in: record) != Siblings.ballot(of: cluster, in: copy)
+        else { return self.endLock(index, .found(record: record)) }
+        self.locks[index].wish.after = nil
+        self.locks[index].rounds += 3
+        self.chooseOthers(index, than: nil)
+    }
+
     /// The locked read has ended, with a record that a majority has accepted or with nil.
     mutating func onVerified(_ tag: UInt64, _ chosen: ByteBuffer?) {
         guard var merge = self.ballots.verifications.running.removeValue(forKey: tag) else { return }

@@ -183,7 +183,7 @@ extension Node {
             // The promises protect the write, so the time that the read took need not count against it.
             self.beginLease(index)
         }
-        if case .verify = self.locks[index].chore { return self.endLock(index, .found(record: record)) }
+        if case .verify(let copy) = self.locks[index].chore { return self.finishVerification(index, of: copy, record) }
         let response = self.found(record, name, wish, self.now.wall)
         self.locks[index].phase = .locked
         self.locks[index].answers = []
