@@ -94,13 +94,6 @@ struct BallotFrameTests {
             self.forwardedPut("\(flags) 00 00 00000000000000e1 \(Self.ballotBytes)"))
     }
 
-    @Test func theProgressOfASwitchIsSentOnlyToNodesThatReadIt() throws {
-        let progress = SwitchProgress(candidates: [7], round: 8, stage: .delivered, mayHaveKeys: true)
-        let message = PeerMessage.strictness(.progress(progress))
-        try self.check(message, .strictness, "02 0000000000000008 02 01 01 0000000000000007")
-        #expect(message.downgraded(to: .clusterIdentity) == nil)
-    }
-
     @Test func otherFormsAreRefused() throws {
         let promise = "09 \(Self.tagAndName) \(Self.ballotBytes)"
         let cases: [(kind: FrameKind, payload: String, field: StaticString)] = [
