@@ -186,6 +186,8 @@ extension SimWorld {
         for index in self.nodes.indices {
             self.nodes[index].diskResumesAt = .start
             self.nodes[index].withheldWrites = [:]
+            // A key with a TTL cannot be read while the clocks disagree, and the strict workload ends with reads.
+            if self.plan.strict != nil, self.plan.faults.contains(.clock) { self.nodes[index].wallOffset = 0 }
             try self.resume(index)
             try self.start(index)
         }

@@ -118,7 +118,3 @@ extension SimWorld {
         }
     }
 }
-
-extension HistoryCommand {
-    fileprivate var isRead: Bool { self.action == .get || self.action == .range }
-}

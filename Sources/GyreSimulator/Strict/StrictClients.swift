@@ -16,6 +16,9 @@ final class StrictClients {
 
     /// How long a client waits before it sends its next request. The earlier request can still be answered.
     private static let patience = TimeSpan.milliseconds(400)
+    /// The checker's work grows exponentially with the operations in progress. A client sends nothing while its group
+    /// has this many, and avoids a node that has half as many.
+    private static let pendingMax = 8
 
     private unowned let world: SimWorld
     private var random: SeededRandom
@@ -46,11 +49,7 @@ final class StrictClients {
 
     /// The first request that is still unanswered although its node has not stopped since.
     var unanswered: HistoryOperation? {
-        let request = self.pending.first { request in
-            let machine = self.world.nodes[request.node]
-            return machine.life != nil && machine.lives == request.life
-        }
-        return request.map { self.history.operations[$0.operation] }
+        self.pending.first(where: self.canBeAnswered).map { self.history.operations[$0.operation] }
     }
 
     private var now: Instant { self.world.queue.now }
@@ -64,10 +63,10 @@ final class StrictClients {
     func onWake(_ client: Int, turn: Int) {
         guard self.world.isServing, self.turns[client] == turn else { return }
         self.turns[client] += 1
-        let hosts = self.world.members.compactMap { $0.life?.redis }.filter(\.servesClients)
+        let group = self.drawGroup()
+        guard let host = self.drawHost(for: group) else { return self.wake(client, after: .milliseconds(50)) }
         self.wake(client, after: Self.patience)
-        guard let host = hosts.randomElement(using: &self.random) else { return }
-        self.send(from: client, to: host) {
+        self.send(from: client, on: group, to: host) {
             guard self.turns[client] == turn + 1 else { return }
             self.turns[client] += 1
             self.wake(client, after: self.drawPause())
@@ -97,6 +96,23 @@ final class StrictClients {
         return self.groups[isFocused ? self.focus : Int(self.random.below(UInt64(self.groups.count)))]
     }
 
+    private func drawHost(for group: [StrictKey]) -> SimRedisHost? {
+        self.pending.removeAll { !self.canBeAnswered($0) }
+        let rivals = self.pending.filter { request in
+            group.contains { $0.text == self.history.operations[request.operation].commands[0].key }
+        }
+        guard rivals.count < Self.pendingMax else { return nil }
+        let hosts = self.world.members.compactMap { $0.life?.redis }.filter { host in
+            host.servesClients && rivals.count { $0.node == host.index } < Self.pendingMax / 2
+        }
+        return hosts.randomElement(using: &self.random)
+    }
+
+    private func canBeAnswered(_ request: Pending) -> Bool {
+        let machine = self.world.nodes[request.node]
+        return machine.life != nil && machine.lives == request.life
+    }
+
     private func drawCommand(on key: StrictKey) -> StrictCommand {
         self.valueCount += 1
         let expiry = SimNode.trueTime(at: ExpiryPeriod.end(around: self.now))
@@ -105,10 +121,9 @@ final class StrictClients {
 
     // MARK: - Requests
 
-    private func send(from client: Int, to host: SimRedisHost, then: @escaping () -> Void) {
+    private func send(from client: Int, on group: [StrictKey], to host: SimRedisHost, then: @escaping () -> Void) {
         let name = "client \(client) at node \(host.index)"
-        let group = self.drawGroup().shuffled(using: &self.random)
-        let keys = Array(group.prefix(Int(self.random.within(2...3))))
+        let keys = Array(group.shuffled(using: &self.random).prefix(Int(self.random.within(2...3))))
         // A transaction on a group of one key sends two commands for that key.
         let commands = (keys.count > 1 ? keys : keys + keys).map(self.drawCommand)
         let key = keys[0]
@@ -146,7 +161,10 @@ final class StrictClients {
         host.connect().send(commands.map(\.line)) { replies throws(Violation) in
             for (index, command) in commands.enumerated() {
                 let isPlainSet = if case .set = command.meaning.action { true } else { false }
-                try self.finish(operations[index], replies[index], isLocked: !isPlainSet) { [$0] }
+                // A pipelined read has no valid result if the write before it has failed.
+                let isVoid = command.meaning.isRead && replies[..<index].contains { $0.code != nil }
+                let reply = isVoid && replies[index].code == "ERR" ? Reply(Failure.overloaded) : replies[index]
+                try self.finish(operations[index], reply, isLocked: !isPlainSet) { [$0] }
             }
             then()
         }
@@ -278,7 +296,8 @@ final class StrictClients {
     }
 
     private func checkSuccess(_ reply: Reply, of request: @autoclosure () -> String) throws(Violation) {
-        guard self.expectsSuccess, case .error(let text) = reply else { return }
+        // An injected bug must be caught by the history.
+        guard self.expectsSuccess, self.world.options.plantedBug == nil, case .error(let text) = reply else { return }
         throw Violation("availability", "\(request()) failed at \(self.now) although there is no fault: \(text)")
     }
 }

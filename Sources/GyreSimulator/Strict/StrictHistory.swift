@@ -89,7 +89,7 @@ struct StrictHistory {
     func checkLastWrite(of key: StrictKey) throws(Violation) {
         let operations = self.operations.filter { $0.commands.first?.key == key.text }
         guard let read = operations.last, let result = read.results?.first else {
-            preconditionFailure("a run ends with a successful read of every key")
+            throw Violation("INV 36", "the last read of \(key.text) has failed")
         }
         var supersededFrom = Instant.start
         if case .string(let value) = result {

@@ -102,6 +102,10 @@ struct StrictCommand {
     let line: String
 }
 
+extension HistoryCommand {
+    var isRead: Bool { self.action == .get || self.action == .range }
+}
+
 extension HistoryResult {
     /// The result that `reply` stands for; nil for an error or a reply that no command of the workload has.
     init?(_ reply: Reply) {

@@ -145,7 +145,8 @@ final class SimWorld {
                 bug: options.plantedBug, syncMost: plan.syncMost, hintBytesMax: plan.hintBytesMax,
                 random: root.split("disk", index: number))
             var clock = root.split("clock", index: number)
-            let offset = plan.faults.contains(.clock) ? clock.within(-60_000...60_000) : clock.within(-20...20)
+            let isWrong = plan.faults.contains(.clock) && plan.strict == nil
+            let offset = isWrong ? clock.within(-60_000...60_000) : clock.within(-20...20)
             self.nodes.append(
                 SimNode(
                     index: index, network: plan.network, id: NodeID(rawValue: identities.next() | 1), disk: disk,
