@@ -5,8 +5,7 @@ import socket
 import time
 
 import pytest
-from harness.resp import is_error
-from harness.wait import served, together, until
+from harness import is_error, served, together, until
 
 MEGABYTE = 1_000_000
 ENTRY_BYTES = 50_000

@@ -1,5 +1,6 @@
 import Glibc
 import GyreBase
+import Synchronization
 
 /// What is done to the nodes under the Redis clients. Each fault ends with all nodes running.
 struct Faults {
@@ -8,6 +9,8 @@ struct Faults {
         case stop, kill
         /// One node stands still: for less than the others keep what it holds, or until they take it for dead.
         case stall, pause
+        /// Two nodes are killed, and stay away until the others have declared them down.
+        case outage
         /// All nodes are restarted in turn, as docs/operating/upgrade.md says.
         case roll
         /// One node misses writes, all others are killed, and it comes back first.
@@ -19,11 +22,12 @@ struct Faults {
 
         var isCut: Bool { [.isolate, .sever, .split].contains(self) }
         /// Whether a key may be without most of its owners.
-        var isWide: Bool { self == .alone || self.isCut }
+        var isWide: Bool { self == .outage || self == .alone || self.isCut }
     }
 
     let cluster: TestCluster
     let network: Network?
+    let recorder: Recorder
     var random: SeededRandom
     /// No promise here is about speed.
     static let patience = Duration.seconds(90)
@@ -35,9 +39,17 @@ struct Faults {
         var victims = [one]
         switch kind {
         case .stop: try await self.restart(one, SIGTERM, after: .seconds(2))
-        case .kill: try await self.restart(one, SIGKILL, after: .milliseconds(self.random.within(0...2_000)))
+        case .kill:
+            try await self.signalUnderLoad(one, SIGKILL)
+            try await self.restart(one, SIGKILL, after: .milliseconds(self.random.within(0...3_000)))
+        case .outage:
+            victims = Array(nodes.prefix(2))
+            try await self.signalUnderLoad(one, SIGKILL)
+            try await self.cluster.killTogether(victims)
+            try await Task.sleep(for: .seconds(6))
+            try await self.start(victims)
         case .stall, .pause:
-            self.cluster.signal(one, SIGSTOP)
+            try await self.signalUnderLoad(one, SIGSTOP)
             try await Task.sleep(for: .milliseconds(self.random.within(kind == .stall ? 300...1_500 : 5_000...6_000)))
             self.cluster.signal(one, SIGCONT)
         case .roll:
@@ -74,6 +86,14 @@ struct Faults {
     func start(_ nodes: [Int]) async throws {
         for node in nodes { try self.cluster.start(node) }
         for node in nodes { try await self.cluster.ready(node, within: Self.patience) }
+    }
+
+    /// Draws the roaming clients to the node, and sends the signal while it is running their requests.
+    private func signalUnderLoad(_ node: Int, _ signal: Int32) async throws {
+        self.recorder.victim.withLock { $0 = node }
+        defer { self.recorder.victim.withLock { $0 = nil } }
+        try await Task.sleep(for: .milliseconds(250))
+        self.cluster.signal(node, signal)
     }
 
     private func restart(_ node: Int, _ signal: Int32, after time: Duration) async throws {

@@ -97,6 +97,8 @@ final class Recorder: Sendable {
     let history = Mutex(History())
     let operations = OperationLog()
     let isOver = Atomic<Bool>(false)
+    /// The node that is about to fail. Roaming clients send to it without pausing, so that the fault interrupts writes.
+    let victim = Mutex<Int?>(nil)
     private let start = ContinuousClock.now
     private let issued = Mutex<[String: Int]>([:])
 

@@ -13,6 +13,7 @@ struct RedisRun {
     /// The least number of kills in each stage.
     private let kills: Int
     private let hasCuts: Bool
+    private let hasRollingRestarts: Bool
     /// Whether every guarantee must hold throughout the run, including linearizability.
     private let isStrict: Bool
     private let seed: UInt64
@@ -24,6 +25,7 @@ struct RedisRun {
         self.seconds = words.number("seconds", or: 35)
         self.kills = max(1, words.number("kills", or: 3))
         self.hasCuts = words.number("cuts", or: 0) == 1
+        self.hasRollingRestarts = words.number("rolls", or: 1) == 1
         self.isStrict = words.number("strict", or: 1) == 1
         self.seed = words.seed
         self.isKept = words.isKept
@@ -34,7 +36,8 @@ struct RedisRun {
         say("redis: seed \(self.seed), \(self.cluster.addresses.count) nodes, \(self.seconds) s, N=3 W=2 R=2")
         say("  the judges find the fault in each of \(try Forgeries.check()) forged histories")
         let network = self.hasCuts ? try await Network(self.cluster) : nil
-        var faults = Faults(cluster: self.cluster, network: network, random: SeededRandom(seed: self.seed))
+        var faults = Faults(
+            cluster: self.cluster, network: network, recorder: self.recorder, random: SeededRandom(seed: self.seed))
         let hasSetting = self.isStrict ? try await StrictRedis.configure(self.cluster) : false
         if self.isStrict, !hasSetting { say("  this binary has no strict keys, but is checked as if it had") }
         try await faults.start(Array(self.cluster.addresses.indices))
@@ -131,6 +134,7 @@ struct RedisRun {
     /// allow this are kept for a second stage. A node joins at the end of the first stage.
     private func inflict(_ faults: inout Faults) async throws {
         let kinds = Faults.Kind.allCases.filter { $0 != .join && (self.hasCuts || !$0.isCut) }
+            .filter { self.hasRollingRestarts || $0 != .roll }
         let stages = self.hasFallbacks ? [kinds.filter { !$0.isWide }, kinds.filter(\.isWide)] : [kinds]
         let start = self.recorder.now
         for (stage, kinds) in stages.enumerated() {

@@ -31,14 +31,24 @@ final class RoamingClient {
         while !self.recorder.isOver.load(ordering: .relaxed) {
             self.requestCount += 1
             let request = StrictRequest.random(writing: "\(self.name)-\(self.requestCount)", using: &self.random)
+            // A node that joined later is not in this client's list.
+            let victim = self.recorder.victim.withLock { $0 }.flatMap { $0 < self.links.count ? $0 : nil }
+            if let victim { self.move(to: victim) }
             let isAnswered = self.perform(request)
             if isAnswered { self.recorder.next(self.name) }
             if !isAnswered || self.random.chance(1, in: Self.meanRequestsPerVisit) {
                 let distance = 1 + Int(self.random.below(UInt64(self.links.count - 1)))
-                self.node = (self.node + distance) % self.links.count
+                self.move(to: (self.node + distance) % self.links.count)
             }
-            usleep(UInt32(self.random.below(2 * Self.meanPauseMicroseconds)))
+            if victim == nil { usleep(UInt32(self.random.below(2 * Self.meanPauseMicroseconds))) }
         }
+    }
+
+    private func move(to node: Int) {
+        guard node != self.node else { return }
+        // A connection that broke while it was idle would add an unknown outcome, which could excuse a real violation.
+        self.links[self.node].close()
+        self.node = node
     }
 
     /// Sends the request to the current node and records it. Returns false after an error or a lost connection.

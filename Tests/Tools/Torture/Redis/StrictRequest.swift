@@ -16,6 +16,7 @@ struct StrictRequest {
     private enum Family: String, CaseIterable {
         case register
         case stock
+        case version
         case queue
         case pair
 
@@ -74,10 +75,14 @@ struct StrictRequest {
             // Sales outnumber deliveries, so the stock is often 0 or 1.
             let sale = StrictRequest([HistoryCommand(keys[0], .decrementIfPositive)], as: .script)
             choices = [single(.get), single(.increment(by: 1)), watched(keys[0], .increment(by: 1)), sale, sale, sale]
+        case .version:
+            // Each increment requires the value that was read, so none can take effect after a later one.
+            let increment = watched(keys[0], .increment(by: 1))
+            choices = [single(.get), increment, increment, increment]
         case .queue:
-            choices = [
-                single(.push(value)), single(.push(value)), single(.pop), single(.pop), single(.pop), single(.range),
-            ]
+            let push = single(.push(value))
+            let pop = single(.pop)
+            choices = [push, push, push, pop, pop, pop, pop, single(.range)]
         case .pair:
             let exchange = [HistoryCommand(keys[0], .get), HistoryCommand(keys[1], .set(value))]
             choices = [
