@@ -104,10 +104,12 @@ extension SimWorld {
         try self.rot(key, at: index, bit: bit)
     }
 
+    /// The guarantee of strict keys excludes a write that is unconfirmed when a record of its key is corrupted.
     private func rot(oneOf keys: [StrictKey], at index: Int) {
-        guard let key = keys.randomElement(using: &self.faultRandom), self.nodes[index].disk.held(key.name) != nil,
-            self.owners(of: key.name, at: index).count > 1
+        guard let key = keys.randomElement(using: &self.faultRandom), let record = self.nodes[index].disk.held(key.name)
         else { return }
+        let owners = self.allOwners(of: key.name, at: index)
+        guard owners.count > 1, owners.allSatisfy({ self.nodes[$0].disk.held(key.name) == record }) else { return }
         self.nodes[index].disk.rot(key.name, bit: self.faultRandom.next())
         self.trace?.note("the record of \(key.text) rots on node \(index)")
         self.mark(.recordRotted)
