@@ -157,7 +157,8 @@ package struct Node: ~Copyable {
         self.locks = LockTable(
             life: life, from: mayHaveHeld ? now.instant.advanced(by: options.lockFarewell) : .start)
         self.handoff = Handoff(targets: recovered.hints.map(\.target), life: life)
-        self.catchUps = CatchUps(last: RequestID(client: StableHash.xxh3(life, seed: me.node.rawValue), sequence: 0))
+        let ownLife = StableHash.xxh3(life, seed: me.node.rawValue)
+        self.catchUps = CatchUps(last: RequestID(client: ownLife, sequence: 0))
         self.healing = Healing(
             life: life, budget: options.exchange.bytesPerSecond / 10,
             mustRebuild: me.replaces != nil && !recovered.isRefilled && options.trees.isOn)
@@ -165,11 +166,15 @@ package struct Node: ~Copyable {
         self.usage = UsageState(shape: shape)
         self.requestLog = RequestLog(
             entriesMax: options.requestLogMax, age: options.requestLogAge, ageLeast: options.resendMost * 2)
-        self.transactions = TransactionState(
-            life: StableHash.xxh3(life, seed: me.node.rawValue), format: me.format, at: now.instant)
-        self.ballots = BallotState(
-            counter: BallotCounter(
-                document: recovered.ballots, life: StableHash.xxh3(life, seed: me.node.rawValue), at: now.instant))
+        self.transactions = TransactionState(life: ownLife, format: me.format, at: now.instant)
+        self.ballots = BallotState(counter: BallotCounter(document: recovered.ballots, life: ownLife, at: now.instant))
+        self.recover(recovered, transactions: open)
+    }
+
+    /// Takes up the work that the disk records.
+    private mutating func recover(
+        _ recovered: RecoveredState, transactions open: [(id: TransactionID, record: TransactionRecord)]
+    ) {
         self.recoverTrees(recovered)
         self.recoverTransactions(open)
         self.recoverMissedWrites(recovered.missedWrites)

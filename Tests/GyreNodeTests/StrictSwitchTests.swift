@@ -57,13 +57,15 @@ import Testing
         cluster.disconnect(owners[1])
         cluster.disconnect(owners[2])
         let put = PutRequest(id: RequestID(client: 9, sequence: 1), name: name, seen: .blind, value: ByteBuffer())
-        let answer = cluster.ask(owners[0], .put(put))
-        if hasOption {
-            #expect(answer == .failed(.unavailable(needed: 2, got: 1)))
-        } else if case .stored = answer {
-        } else {
-            Issue.record("\(String(describing: answer))")
+        cluster.ask(owners[0], .put(put))
+        cluster.advance(.seconds(2))
+        let answer = try #require(cluster.latestAnswer(owners[0]))
+        let isStored = if case .stored = answer { true } else { false }
+        #expect(isStored == !hasOption, "\(answer)")
+        let hasFallback = cluster.nodes.contains { node in
+            owners.contains { node.disk.hint(name, for: cluster.ids[$0]) != nil }
         }
+        #expect(hasFallback == !hasOption)
     }
 
     @Test func aRestartWithTheOptionDoesNotUndoTheCommand() throws {

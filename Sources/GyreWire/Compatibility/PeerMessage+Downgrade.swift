@@ -13,8 +13,7 @@ extension PeerMessage {
             return format < .traces ? known : .traced(trace, known)
         case .lock(.acquire(let tag, _, let name)) where format < .locks:
             return .fetch(tag: tag, name: name, whole: false)
-        case .lock where format < .locks, .clocks where format < .locks:
-            return nil
+        case .lock where format < .locks, .clocks where format < .locks: return nil
         case .clocks(let wall, let hybrid, _) where format < .safeguards:
             return .clocks(wall: wall, hybrid: hybrid)
         case .repair(.missed) where format < .safeguards: return nil
@@ -24,8 +23,7 @@ extension PeerMessage {
             return Self.forward(tag: tag, timeoutMilliseconds: milliseconds, .admin(request)).downgraded(to: format)
         case .ring(let message) where format < message.format: return nil
         case .forward(_, _, .admin(.ring(.replicas))) where format < .replicas: return nil
-        case .strictness where format < .ballots: return nil
-        case .region where format < .regions: return nil
+        case .strictness where format < .ballots, .region where format < .regions: return nil
         case .region(.copyRefused(let reason, _, _)) where format < .clusterIdentity:
             // An older node links before it has met its region, so it must not unlink the region because of its own disk.
             return .region(.refused(reason: reason, by: nil))
