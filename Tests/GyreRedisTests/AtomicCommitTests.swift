@@ -152,8 +152,9 @@ struct AtomicCommitTests {
         try converse("MULTI | SET j 1 | EXEC -> +OK +QUEUED *1 +OK", in: cluster, on: after)
     }
 
-    @Test func noticeASiblingWithAnEarlierDate() throws {
-        let cluster = try RedisCluster()
+    @Test(arguments: [1, 4])
+    func noticeASiblingWithAnEarlierDate(nodes: Int) throws {
+        let cluster = try RedisCluster(nodes: nodes)
         let client = cluster.connect()
         try converse("SET k v | WATCH k", in: cluster, on: client)
         var put = PutRequest(

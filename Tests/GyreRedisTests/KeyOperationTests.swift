@@ -98,7 +98,8 @@ import Testing
 
     @Test(arguments: [false, true])
     func theReadAndTheWriteHaveTheQuorumsOfTheRequest(locks: Bool) throws {
-        let cluster = try RedisCluster(nodes: 3)
+        // Four nodes are not strict, so the request decides about the lock.
+        let cluster = try RedisCluster(nodes: 4)
         var request = try self.change([.add(self.text("x"))], of: "s", locks: locks)
         request.reads = .all
         request.primaryReads = .one

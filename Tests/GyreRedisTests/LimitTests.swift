@@ -83,12 +83,14 @@ struct LimitTests {
         #expect(try read(times: 2) == "*2 *2 $1 x *0 *2 $1 x *0")
     }
 
-    @Test func aKeyThatIsNamedAgainIsReadOnce() throws {
-        let cluster = try RedisCluster()
+    /// A single node is strict, so each command also checks the version of the key.
+    @Test(arguments: [(1, 4), (4, 2)])
+    func aKeyThatIsNamedAgainIsReadOnce(nodes: Int, reads: Int) throws {
+        let cluster = try RedisCluster(nodes: nodes)
         try converse("SET a 1 | SET b 2", in: cluster)
         _ = cluster.takeRequests()
         try converse("MGET a b none a a | EXISTS a b none a -> *5 $1 1 $1 2 $-1 $1 1 $1 1 :3", in: cluster)
-        #expect(cluster.takeRequests().count { $0.request.name == (try? name("a")) } == 2)
+        #expect(cluster.takeRequests().count { $0.request.name == (try? name("a")) } == reads)
     }
 
     @Test func aReplyIsWholeOrAnError() throws {

@@ -2,12 +2,14 @@ import GyreBase
 import GyreCausality
 import GyreMessages
 import GyreSimulator
+import NIOCore
 import Testing
 
 extension RedisCluster {
-    /// The reads that nodes were asked for since the last call of `takeRequests`.
+    /// The reads of database 0 that nodes were asked for since the last call of `takeRequests`.
     func takeGets() -> [GetRequest] {
         self.takeRequests().compactMap { if case .get(let get) = $0.request { get } else { nil } }
+            .filter { $0.name.bucket == ByteBuffer(string: "redis") }
     }
 }
 
@@ -73,7 +75,7 @@ struct StrictReadTests {
         try cluster.send(reader, "EVAL_RO \"EXISTS a b;SLEEP 6000\" 2 a b")
         if writes { try converse("SET a 1\nDEL a", in: cluster, on: cluster.connect(1)) }
         try cluster.wait(.milliseconds(5_500))
-        try #require(cluster.storedNames.isEmpty)
+        try #require(!cluster.storedNames.contains(name("a")))
         _ = cluster.takeRequests()
         try cluster.wait(.seconds(10)) { reader.isAnswered }
         #expect(reader.take() == "*1 :0")

@@ -18,18 +18,21 @@ extension RedisCluster {
     /// Sends commands through node 0 of three, and kills that node when only its own disk has their write.
     func strandWrite(_ commands: [String], of key: String) throws {
         try self.wait(.milliseconds(100))
-        let before = try self.records(of: name(key))
+        let object = try name(key)
+        let before = self.records(of: object)
         _ = self.takeRequests()
         let client = self.connect(0)
         client.send(commands)
         try self.wait(.seconds(1)) {
-            self.takeRequests().contains { if case .write = $0.request { true } else { false } }
+            self.takeRequests().contains {
+                if case .write(let write) = $0.request { write.name == object } else { false }
+            }
         }
         self.isolate([0])
         try self.wait(.milliseconds(100))
         try #require(!client.isAnswered)
-        let after = try self.records(of: name(key))
-        let changed = try zip(self.owners(of: name(key)), zip(before, after)).filter { $1.0 != $1.1 }.map(\.0)
+        let after = self.records(of: object)
+        let changed = zip(self.owners(of: object), zip(before, after)).filter { $1.0 != $1.1 }.map(\.0)
         try #require(changed == [0])
         try self.kill(0)
         self.isolate([])
@@ -113,6 +116,8 @@ struct StrictWriteTests {
             let owners = try cluster.owners(of: name(key))
             let entry = try #require((0..<5).first { !owners.contains($0) })
             for paused in owners {
+                // A node forwards a `SET` only while its lease of ballots is fresh. Otherwise it takes the lock.
+                try converse("SET \(key) 0\nwait 100", in: cluster, on: cluster.connect(entry))
                 for other in 0..<5 where other != paused {
                     cluster.holdMessages(from: other, to: paused, for: .seconds(4))
                     cluster.holdMessages(from: paused, to: other, for: .seconds(4))

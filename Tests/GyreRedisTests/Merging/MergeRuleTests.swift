@@ -98,11 +98,15 @@ struct MergeRuleTests {
         try converse("wait 30000\nLRANGE q 0 -1 | GET s | GET n -> *1 $2 j3 $-1 $1 1", in: cluster)
     }
 
-    @Test("let a SET end what its coordinator had missed", arguments: [true, false])
-    func staleCoordinator(isUpgraded: Bool) throws {
+    @Test("let a SET end what its coordinator had missed", arguments: [(true, true), (true, false), (false, false)])
+    func staleCoordinator(isUpgraded: Bool, isStrict: Bool) throws {
         let cluster = try RedisCluster(nodes: 3, isUpgraded: isUpgraded)
+        if isUpgraded, !isStrict {
+            _ = try cluster.ask(.admin(.bucketSet(BucketName(ByteBuffer(string: "redis")), [.writes(.one)])))
+            try cluster.wait(.seconds(1))
+        }
         try cluster.kill(2)
-        try converse("SET k v1\nINCRBY n 50", in: cluster)
+        try converse("SET k v1\nINCRBY n 50\nwait 100", in: cluster)
         // The hints are on node 0.
         try cluster.kill(0)
         try cluster.start(2)
@@ -116,9 +120,9 @@ struct MergeRuleTests {
             in: cluster, on: client)
     }
 
-    @Test("flush keys that never rest")
-    func busyKeys() throws {
-        let cluster = try RedisCluster(nodes: 3)
+    @Test("flush keys that never rest", arguments: [3, 4])
+    func busyKeys(nodes: Int) throws {
+        let cluster = try RedisCluster(nodes: nodes)
         try converse("HSET h old 1\nHINCRBY h n 100000\nINCRBY n 100000\nSET s session", in: cluster)
         let (flusher, writer) = (cluster.connect(0), cluster.connect(1))
         for turn in 0..<200 {
@@ -154,9 +158,9 @@ struct MergeRuleTests {
         #expect(cluster.records(of: try name("k")).allSatisfy { $0.isEmpty })
     }
 
-    @Test("keep a restored value beside an end mark that the restore has not seen")
-    func restored() throws {
-        let cluster = try RedisCluster()
+    @Test("keep a restored value beside an end mark that the restore has not seen", arguments: [1, 4])
+    func restored(nodes: Int) throws {
+        let cluster = try RedisCluster(nodes: nodes)
         try converse("SET k v\nDEL k\nwait 4000", in: cluster)
         var put = PutRequest(
             id: RequestID(client: 1, sequence: 1), name: try name("k"), seen: .given(VersionVector()),
