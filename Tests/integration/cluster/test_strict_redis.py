@@ -74,3 +74,13 @@ def test_growing_beyond_three_nodes_is_not_silent(cluster):
     assert first.json("plan", "leave", "n4")["notes"] == []
     first.gyre("leave", "n4", "--wait")
     wait_until_in_force(nodes)
+
+
+def test_each_region_has_its_own_setting(cluster):
+    (eu,) = cluster(1, prefix="eu", region="eu", partitions=8, strict_redis="on")
+    (us,) = cluster(1, prefix="us", region="us", partitions=8)
+    eu.gyre("region", "add", "us", us.address)
+    eu.gyre("bucket", "set", "carts", "ttl=1h")
+    eu.gyre("region", "wait")
+    until(lambda: us.json("bucket", "show", "carts")["ttl_s"] == 3600, "the regions have exchanged their tables")
+    assert [node.json("strict-redis")["strict_redis"] for node in (eu, us)] == [True, False]
