@@ -149,6 +149,20 @@ import Testing
         #expect(other.record(at: 1) == nil)
     }
 
+    /// The sender may have run the `SET` again under the lock.
+    @Test func aRefusedSetIsRefusedAgainWhenItsDuplicateArrives() throws {
+        let key = try StrictKey()
+        let forward = key.forwardedSet("v", under: key.ballot(7), tag: 2)
+        self.promise(key, key.ballot(5))
+        self.send(key, forward)
+        self.release(key)
+        self.send(key, forward)
+        #expect(self.answers(key).count { $0 == .forwarded(tag: 2, .failed(.conflict)) } == 2)
+        #expect(key.record(at: 1) == nil)
+        self.send(key, key.forwardedSet("new", under: key.ballot(7), tag: 3))
+        #expect(key.stored(at: 1) == ["new"])
+    }
+
     // MARK: - Hints and repairs
 
     @Test func aHintBelowAPromiseIsDroppedIfNoMajorityHasIt() throws {
@@ -210,6 +224,14 @@ import Testing
         #expect(key.record(at: 1) == nil)
     }
 
+    @Test func aFloorFromAnotherOwnerRefusesLowerBallots() throws {
+        let key = try StrictKey()
+        self.send(key, .lock(.floor(key.ballot(5).number)))
+        self.send(key, key.forwardedSet("late", under: key.ballot(3), tag: 2))
+        #expect(self.answers(key).contains(.forwarded(tag: 2, .failed(.conflict))))
+        #expect(key.record(at: 1) == nil)
+    }
+
     @Test func aRebuildingOwnerCountsOnlyWhenItIsFilled() throws {
         let cluster = try TestCluster(count: 3, rebuilding: 1)
         cluster.loses = { if case .exchange = $0 { true } else { false } }
@@ -262,7 +284,7 @@ import Testing
     @Test(.enabled(if: TestSize.isLong))
     func tooManyPromisesBecomeOnePromiseForAllKeys() throws {
         let untouched = try StrictKey()
-        for number in 0...65_536 {
+        for number in 0...65_537 {
             let key = try StrictKey("k\(number)", in: untouched.cluster)
             self.promise(key, key.ballot(5))
             self.release(key)

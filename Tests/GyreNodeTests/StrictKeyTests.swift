@@ -202,6 +202,16 @@ import Testing
         for index in 1...2 { #expect(values(key.get(at: index)) == ["new"]) }
     }
 
+    @Test(arguments: 0..<3, 0..<3)
+    func aStaleOwnerMakesAtMostOneGetTakeTheLock(stale: Int, asked: Int) throws {
+        let key = try StrictKey()
+        key.put("old", at: 0)
+        let record = key.record("new", under: key.ballot(5), over: try #require(key.record(at: 0)))
+        for index in 0..<3 where index != stale { key.copy(record, to: index) }
+        for _ in 0..<3 { #expect(values(key.get(at: asked)) == ["new"]) }
+        #expect(key.cluster.nodes[asked].node.counters.strictLockedReads <= 1)
+    }
+
     @Test func getsThatNeedTheLockShareIt() throws {
         let key = try StrictKey()
         key.put("old", at: 0)
