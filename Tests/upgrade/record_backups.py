@@ -11,6 +11,7 @@ import time
 
 from harness import Launcher
 from integration.backup.backups import RECORDINGS, copy_of, fill_sample, flip_bit, named, single
+from integration.upgrade.stores import wait_for_ballots
 
 
 def backup1(site, home):
@@ -38,8 +39,16 @@ def backup2(site, home):
     return ["format2"]
 
 
+def backup5(site, home):
+    """0.15.0: a backup whose records have ballots."""
+    wait_for_ballots(site.nodes[0])
+    fill_sample(site)
+    assert site.report("backup", home / "format5")["format"] == 5
+    return ["format5"]
+
+
 def main():
-    recordings = {"backup1": backup1, "backup2": backup2}
+    recordings = {"backup1": backup1, "backup2": backup2, "backup5": backup5}
     if len(sys.argv) != 3 or sys.argv[1] not in recordings:
         sys.exit(__doc__)
     name, binary = sys.argv[1:]

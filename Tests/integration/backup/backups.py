@@ -119,7 +119,7 @@ def extract(recording, directory):
 
 
 def fill_sample(site):
-    """Writes the 24 keys that backup2.tar.xz also has."""
+    """Writes the 24 keys that backup2.tar.xz and backup5.tar.xz also have."""
     site.fill(named("key", 20))
     site.call(("INCRBY", "counter", "5000"), ("RPUSH", "queue", "a", "b"), ("SET", "gone", "x"), ("DEL", "gone"))
     site.call(("SET", "line\nbreak", "odd"))

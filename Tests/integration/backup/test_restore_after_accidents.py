@@ -359,3 +359,11 @@ def test_format_2_backup_without_users_is_read_and_restored(cluster):
     text = target.run("restore", cluster.directory / "format2").stdout
     assert "written  24 keys" in text and target.call(("GET", "counter"), ("LLEN", "queue")) == ["5000", 2]
     assert "does not include users" in text and "accepts unauthenticated clients" in text
+
+
+def test_format_5_backup_with_ballots_is_read_and_restored(cluster):
+    extract("backup5.tar.xz", cluster.directory)
+    check_sample_is_readable(cluster.directory / "format5")
+    target = single(cluster)
+    assert target.report("restore", cluster.directory / "format5")["written"] == 24
+    assert target.call(("GET", "counter"), ("LLEN", "queue")) == ["5000", 2]
