@@ -79,7 +79,8 @@ final class CollectionCache {
             guard case .success(let key) = head, key.kind == .hash else { return then(head) }
             var again = GetRequest(name: get.name)
             if self.store.usesBallots(in: get.name.bucket) {
-                // A read without the transaction's lock could wait for that lock. Leases of strict keys use `readBareHead`.
+                // A read without the transaction's lock could wait for that lock. Leases of strict keys use
+                // `readBareHead`.
                 again = get
                 again.headOnly = false
             }
@@ -206,7 +207,8 @@ final class CollectionCache {
                 return then(.key(error))
             }
             guard let request else { return then(nil) }
-            // After a long pause the node has forgotten the lock, and would take this for a write that has read nothing under it.
+            // After a long pause the node has forgotten the lock, and would take this for a write that has read nothing
+            // under it.
             if let lock = key.lock, self.store.leaseLeft(of: lock) <= .zero { return then(.failed(.overloaded)) }
             let again =
                 request.isAppending ? { self.write(key, id, mayAppend: false, through: sender, then: then) } : nil

@@ -4,7 +4,8 @@ package import GyreMessages
 
 /// Keys that work has not declared. They are read without locks, and are locked and compared before the commit.
 extension Execution {
-    /// Reads undeclared keys for paused work. After a failure the work abandons the execution, which may then begin again.
+    /// Reads undeclared keys for paused work. After a failure the work abandons the execution, which may then begin
+    /// again.
     package func read(_ names: [ObjectName], then: @escaping (Result<[KeyState], Failure>) -> Void) {
         func interrupt(_ reason: Interruption) {
             self.interruption = reason
@@ -24,7 +25,8 @@ extension Execution {
                 && (self.jobs.count > 1 || self.executor.isTransaction(self.names + names))
             if becomesTransaction { return interrupt(.again) }
         case .atomic:
-            // One replica, as a rule this node's own, costs no round trip. It may be stale for long, so later attempts ask more.
+            // One replica, as a rule this node's own, costs no round trip. It may be stale for long, so later attempts
+            // ask more.
             if self.extensions <= 2 { reads = .one }
         }
         self.fetch(names, reads: reads) { result in
@@ -33,7 +35,8 @@ extension Execution {
         }
     }
 
-    /// Locks the undeclared keys, and continues if they are still as the work has seen them. Otherwise the work runs again with these keys declared.
+    /// Locks the undeclared keys, and continues if they are still as the work has seen them. Otherwise the work runs
+    /// again with these keys declared.
     func validate(then: @escaping () -> Void) {
         guard !self.undeclared.isEmpty else { return then() }
         switch self.way {
@@ -54,7 +57,8 @@ extension Execution {
         }
     }
 
-    /// Takes a lease for each key. It waits for none of them, because the keys are not in the order in which all nodes lock.
+    /// Takes a lease for each key. It waits for none of them, because the keys are not in the order in which all nodes
+    /// lock.
     private func leaseUndeclared(then: @escaping () -> Void) {
         let all = self.names + self.undeclared
         guard !self.executor.store.commitsAtomically(all) else { return self.retry() }

@@ -206,7 +206,8 @@ package final class Execution {
                     self.locks.append((place, lock))
                     return then(result)
                 }
-                // Only its fields say whether a hash exists. A lease is read once, and a read without a lock could wait for the lease.
+                // Only its fields say whether a hash exists. A lease is read once, and a read without a lock could wait
+                // for the lease.
                 self.executor.store.release(lock)
                 self.mode.remove(.headOnly)
                 self.read(place, waits: waits, then: then)
@@ -362,7 +363,8 @@ package final class Execution {
 
     /// Whether the jobs that arrived after the read of a strict key began must be left for another read.
     ///
-    /// The lock may have been lost before they arrived, and another node may have written since. Only a write would reveal that.
+    /// The lock may have been lost before they arrived, and another node may have written since. Only a write would
+    /// reveal that.
     private var leavesLateJobs: Bool {
         self.jobs.count > self.earlyCount && !self.transaction.hasWrites
             && self.executor.store.usesBallots(in: self.names[0].bucket)

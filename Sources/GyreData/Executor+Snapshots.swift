@@ -23,7 +23,8 @@ extension Executor {
     /// - Parameters:
     ///   - names: The keys, each of them once. All their reads have ended.
     ///   - seen: The versions that were read. Only those of strict keys are needed.
-    ///   - lastReadAlone: A key whose read began after all other reads had ended. The others surround it, so it is not read again.
+    ///   - lastReadAlone: A key whose read began after all other reads had ended. The others surround it, so it is not
+    ///     read again.
     package func confirm(
         _ names: [ObjectName], seen: [ObjectName: KeyVersion], since start: ReadStart, lastReadAlone: ObjectName? = nil,
         then: @escaping (Bool) -> Void
@@ -44,7 +45,8 @@ extension Executor {
         }
     }
 
-    /// Reads of strict keys are linearizable. If each key has the same version twice, all had these versions between the two rounds of reads.
+    /// Reads of strict keys are linearizable. If each key has the same version twice, all had these versions between
+    /// the two rounds of reads.
     private func compareVersions(
         of names: [ObjectName], with seen: [ObjectName: KeyVersion], since start: ReadStart,
         then: @escaping (Bool) -> Void

@@ -95,7 +95,8 @@ struct StrictWriteTests {
         #expect(try cluster.records(of: name("s")).map(\.versions.count) == [1, 1, 1])
     }
 
-    /// A script reads an undeclared key from one replica, so the cache of that node gets an entry that is dropped afterwards.
+    /// A script reads an undeclared key from one replica, so the cache of that node gets an entry that is dropped
+    /// afterwards.
     @Test func aCachedJournalLosesItsUnconfirmedEntry() throws {
         let cluster = try RedisCluster.strict(nodes: 3)
         try converse("RPUSH l \(String(repeating: "x", count: 200)) a", in: cluster)

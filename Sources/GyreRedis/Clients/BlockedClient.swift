@@ -244,7 +244,8 @@ final class BlockedClient: Work {
         self.cancelTimer = self.service.host.schedule(after: next.since(now)) { [weak self] in self?.look() }
     }
 
-    /// The null reply says that the keys were empty. Each strict key must have been seen so during this command, and not only before it.
+    /// The null reply says that the keys were empty. Each strict key must have been seen so during this command, and
+    /// not only before it.
     private func timeOut() {
         let isStrict = self.sources.count > 1 && self.service.host.usesBallots(in: self.sources[0].bucket)
         if isStrict, self.service.blocked.forgetEmpty(self.sources, lookedAtBefore: self.beganAt) { return self.look() }

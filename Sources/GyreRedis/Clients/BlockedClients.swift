@@ -96,7 +96,8 @@ final class BlockedClients {
         }
     }
 
-    /// Forgets that these keys are empty where only a look before `instant` has shown it; returns whether there was such a key.
+    /// Forgets that these keys are empty where only a look before `instant` has shown it; returns whether there was
+    /// such a key.
     func forgetEmpty(_ names: [ObjectName], lookedAtBefore instant: Instant) -> Bool {
         let stale = names.filter { self.lengths[$0].map { $0.length == 0 && $0.lookedAt < instant } ?? false }
         for name in stale { self.lengths[name] = nil }

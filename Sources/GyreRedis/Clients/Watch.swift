@@ -86,7 +86,8 @@ final class Watches {
         self.check(doubted, in: service)
     }
 
-    /// The digest of a strict key includes its ballot, which a watch does not know. So the tombstone is read before the round removes it.
+    /// The digest of a strict key includes its ballot, which a watch does not know. So the tombstone is read before the
+    /// round removes it.
     private func check(_ doubted: [ObjectName: [Watch]], in service: RedisService) {
         for watch in doubted.values.joined() { watch.doubts += 1 }
         let names = doubted.keys.sorted()
