@@ -10,7 +10,7 @@ extension Node {
     mutating func onLockMessage(from node: NodeID, _ message: LockMessage) {
         switch message {
         case .acquire(let tag, let milliseconds, let name), .acquireAndRead(let tag, let milliseconds, let name):
-            guard let grant = self.grant(tag, to: node, milliseconds: milliseconds) else { return }
+            guard let grant = self.grant(tag, for: name, to: node, milliseconds: milliseconds) else { return }
             if case .acquireAndRead = message {
                 guard self.locks.grants.take(grant, for: name) else { return self.send(node, .lock(.waits(tag: tag))) }
                 return self.onFetch(from: node, tag, name, .digest)
@@ -25,7 +25,8 @@ extension Node {
         case .release(let tag, let name): self.endGrant(tag, of: node, for: name)
         case .promise(let request):
             if case .wanted(let milliseconds) = request.grant {
-                guard let grant = self.grant(request.tag, to: node, milliseconds: milliseconds) else { return }
+                guard let grant = self.grant(request.tag, for: request.name, to: node, milliseconds: milliseconds)
+                else { return }
                 guard self.locks.grants.take(grant, for: request.name) else {
                     return self.send(node, .lock(.waits(tag: request.tag)))
                 }
@@ -46,9 +47,16 @@ extension Node {
         }
     }
 
+    /// Whether the grants that this node forgot at its restart no longer matter. For a strict key, they never do.
+    mutating func mayGrantLock(for name: ObjectName) -> Bool {
+        self.now.instant >= self.locks.from || self.usesBallots(in: name.bucket)
+    }
+
     /// The grant that a peer asks for; nil, after a refusal, if this node grants none now.
-    private mutating func grant(_ tag: UInt64, to node: NodeID, milliseconds: UInt32) -> LockGrantTable.LockGrant? {
-        guard !self.draining, self.now.instant >= self.locks.from else {
+    private mutating func grant(_ tag: UInt64, for name: ObjectName, to node: NodeID, milliseconds: UInt32)
+        -> LockGrantTable.LockGrant?
+    {
+        guard !self.draining, self.mayGrantLock(for: name) else {
             self.send(node, .lock(.refused(tag: tag)))
             return nil
         }

@@ -77,7 +77,7 @@ extension Node {
         readers.reserveCapacity(replicas.owners.count)
         var isLonely = true
         for node in replicas.owners {
-            let mayLock = node != self.me || !self.isRebuilding(token) && self.now.instant >= self.locks.from
+            let mayLock = node != self.me || !self.isRebuilding(token) && self.mayGrantLock(for: self.locks[index].name)
             if self.isReachable(node), mayLock, !self.locks[index].unfit.contains(node) {
                 readers.append(node)
             } else if self.membership.isAlive(node) {

@@ -38,7 +38,8 @@ extension Node {
             if first?.isOverdue(at: self.now.instant) ?? false { self.refuse(part) }
             return
         }
-        guard !self.draining, self.now.instant >= self.locks.from, keep <= part.names.count, !part.isInLine,
+        guard !self.draining, names.allSatisfy({ self.mayGrantLock(for: $0) }), keep <= part.names.count,
+            !part.isInLine,
             keep + names.count <= TransactionLimits.keysMax, self.locks.grants.count < Self.lockedMax,
             !names.contains(where: { self.isRebuilding($0.token) || self.isForeign($0.token) })
         else { return self.refuse(part) }

@@ -159,7 +159,7 @@ struct RedisRun {
             if hasFallbacks { history.freshUntil = min(history.freshUntil, began) }
             if hasFallbacks, kind.isWide { history.exclusiveUntil = min(history.exclusiveUntil, began) }
         }
-        // A node that was started holds no key for 2.2 s. The next fault comes within that time, or after it.
+        // A node refuses older ballots for up to 2 s after its start. The next fault comes within that time, or after it.
         try await Task.sleep(for: .milliseconds(faults.random.within(500...3_000)))
     }
 
