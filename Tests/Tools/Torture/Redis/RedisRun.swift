@@ -14,6 +14,7 @@ struct RedisRun {
     private let kills: Int
     private let hasCuts: Bool
     private let hasRollingRestarts: Bool
+    private let hasJoin: Bool
     /// Whether every guarantee must hold throughout the run, including linearizability.
     private let isStrict: Bool
     private let seed: UInt64
@@ -26,6 +27,7 @@ struct RedisRun {
         self.kills = max(1, words.number("kills", or: 3))
         self.hasCuts = words.number("cuts", or: 0) == 1
         self.hasRollingRestarts = words.number("rolls", or: 1) == 1
+        self.hasJoin = words.number("joins", or: 1) == 1
         self.isStrict = words.number("strict", or: 1) == 1
         self.seed = words.seed
         self.isKept = words.isKept
@@ -145,7 +147,7 @@ struct RedisRun {
                 let kind = deck.popLast() ?? kinds[Int(faults.random.below(UInt64(kinds.count)))]
                 try await self.inflict(kind, &faults)
             }
-            if stage == 0 { try await self.inflict(.join, &faults) }
+            if stage == 0, self.hasJoin { try await self.inflict(.join, &faults) }
         }
     }
 
