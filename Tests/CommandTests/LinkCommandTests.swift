@@ -56,7 +56,10 @@ struct LinkCommandTests {
                     third.directory + "/admin.sock", back, "\nn1     unreachable", "\nn2     unreachable"),
                 try await self.status(third.address, ca: "\(path)/both.pem", out, back),
             ]
-            for text in seen { #expect(!text.contains("down") && !text.contains("remove"), "\(text)") }
+            // The note about strict databases speaks of nodes that are down in general.
+            for line in seen.flatMap({ $0.split(separator: "\n") }) where !line.hasPrefix("note: with more than") {
+                #expect(!line.contains("down") && !line.contains("remove"), "\(line)")
+            }
             #expect(try await Command.script("cp \(path)/a/ca.pem \(path)/a/n3* \(path)/own").code == 0)
             kill(third.pid, SIGHUP)
             try await self.status(second.address, ca: "\(path)/a/ca.pem", "\nhealthy\n")

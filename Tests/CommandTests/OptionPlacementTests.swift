@@ -16,7 +16,7 @@ struct OptionPlacementTests {
         let help = try await self.run("--help").out.split(separator: "\n")
         #expect(help.count { $0.hasSuffix(" SUBCOMMANDS:") } >= 5 && !help.contains("SUBCOMMANDS:"))
         let listed = help.drop { !$0.hasSuffix(" SUBCOMMANDS:") }.compactMap { line in
-            line.prefixMatch(of: /\s{2}([a-z]+)\s/).map { String($0.1) }
+            line.prefixMatch(of: /\s{2}([a-z][a-z-]*)\s/).map { String($0.1) }
         }
         let root = try await self.run("--experimental-dump-help").json["command"] as? [String: Any]
         let all = (root?["subcommands"] as? [[String: Any]] ?? []).compactMap { $0["commandName"] as? String }
