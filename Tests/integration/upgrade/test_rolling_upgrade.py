@@ -158,6 +158,7 @@ def test_rolling_upgrade_and_rollback_lose_no_write(cluster):
             future.result()
     if not upgrade.is_reversible:
         check_rollback_is_refused(upgrade)
+    until(lambda: upgrade.status("--json").json()["strict"]["databases_in_force"] == 16, "all Redis databases have become strict")
     heritage.expect_same()
     heritage.change()
     heritage.reset_unseen()
