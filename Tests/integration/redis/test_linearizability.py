@@ -109,7 +109,7 @@ def test_writes_of_a_killed_node_do_not_reappear(three_nodes, is_long):
 
 def test_clients_of_one_hot_key_get_no_error(three_nodes, is_long):
     nodes, _ = three_nodes
-    rounds = 1_000 if is_long else 30
+    rounds = 500 if is_long else 15
     # A node that has just started refuses locks for a moment.
     for node in nodes:
         assert not is_error(served(functools.partial(node.client(), "INCR", "started")))

@@ -92,7 +92,7 @@ struct Faults {
     private func signalUnderLoad(_ node: Int, _ signal: Int32) async throws {
         self.recorder.victim.withLock { $0 = node }
         defer { self.recorder.victim.withLock { $0 = nil } }
-        try await Task.sleep(for: .milliseconds(250))
+        try await Task.sleep(for: .milliseconds(500))
         self.cluster.signal(node, signal)
     }
 

@@ -6,7 +6,7 @@ import Synchronization
 ///
 /// No judge knows a time limit: what is slow is waited for, and what got no answer may have happened or not.
 struct RedisRun {
-    private static let roamingClientCount = 8
+    private static let roamingClientCount = 24
     private static let shownFindingsMax = 12
 
     private let seconds: Int

@@ -9,7 +9,7 @@ final class RoamingClient {
     /// Longer than a node's own timeouts, and shorter than a long pause, so that requests are left behind at paused nodes.
     private static let replySeconds = 3
     private static let meanRequestsPerVisit: UInt64 = 25
-    private static let meanPauseMicroseconds: UInt64 = 12_000
+    private static let meanPauseMicroseconds: UInt64 = 40_000
 
     private let name: String
     private let links: [RedisLink]
@@ -30,10 +30,11 @@ final class RoamingClient {
     func work() {
         while !self.recorder.isOver.load(ordering: .relaxed) {
             self.requestCount += 1
-            let request = StrictRequest.random(writing: "\(self.name)-\(self.requestCount)", using: &self.random)
             // A node that joined later is not in this client's list.
             let victim = self.recorder.victim.withLock { $0 }.flatMap { $0 < self.links.count ? $0 : nil }
             if let victim { self.move(to: victim) }
+            let request = StrictRequest.random(
+                writing: "\(self.name)-\(self.requestCount)", isBeforeFault: victim != nil, using: &self.random)
             let isAnswered = self.perform(request)
             if isAnswered { self.recorder.next(self.name) }
             if !isAnswered || self.random.chance(1, in: Self.meanRequestsPerVisit) {

@@ -28,7 +28,7 @@ struct StrictRequest {
     }
 
     /// With few groups, a write that a fault interrupts is soon followed by other writes to the same key.
-    private static let groupsPerFamily = 3
+    private static let groupsPerFamily = 6
 
     static let keys = Family.allCases.flatMap { family in (0..<groupsPerFamily).flatMap(family.keys) }
 
@@ -51,8 +51,11 @@ struct StrictRequest {
     }
 
     /// Chooses a request. `value` must not occur in any other request.
-    static func random(writing value: String, using random: inout SeededRandom) -> StrictRequest {
-        let family = Self.choose(from: Family.allCases, &random)
+    ///
+    /// Before a fault, only queues and versions are used. If an interrupted write reappears in one of them, it can rarely be
+    /// explained as a write that took effect late.
+    static func random(writing value: String, isBeforeFault: Bool, using random: inout SeededRandom) -> StrictRequest {
+        let family = Self.choose(from: isBeforeFault ? [.queue, .queue, .queue, .version] : Family.allCases, &random)
         let keys = family.keys(Int(random.below(UInt64(self.groupsPerFamily)))).shuffled(using: &random)
         let form = random.chance(2, in: 3) ? .command : Self.choose(from: Form.allCases, &random)
         func single(_ action: HistoryCommand.Action) -> StrictRequest {
