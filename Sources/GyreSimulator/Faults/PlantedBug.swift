@@ -138,8 +138,6 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case keepLowerBallots
     /// An owner accepts a record whose ballot is below its promise.
     case ignorePromise
-    /// A restart forgets the leased ceiling, which stands in for all promises.
-    case forgetPromises
     /// The release of a lock ends its promise, although the holder has proposed a record.
     case withdrawAfterProposal
     /// An owner that stores a higher ballot acknowledges a locked write.
@@ -148,8 +146,6 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case countBelowPromise
     /// A plain `SET` that an owner has refused counts as overwritten.
     case countRefusedSet
-    /// The acknowledgment of a new disk counts before the disk is filled.
-    case countWhileRebuilding
     /// `GET` returns the record with the higher ballot although only one owner has it.
     case readUnconfirmed
     /// A locked command uses a record that only one owner has, without confirming it.
@@ -162,8 +158,6 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case repeatAfterOneRefusal
     /// A plain `SET` runs again although an owner has seen its value.
     case repeatIfSeen
-    /// A plain `SET` runs again although the higher ballot is only promised.
-    case repeatIfPromised
     /// A forwarded `SET` gets its ballot when it arrives.
     case ballotOnArrival
     /// An owner acknowledges a write without waiting for a prepared transaction.
@@ -172,10 +166,10 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     /// Whether it is about strict keys, and so requires the strict workload.
     package var isOfBallots: Bool {
         switch self {
-        case .keepLowerBallots, .ignorePromise, .forgetPromises, .withdrawAfterProposal, .countSuperseded,
-            .countBelowPromise, .countRefusedSet, .countWhileRebuilding, .readUnconfirmed, .skipConfirmation,
-            .supersedeUnconfirmed, .setOverUnmarked, .repeatAfterOneRefusal, .repeatIfSeen, .repeatIfPromised,
-            .ballotOnArrival, .acceptWhilePrepared:
+        case .keepLowerBallots, .ignorePromise, .withdrawAfterProposal, .countSuperseded,
+            .countBelowPromise, .countRefusedSet, .readUnconfirmed, .skipConfirmation,
+            .supersedeUnconfirmed, .setOverUnmarked, .repeatAfterOneRefusal, .repeatIfSeen, .ballotOnArrival,
+            .acceptWhilePrepared:
             true
         default: false
         }

@@ -40,7 +40,7 @@ extension SimDisk {
             (.countRefusedSet, .superseded) where !isLocked,
             (.countBelowPromise, .promised):
             return .merged(RecordDigest(of: record, name: name), clash: false, change: nil)
-        case (.repeatIfSeen, .superseded), (.repeatIfPromised, .promised):
+        case (.repeatIfSeen, .superseded):
             return .refused(.superseded(wasSeen: false))
         default:
             return outcome

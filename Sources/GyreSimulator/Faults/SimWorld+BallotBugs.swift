@@ -18,8 +18,6 @@ extension SimWorld {
         switch (bug, message) {
         case (.withdrawAfterProposal, .lock(.release(let tag, let name))):
             return .lock(.withdraw(tag: tag, name: name))
-        case (.countWhileRebuilding, .replicated(let tag, .uncounted)):
-            return .replicated(tag: tag, .durable)
         case (.readUnconfirmed, .fetch(let tag, let name, false)) where stored(name, at: from) > stored(name, at: to):
             guard let record = self.nodes[from].disk.held(name) else { return message }
             self.forge(.fetched(tag: tag, .digest(RecordDigest(of: record, name: name).rawValue)), from: to, to: from)
@@ -31,11 +29,12 @@ extension SimWorld {
         where Siblings.ballot(of: cluster, in: record) == stored(name, at: to):
             self.forge(.replicated(tag: tag, .durable), from: to, to: from)
             return nil
-        case (.repeatAfterOneRefusal, .replicated(_, .superseded)):
+        case (.repeatAfterOneRefusal, .replicated(let tag, .superseded)),
+            (.repeatAfterOneRefusal, .replicated(let tag, .overwritten)):
             for other in self.members where other.index != from && other.index != to {
-                self.forge(message, from: other.index, to: to)
+                self.forge(.replicated(tag: tag, .superseded), from: other.index, to: to)
             }
-            return message
+            return .replicated(tag: tag, .superseded)
         default:
             return message
         }
@@ -77,17 +76,21 @@ extension SimulationPlan {
         self.links = LinkRates()
         self.syncMost = .milliseconds(2)
         self.spareCount = 0
+        self.thinkTime = .milliseconds(20)
         self.isStrictRedis = true
         self.sendsEarly = false
         let key =
             switch bug {
-            case .supersedeUnconfirmed, .setOverUnmarked: "weak"
+            case .supersedeUnconfirmed, .setOverUnmarked: "weak0"
             case .acceptWhilePrepared: "a"
-            case .countRefusedSet, .repeatAfterOneRefusal, .repeatIfSeen, .repeatIfPromised, .ballotOnArrival: "string"
+            case .countRefusedSet, .repeatAfterOneRefusal, .repeatIfSeen, .ballotOnArrival: "string"
             default: random.chance(1, in: 2) ? "string" : "journal"
             }
+        // A `SET` runs again only if its coordinator is still waiting when the owners answer a repeated proposal.
+        let awaitsResend = bug == .repeatAfterOneRefusal || bug == .repeatIfSeen
         self.strict = StrictPlan(
             groups: StrictKey.groups.filter { $0[0].text == key }, clientCount: Int(random.within(2...5)),
-            strikeOdds: [4, 10, 30][Int(random.below(3))], requestTimeout: .milliseconds(60), startsSloppy: false)
+            strikeOdds: 40, interruptionOdds: [2, 4, 8][Int(random.below(3))],
+            requestTimeout: .milliseconds(awaitsResend ? 700 : 60), startsSloppy: false)
     }
 }

@@ -40,15 +40,44 @@ extension SimWorld {
         self.mark(.leasesCutShort)
     }
 
-    /// Delays or drops a message that carries a write, if its link withholds those. Locks and reads still pass, so the
-    /// other nodes continue without the write.
+    /// Delays or drops a message that carries or acknowledges a write, if its link withholds those. Locks and reads
+    /// still pass, so the other nodes continue without the write.
     func withhold(_ message: PeerMessage, from: Int, to: Int) {
+        self.maybeInterrupt(message, from: from)
         guard let fault = self.nodes[from].withheldWrites[to], self.queue.now < fault.until else { return }
         switch message {
-        case .replicate, .hint, .forward(_, _, .write), .transaction(_, .outcome):
+        case .replicate, .replicated, .hint, .forward(_, _, .write), .transaction(_, .outcome):
             self.arrivals = fault.areLost ? [] : self.arrivals.map { max($0, fault.until) }
         default:
             break
+        }
+    }
+
+    /// Leaves some writes unfinished from their first message on. Each other node misses the write for a while, or its
+    /// acknowledgment is lost, and it may also end the writer's lock early.
+    private func maybeInterrupt(_ message: PeerMessage, from index: Int) {
+        switch message {
+        case .replicate(1..., _, _, _, .proposal), .replicate(1..., _, _, _, .copy), .forward(_, _, .write): break
+        default: return
+        }
+        guard self.injectsFaults, let strict = self.plan.strict, self.plan.faults.contains(.network),
+            self.nodes[index].interruptedUntil <= self.queue.now,
+            self.faultRandom.chance(1, in: strict.interruptionOdds)
+        else { return }
+        let timeout = strict.requestTimeout.wholeMilliseconds
+        let losesAnswers = self.faultRandom.chance(1, in: 4)
+        for other in self.members where other.index != index {
+            let span = self.faultRandom.within(timeout / 4...timeout + 250)
+            let until = self.queue.now.advanced(by: .milliseconds(span))
+            if losesAnswers {
+                other.withheldWrites[index] = (until, areLost: true)
+            } else {
+                self.nodes[index].withheldWrites[other.index] = (until, areLost: self.faultRandom.chance(1, in: 4))
+            }
+            self.nodes[index].interruptedUntil = max(self.nodes[index].interruptedUntil, until)
+            let what = losesAnswers ? "acknowledgments" : "writes"
+            self.trace?.note("\(what) between node \(index) and node \(other.index) stall for \(span) ms")
+            if self.plan.faults.contains(.clock), self.faultRandom.chance(1, in: 4) { self.skipTime(at: other.index) }
         }
     }
 

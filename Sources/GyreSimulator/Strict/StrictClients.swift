@@ -93,7 +93,10 @@ final class StrictClients {
             self.focusEnds = self.now.advanced(by: .milliseconds(self.random.within(200...3_000)))
         }
         let isFocused = self.random.chance(29, in: 30)
-        return self.groups[isFocused ? self.focus : Int(self.random.below(UInt64(self.groups.count)))]
+        let group = self.groups[isFocused ? self.focus : Int(self.random.below(UInt64(self.groups.count)))]
+        guard group[0].kind == .mixedQuorums else { return group }
+        // Only the last writes of such a key are checked, so the clients move on after a few.
+        return [group[Int(self.now.nanoseconds / 100_000_000) % group.count]]
     }
 
     private func drawHost(for group: [StrictKey]) -> SimRedisHost? {

@@ -22,7 +22,7 @@ struct StrictKey: Hashable {
     static let groups: [[StrictKey]] = [
         [StrictKey(text: "string", kind: .register)],
         [StrictKey(text: "expiring", kind: .expiring)],
-        [StrictKey(text: "weak", kind: .mixedQuorums)],
+        (0..<96).map { StrictKey(text: "weak\($0)", kind: .mixedQuorums) },
         [StrictKey(text: "counter", kind: .counter)],
         [StrictKey(text: "journal", kind: .list(elementBytes: 400))],
         [StrictKey(text: "long", kind: .list(elementBytes: 1_500))],

@@ -64,6 +64,8 @@ final class SimNode {
     var deferredEvents: [WorldEvent]?
     /// By receiver: the writes that it sends before `until` arrive only then, or never.
     var withheldWrites: [Int: (until: Instant, areLost: Bool)] = [:]
+    /// When the last interruption of one of its writes ends.
+    var interruptedUntil = Instant.start
     /// The disk writes and syncs nothing before this moment.
     var diskResumesAt = Instant.start
 
