@@ -99,6 +99,8 @@ struct JoinCommand: AsyncParsableCommand {
                         [("node", .text(name)), ("done", .bool(true))])
                 }
                 try await client.change(.join(name))
+                // The join has begun, so a failure to compose the note must not be reported as a failure of the join.
+                if let note = try? await Self.strictnessNote(client) { StandardStreams.writeError("note: \(note)") }
                 if self.wait {
                     try await ChangeWaiter(client: client, isQuiet: self.cluster.json).wait("join \(name)") { status in
                         status.members.contains { $0.name == name && $0.state == .normal }
@@ -124,6 +126,13 @@ struct JoinCommand: AsyncParsableCommand {
                 "to add a node, run: gyre serve --name NAME --data DIR --listen HOST:PORT --seed \(seed ?? "HOST:PORT")"
             )
         }
+    }
+
+    /// The note for a cluster whose Redis databases are not strict once its joining nodes own keys.
+    private static func strictnessNote(_ client: GyreClient) async throws -> String? {
+        guard case .status(let report) = try await client.call(.admin(.status)) else { return nil }
+        let owners = report.members.count { $0.record.state == .normal || $0.record.state == .joining }
+        return owners > report.replicas ? StrictnessSummary.note(report, replicas: Int(report.replicas)) : nil
     }
 
     /// Whether the node owns its share, and nothing is left to do.

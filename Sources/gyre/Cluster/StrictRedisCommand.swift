@@ -85,6 +85,10 @@ struct StrictRedisCommand: AsyncParsableCommand {
         }
         StandardStreams.writeLine("strict-redis is \(state)")
         if let text = summary.text { StandardStreams.writeLine(text) }
-        if let note = summary.note { StandardStreams.writeLine("note: \(note)") }
+        if let note = summary.note {
+            StandardStreams.writeLine("note: \(note)")
+        } else if summary.nodesOn.isEmpty, summary.text != nil {
+            StandardStreams.writeLine("note: the setting matters only in a cluster with more nodes than replicas (N)")
+        }
     }
 }

@@ -28,7 +28,8 @@ struct GetCommand: AsyncParsableCommand {
     var r: ReplicaCountText?
     @Option(help: "How many of the R replicas must be owners rather than fallback nodes (PR).") var pr:
         ReplicaCountText?
-    @Flag(help: "Use a strict quorum: fallback nodes do not count toward R.") var strict = false
+    @Flag(help: "Do not count fallback nodes toward R. This does not turn on strict mode.")
+    var strict = false
     @Flag(help: "Print only the bytes of the value. Exits with code 3 if there are siblings.") var raw = false
     @Flag(help: "Print the value's metadata and causal context instead of the value.") var head = false
 

@@ -27,7 +27,8 @@ struct PutCommand: AsyncParsableCommand {
     @OptionGroup var quorums: QuorumOptions
     @Option(help: "How many of the W replicas must be owners rather than fallback nodes (PW).") var pw:
         ReplicaCountText?
-    @Flag(help: "Use a strict quorum: fallback nodes do not count toward W.") var strict = false
+    @Flag(help: "Do not count fallback nodes toward W. This does not turn on strict mode.")
+    var strict = false
     // One context in 64 begins with a dash and is no flag for it.
     @Option(parsing: .unconditional, help: "Causal context returned by a previous get of this key.") var context:
         String?
@@ -110,7 +111,8 @@ struct DeleteCommand: AsyncParsableCommand {
     @OptionGroup var quorums: QuorumOptions
     @Option(help: "How many of the W replicas must be owners rather than fallback nodes (PW).") var pw:
         ReplicaCountText?
-    @Flag(help: "Use a strict quorum: fallback nodes do not count toward W.") var strict = false
+    @Flag(help: "Do not count fallback nodes toward W. This does not turn on strict mode.")
+    var strict = false
     // One context in 64 begins with a dash and is no flag for it.
     @Option(parsing: .unconditional, help: "Causal context returned by a previous get of this key.") var context:
         String?

@@ -64,7 +64,8 @@ def test_growing_beyond_three_nodes_is_not_silent(cluster):
     nodes.add(hold=True, wait=False)
     until(lambda: first.json("join")["joining"] == ["n4"], "n4 waits to join")
     assert COMMAND in first.gyre("plan", "join", "n4").stdout
-    first.gyre("join", "n4", "--wait")
+    assert "the setting matters only" in first.gyre("strict-redis").stdout
+    assert COMMAND in first.gyre("join", "n4", "--wait").stderr
     nodes.wait_until_healthy()
     lines = first.gyre("status").stdout.splitlines()
     assert lines[-2].startswith("note: with more than 3 nodes, Redis databases are not strict")
