@@ -101,6 +101,9 @@ def test_writes_of_a_killed_node_do_not_reappear(three_nodes, is_long):
     for client in clients:
         assert client.pipeline(reads) == ["0", ["100", "90", "110"], None, entry_count + 1]
 
+    # Healing sends the whole stream, and a large one may still be on its way when the repair returns.
+    if is_long:
+        until(lambda: abs(sent_bytes(nodes) - sent_bytes(nodes)) < MEGABYTE, "the nodes have stopped sending the stream")
     start = sent_bytes(nodes)
     for client in clients * 2:
         assert not is_error(served(functools.partial(client, "XADD", "events", "*", "data", "later")))
