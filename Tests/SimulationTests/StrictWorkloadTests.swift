@@ -22,7 +22,7 @@ import Testing
     @Test func aTraceShowsTheKeyAndDoesNotChangeTheRun() throws {
         var options = try self.options(seed: 1, faults: [.network], bug: .ballotOnArrival)
         let untraced = Simulation.run(options)
-        options.tracedKey = "string"
+        options.tracedKey = "plain"
         var lines: [String] = []
         let traced = Simulation.run(options) { lines.append($0) }
         #expect(traced.traceHash == untraced.traceHash)

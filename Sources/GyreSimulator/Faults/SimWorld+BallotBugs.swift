@@ -83,14 +83,19 @@ extension SimulationPlan {
             switch bug {
             case .supersedeUnconfirmed, .setOverUnmarked: "weak0"
             case .acceptWhilePrepared: "a"
-            case .countRefusedSet, .repeatAfterOneRefusal, .repeatIfSeen, .ballotOnArrival: "string"
+            case .countRefusedSet, .repeatAfterOneRefusal, .keepLowerBallots: "string"
+            case .repeatIfSeen, .ballotOnArrival: "plain"
             default: random.chance(1, in: 2) ? "string" : "journal"
             }
         // A `SET` runs again only if its coordinator is still waiting when the owners answer a repeated proposal.
         let awaitsResend = bug == .repeatAfterOneRefusal || bug == .repeatIfSeen
+        let needsUnfinishedLock: [PlantedBug] = [
+            .keepLowerBallots, .ignorePromise, .withdrawAfterProposal, .supersedeUnconfirmed,
+        ]
         self.strict = StrictPlan(
             groups: StrictKey.groups.filter { $0[0].text == key }, clientCount: Int(random.within(2...5)),
             strikeOdds: 40, interruptionOdds: [2, 4, 8][Int(random.below(3))],
-            requestTimeout: .milliseconds(awaitsResend ? 700 : 60), startsSloppy: false)
+            outlastsLeases: needsUnfinishedLock.contains(bug), requestTimeout: .milliseconds(awaitsResend ? 700 : 60),
+            startsSloppy: false)
     }
 }

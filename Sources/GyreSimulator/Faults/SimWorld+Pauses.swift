@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 
 /// Paused processes, slow disks and faults that aim at a request. Only runs of the strict workload have them.
@@ -56,8 +57,12 @@ extension SimWorld {
     /// Leaves some writes unfinished from their first message on. Each other node misses the write for a while, or its
     /// acknowledgment is lost, and it may also end the writer's lock early.
     private func maybeInterrupt(_ message: PeerMessage, from index: Int) {
+        var isLocked = false
         switch message {
-        case .replicate(1..., _, _, _, .proposal), .replicate(1..., _, _, _, .copy), .forward(_, _, .write): break
+        case .replicate(1..., _, let record, _, .proposal):
+            let ballot = self.nodes[index].clusterID.map { Siblings.ballot(of: $0, in: record) }
+            isLocked = ballot == ballot?.second
+        case .replicate(1..., _, _, _, .copy), .forward(_, _, .write): break
         default: return
         }
         guard self.injectsFaults, let strict = self.plan.strict, self.plan.faults.contains(.network),
@@ -65,9 +70,11 @@ extension SimWorld {
             self.faultRandom.chance(1, in: strict.interruptionOdds)
         else { return }
         let timeout = strict.requestTimeout.wholeMilliseconds
+        // A locked write waits for about two seconds, whatever the timeout of its request.
+        let milliseconds = isLocked && strict.outlastsLeases ? 1_900...4_200 : timeout / 4...timeout + 250
         let losesAnswers = self.faultRandom.chance(1, in: 4)
         for other in self.members where other.index != index {
-            let span = self.faultRandom.within(timeout / 4...timeout + 250)
+            let span = self.faultRandom.within(milliseconds)
             let until = self.queue.now.advanced(by: .milliseconds(span))
             if losesAnswers {
                 other.withheldWrites[index] = (until, areLost: true)

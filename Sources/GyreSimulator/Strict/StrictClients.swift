@@ -132,6 +132,7 @@ final class StrictClients {
         let key = keys[0]
         var form = self.random.below(keys.count > 1 ? 14 : 28)
         if key.kind == .mixedQuorums { form = 3 + form % 4 }
+        if key.kind == .plain { return self.pipeline([commands[0]], as: name, at: host, then: then) }
         switch form {
         case 0:
             self.transact(commands, requiring: nil, as: name, on: host.connect(), at: host, then: then)

@@ -8,6 +8,8 @@ struct StrictKey: Hashable {
     enum Kind: Hashable {
         /// A string. Some writes give it a TTL that no run reaches.
         case register
+        /// A string that is only read and overwritten, so that most writes take the short path of `SET`.
+        case plain
         /// A string that expires at the end of the `ExpiryPeriod` in which it was written.
         case expiring
         /// A string that is also written with W = 1, and so without ballots. It is not linearizable, but must not lose
@@ -21,6 +23,7 @@ struct StrictKey: Hashable {
     /// An operation uses only the keys of one group, because the checker searches each group as a whole.
     static let groups: [[StrictKey]] = [
         [StrictKey(text: "string", kind: .register)],
+        [StrictKey(text: "plain", kind: .plain)],
         [StrictKey(text: "expiring", kind: .expiring)],
         (0..<96).map { StrictKey(text: "weak\($0)", kind: .mixedQuorums) },
         [StrictKey(text: "counter", kind: .counter)],
@@ -64,7 +67,9 @@ struct StrictKey: Hashable {
             return self.stringWrite("v\(number)", option: option, roll: roll)
         case .expiring:
             return self.stringWrite("v\(number)", option: " PXAT \(expiry.milliseconds)", roll: roll)
-        case .mixedQuorums:
+        case .plain where roll < 55:
+            return self.read
+        case .plain, .mixedQuorums:
             return self.command(.set("v\(number)"), "SET", "v\(number)")
         case .counter:
             if roll < 80 { return self.command(.increment(by: 1), "INCR") }

@@ -10,6 +10,8 @@ struct StrictPlan: Sendable {
     var strikeOdds: UInt64
     /// One of this many writes is cut off from the other nodes for about the timeout of its request.
     var interruptionOdds: UInt64
+    /// Whether a locked write is cut off for longer than its lease instead.
+    var outlastsLeases: Bool
     /// The timeout of requests while faults strike. With a short one, many more writes are left unfinished.
     var requestTimeout: TimeSpan
     /// Whether the database is sloppy at first, and becomes strict after clients have used it.
@@ -83,6 +85,7 @@ extension SimulationPlan {
             groups: Array(groups.prefix(Int(random.within(1...4)))), clientCount: Int(random.within(2...6)),
             strikeOdds: strikeOdds[Int(random.below(3))],
             interruptionOdds: isHasty ? [15, 60][Int(random.below(2))] : 400,
+            outlastsLeases: random.chance(1, in: 2),
             requestTimeout: isHasty ? .milliseconds(50 + 5 * self.syncMost.wholeMilliseconds) : .seconds(3),
             startsSloppy: startsSloppy)
     }
