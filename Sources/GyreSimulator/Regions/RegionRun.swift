@@ -26,12 +26,14 @@ final class RegionRun {
     private init(_ options: SimulationOptions) {
         var random = SeededRandom(seed: options.seed).split("regions")
         var drafts = (0..<options.regions).map { Self.draft($0, options, &random) }
-        // A cluster that was founded with a cluster ID cannot link with an older program.
-        if drafts.contains(where: { $0.plan.format < .clusterIdentity }) {
-            for region in drafts.indices where drafts[region].plan.format >= .clusterIdentity {
+        // A cluster that was founded with a cluster ID, or with ballots, cannot link with an older program.
+        for barrier in [FormatVersion.clusterIdentity, .ballots] {
+            guard drafts.contains(where: { $0.plan.format < barrier }) else { continue }
+            for region in drafts.indices where drafts[region].plan.format >= barrier {
                 var older = drafts[region].options
-                older.format = .keyOperations
+                older.format = FormatVersion(rawValue: barrier.rawValue - 1)
                 var upgradeRandom = SeededRandom(seed: older.seed).split("upgrade", index: 2)
+                drafts[region].plan.faults.removeAll { $0 == .upgrade }
                 drafts[region].plan.drawUpgrade(older, oldest: .regions, &upgradeRandom)
             }
         }
