@@ -106,6 +106,8 @@ struct MergeRuleTests {
             try cluster.wait(.seconds(1))
         }
         try cluster.kill(2)
+        // With W = 1, a lock needs every owner that has not been declared down.
+        if isUpgraded, !isStrict { try cluster.wait(.seconds(10)) }
         try converse("SET k v1\nINCRBY n 50\nwait 100", in: cluster)
         // The hints are on node 0.
         try cluster.kill(0)
