@@ -280,7 +280,13 @@ final class StrictClients {
     private func finish(
         _ operation: Int, _ reply: Reply, isLocked: Bool, split: (Reply) -> [Reply]
     ) throws(Violation) {
-        for part in reply.items ?? [reply] { try self.checkSuccess(part, of: "\(self.history.operations[operation])") }
+        // A write with W = 1 can carry the dot of a plain `SET` ahead of its record, which leaves the outcome unknown.
+        let key = self.history.operations[operation].commands[0].key
+        if !self.groups.contains(where: { $0[0].kind == .mixedQuorums && $0.contains { $0.text == key } }) {
+            for part in reply.items ?? [reply] {
+                try self.checkSuccess(part, of: "\(self.history.operations[operation])")
+            }
+        }
         do {
             if reply.code == nil {
                 try self.history.complete(operation, with: split(reply), at: self.now)
