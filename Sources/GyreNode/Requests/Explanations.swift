@@ -33,7 +33,7 @@ extension Node {
     /// A client wants to know all about an object.
     mutating func startExplain(_ name: ObjectName, _ target: ReplyTarget, timeout: TimeSpan) {
         let leaf = self.leaf(of: name.token)
-        let replicas = self.replicaSet(of: name.token, isSloppy: self.options.isSloppy, isRead: true)
+        let replicas = self.replicaSet(of: name.token, isSloppy: self.allowsFallbacks(in: name.bucket), isRead: true)
         let owners = Array(replicas.owners)
         let others = self.peers.reachable.filter { !owners.contains($0) }
         let nodes = Array((owners + others).prefix(ExplainOperation.nodesMax))
