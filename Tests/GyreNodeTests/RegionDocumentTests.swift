@@ -12,7 +12,7 @@ struct RegionDocumentTests {
     /// Losses and the time for readers; then the link: region, epoch, position, compared, oldest, and a node of format 17.
     private static let tail = Self.bytes("06 0c 01  02 05 0d 07 0108  01 0000000000000009 016e 03683a31 0a 0b 11")
     /// Between them is one life.
-    private static let golden = Self.head + [1, 3, 4] + Self.tail
+    static let golden = Self.head + [1, 3, 4] + Self.tail
 
     private static func bytes(_ hex: String) -> [UInt8] {
         let digits = hex.compactMap(\.hexDigitValue)
@@ -20,14 +20,20 @@ struct RegionDocumentTests {
     }
 
     private func cluster(with document: some Sequence<UInt8>) throws -> TestCluster {
-        let (cluster, tag) = (try TestCluster(count: 1, replicas: 1, reads: 1, writes: 1), StorageTag(rawValue: 1))
+        let cluster = try TestCluster(count: 1, replicas: 1, reads: 1, writes: 1)
+        try Self.store(document, in: cluster)
+        return cluster
+    }
+
+    /// Puts the document, and a change log that fits it, on the disk of the first node.
+    static func store(_ document: some Sequence<UInt8>, in cluster: TestCluster) throws {
+        let tag = StorageTag(rawValue: 1)
         let name = try ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "k"))
         let requests: [StorageRequest] = [
             .changes(tag, .turn(epoch: 5)), .changes(tag, .note([LoggedName(name, .own)], at: cluster.now.wall)),
             .keep(tag, document: .regions, ByteBuffer(bytes: document)),
         ]
         for request in requests { _ = cluster.nodes[0].disk.answer(request) }
-        return cluster
     }
 
     @Test func aNodeReadsItAndWritesItWithOneMoreLife() throws {

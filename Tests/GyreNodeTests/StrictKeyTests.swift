@@ -122,6 +122,24 @@ import Testing
         #expect(key.storedEverywhere == [["5"], ["5"], ["5"]])
     }
 
+    @Test func queuedSetsCountTowardTheLimitOfOperationsInFlight() throws {
+        let limit = 32
+        let cluster = try TestCluster(count: 3, inFlightMax: limit)
+        cluster.advance(.seconds(2))
+        let key = try StrictKey(in: cluster)
+        #expect(key.put("first", at: 0).isStored)
+        cluster.nodes[0].diskStuck = true
+        for number in 1...limit { #expect(key.put("\(number)", at: 0) == nil) }
+        #expect(key.put("refused", at: 0) == .failed(.overloaded))
+
+        cluster.nodes[0].answers = []
+        cluster.resumeDisks([0])
+        #expect(cluster.nodes[0].answers.count { Optional($0.1).isStored } == limit)
+        #expect(key.storedEverywhere == [["\(limit)"], ["\(limit)"], ["\(limit)"]])
+        #expect(cluster.nodes[0].node.inFlight == 0)
+        #expect(key.put("accepted", at: 0).isStored)
+    }
+
     @Test func aSetWaitsForALockedWrite() throws {
         let key = try StrictKey()
         let id = key.nextID()
@@ -170,6 +188,21 @@ import Testing
         #expect(key.stored(at: owners[0]) == ["v"])
     }
 
+    @Test(arguments: ["redis", "default"])
+    func explainListsAFallbackAsReaderOnlyIfTheBucketUsesIt(bucket: String) throws {
+        let cluster = try TestCluster(count: 5, isRedisStrict: true)
+        cluster.advance(.seconds(2))
+        let key = try StrictKey(bucket: bucket, in: cluster)
+        let owners = key.owners
+        cluster.disconnect([owners[1], owners[2]])
+        guard case .explained(let report) = cluster.ask(owners[0], .admin(.explain(key.name))) else {
+            Issue.record("the node did not explain the key")
+            return
+        }
+        #expect(report.readers.first == cluster.ids[owners[0]])
+        #expect(report.readers.count == (bucket == "redis" ? 1 : 2))
+    }
+
     // MARK: - Failed writes
 
     @Test func aFailedWriteDoesNotUndoALaterDelete() throws {
@@ -200,6 +233,30 @@ import Testing
         #expect(key.cluster.nodes[0].node.counters.strictConfirmations == 1)
         key.cluster.disconnect([0])
         for index in 1...2 { #expect(values(key.get(at: index)) == ["new"]) }
+    }
+
+    @Test func aConfirmationUnderANewBallotIsAddedToTheChangeLog() throws {
+        let key = try StrictKey()
+        key.put("old", at: 0)
+        key.copy(key.record("new", under: key.ballot(5)), to: 0)
+        let start = try self.readFeed(of: key.cluster, from: nil).cursor
+        #expect(try self.readFeed(of: key.cluster, from: start).names.isEmpty)
+
+        #expect(values(key.get(at: 0)) == ["new"])
+        #expect(key.cluster.nodes[0].node.counters.strictConfirmations == 1)
+        let page = try self.readFeed(of: key.cluster, from: start)
+        #expect(page.names.map(\.name) == [key.name])
+        #expect(!page.hasGap)
+
+        #expect(values(key.get(at: 0)) == ["new"])
+        #expect(try self.readFeed(of: key.cluster, from: page.cursor).names.isEmpty, "the owners agree now")
+    }
+
+    /// One page of the change feed. Without a cursor, this turns the change logs on and returns their ends.
+    private func readFeed(of cluster: TestCluster, from cursor: FeedCursor?) throws -> FeedPage {
+        let answer = cluster.ask(0, FeedRequest(bucket: nil, prefix: ByteBuffer(), cursor: cursor).request)
+        let body: ByteBuffer? = if case .inquired(let body) = answer { body } else { nil }
+        return try FeedPage(fieldBytes: try #require(body, "\(String(describing: answer))"))
     }
 
     @Test(arguments: 0..<3, 0..<3)

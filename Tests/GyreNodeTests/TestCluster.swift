@@ -48,6 +48,8 @@ final class TestNode {
     var random: SeededRandom
     var answers: [(ReplyAddress, ClientResponse)] = []
     var events: [NodeEvent] = []
+    /// What the node has sent to other regions.
+    var sentToRegions: [PeerMessage] = []
     /// Storage requests the disk has not answered; nothing is answered while `diskStuck`.
     var pending: [StorageRequest] = []
     var diskStuck = false
@@ -89,7 +91,7 @@ final class TestCluster {
         count: Int, replicas: Int = 3, reads: Int = 2, writes: Int = 2, founder: Int? = nil, held: Int? = nil,
         waits: Bool = false, requestLogMax: Int = 16_384, old: Int? = nil, format: FormatVersion = .newest,
         expiryDelay: TimeSpan = DeletionOptions().expiryDelay, given: Quorum.Given = .all, rebuilding: Int? = nil,
-        isRedisStrict: Bool? = nil
+        isRedisStrict: Bool? = nil, inFlightMax: Int? = nil
     ) throws {
         let records = try (0..<count).map { index in
             var record = try Self.record(index)
@@ -108,6 +110,7 @@ final class TestCluster {
         options.partitionCount = 16
         options.isRedisStrict = isRedisStrict
         options.requestLogMax = requestLogMax
+        if let inFlightMax { options.inFlightMax = inFlightMax }
         options.deletion.expiryDelay = expiryDelay
         // Where nodes know each other, their cluster has formed in an earlier life.
         var recovered = RecoveredState()
@@ -240,6 +243,7 @@ final class TestCluster {
                 where self.isConnected && other != index && !peers.contains(self.ids[other]) {
                     if self.isOpen(index, other) { self.closed.append([min(index, other), max(index, other)]) }
                 }
+            case .link(.send(_, let message)): self.nodes[index].sentToRegions.append(message)
             case .dial, .persist, .notePlace, .visit, .link: break
             }
         }
