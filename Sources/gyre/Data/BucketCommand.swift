@@ -235,8 +235,10 @@ extension Bucket {
 
     fileprivate var homeText: String? { self.home.map { self.isHomeMoving ? "\($0) (moving)" : $0 } }
 
-    /// The state of the strict guarantee in one word.
-    fileprivate var strictText: String { self.isStrict ? "on" : self.guarantee?.isWaiting == true ? "waiting" : "off" }
+    /// The state of the strict guarantee as `gyre bucket show` prints it, without the reason.
+    fileprivate var strictText: String {
+        self.isStrict ? "in force" : self.guarantee?.isWaiting == true ? "waiting" : "off"
+    }
 
     /// Properties and values for people, in a fixed order.
     fileprivate var texts: [(property: String, value: String)] {
