@@ -38,11 +38,13 @@ extension GyreError {
     private static func unavailable(needed: Int, got: Int) -> GyreError {
         // A node also reports 0 when it gave up without counting.
         let reached = got == 0 ? "" : ", \(got) reached"
+        // The failure does not say whether the bucket is strict.
+        let warning = "in a strict bucket, a quorum below a majority gives up the strict guarantee"
         return GyreError(
             .unavailable, "not enough replicas are reachable (\(needed) required\(reached)); nothing was changed",
-            try: "check which nodes are down, or require fewer replicas with reads: or writes:",
-            command: "check which nodes are down with 'gyre status', or lower the read or write quorum", needed: needed,
-            got: got)
+            try: "check which nodes are down, or lower the quorum with the reads: or writes: argument; \(warning)",
+            command: "check which nodes are down with 'gyre status', or lower the read or write quorum; \(warning)",
+            needed: needed, got: got)
     }
 
     private static func unknown(needed: Int, got: Int) -> GyreError {

@@ -1,5 +1,6 @@
 import GyreBase
 package import GyreClient
+import GyreInquiries
 import GyreMembership
 package import GyreMessages
 
@@ -55,12 +56,7 @@ package struct StrictnessSummary: Sendable {
 
     /// The note for a cluster that has, or is about to have, more than N nodes; nil if `report` shows no sloppy default.
     package static func note(_ report: StatusReport, replicas: Int) -> String? {
-        guard let count = StrictnessFigures(report)?.sloppyByDefault, count > 0 else { return nil }
-        let subject =
-            count == BucketName.redisDatabases.count ? "Redis databases" : "Redis databases without sloppy=off"
-        return "with more than \(countText(replicas, "node")), \(subject) are not strict: while nodes are down or "
-            + "partitioned, reads can be stale, acknowledged updates can be lost, and a lock can have two holders. "
-            + "To make them strict, run 'gyre strict-redis on'."
+        StrictnessFigures(report)?.note(replicas: replicas)
     }
 
     /// Whether all nodes that answered have `strict-redis` on.

@@ -1,8 +1,10 @@
 import GyreBase
+import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreNode
 import GyreRedis
+import GyreRing
 import Logging
 import NIOCore
 
@@ -21,6 +23,7 @@ extension NodeShell {
         case .ring(let hash, let members):
             self.log.info("ring changed", metadata: ["hash": "\(hexadecimal(hash))", "members": "\(members)"])
             self.noteReplicas()
+            self.logStrictnessAfterJoin()
         case .corruptRecord(let token):
             self.log.warning("found a corrupt record; fetching it from other replicas", metadata: ["token": "\(token)"])
         case .diskFull(let isFull):
@@ -90,6 +93,19 @@ extension NodeShell {
         let option = isOn ? "off" : "on"
         let advice = "run 'gyre strict-redis \(option)' to change it"
         self.log.warning("\(state), which overrides --strict-redis \(option) of node \(self.name); \(advice)")
+    }
+
+    /// Logs the note of `gyre join` when this node enters the ring, because a node usually joins without that command.
+    private func logStrictnessAfterJoin() {
+        let owners = self.node.ring.members
+        let isOwner = owners.contains { $0.node == self.identity.node }
+        let hasJoined = isOwner && self.wasOutsideRing
+        self.wasOutsideRing = !isOwner && !owners.isEmpty
+        let replicas = self.node.quorum.replicas
+        guard hasJoined, owners.count > replicas, let note = self.strictnessFigures().note(replicas: replicas) else {
+            return
+        }
+        self.log.notice("\(note)")
     }
 
     /// The fields of a slow request, with the names of the nodes that they give by ID.

@@ -87,6 +87,8 @@ final class NodeShell {
     /// Nodes of other clusters or regions that were dialled in this second. They are not dialled back, which would never end.
     var foreignNodes: Set<NodeID> = []
     var seedNames = SeedNames()
+    /// Whether the last ring had owners, and this node was not one of them.
+    var wasOutsideRing = false
     /// Why the last dial of an address failed.
     var dialFaults: [PeerAddress: LinkFault] = [:]
     private var dirtyCallers: [Caller] = []
@@ -277,6 +279,7 @@ final class NodeShell {
 
     func commitsAtomically(_ names: [ObjectName]) -> Bool { self.node.commitsAtomically(names) }
     func usesBallots(in bucket: ByteBuffer) -> Bool { self.node.usesBallots(in: bucket) }
+    func strictnessFigures() -> StrictnessFigures { self.node.strictnessFigures() }
     var majority: Int { self.node.quorum.majority }
     func mergesByRules(_ name: ObjectName) -> Bool { self.node.mergesByRules(in: name.bucket) }
 

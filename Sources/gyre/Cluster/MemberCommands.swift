@@ -98,9 +98,10 @@ struct JoinCommand: AsyncParsableCommand {
                         "\(name) has already joined", json: self.cluster.json,
                         [("node", .text(name)), ("done", .bool(true))])
                 }
+                // The note is composed first, so that a failed status request ends the command before the join begins.
+                let note = try await Self.strictnessNote(client)
                 try await client.change(.join(name))
-                // The join has begun, so a failure to compose the note must not be reported as a failure of the join.
-                if let note = try? await Self.strictnessNote(client) { StandardStreams.writeError("note: \(note)") }
+                if let note { StandardStreams.writeError("note: \(note)") }
                 if self.wait {
                     try await ChangeWaiter(client: client, isQuiet: self.cluster.json).wait("join \(name)") { status in
                         status.members.contains { $0.name == name && $0.state == .normal }
@@ -130,7 +131,9 @@ struct JoinCommand: AsyncParsableCommand {
 
     /// The note for a cluster whose Redis databases are not strict once its joining nodes own keys.
     private static func strictnessNote(_ client: GyreClient) async throws -> String? {
-        guard case .status(let report) = try await client.call(.admin(.status)) else { return nil }
+        guard case .status(let report) = try await client.call(.admin(.status)) else {
+            throw GyreError(.unexpectedResponse)
+        }
         let owners = report.members.count { $0.record.state == .normal || $0.record.state == .joining }
         return owners > report.replicas ? StrictnessSummary.note(report, replicas: Int(report.replicas)) : nil
     }

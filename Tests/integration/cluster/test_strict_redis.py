@@ -1,10 +1,15 @@
 """The strict-redis setting, and what the commands say about it, as docs/operating/configuration.md describes."""
 
+import contextlib
+import socket
+import threading
+
 from audit_log import audit_records
-from harness import Error, until
+from harness import Error, gyre, until
 
 COMMAND = "gyre strict-redis on"
 IN_FORCE = "strict guarantee: in force for all Redis databases"
+NOTE = "with more than 3 nodes, Redis databases are not strict"
 
 
 def wait_until_in_force(nodes):
@@ -68,13 +73,92 @@ def test_growing_beyond_three_nodes_is_not_silent(cluster):
     assert COMMAND in first.gyre("join", "n4", "--wait").stderr
     nodes.wait_until_healthy()
     lines = first.gyre("status").stdout.splitlines()
-    assert lines[-2].startswith("note: with more than 3 nodes, Redis databases are not strict")
+    assert lines[-2].startswith(f"note: {NOTE}")
     assert lines[-1] == "healthy"
     assert first.json("bucket", "show", "redis")["strict"] == "off"
 
     assert first.json("plan", "leave", "n4")["notes"] == []
     first.gyre("leave", "n4", "--wait")
     wait_until_in_force(nodes)
+
+
+def test_a_node_that_joins_by_itself_logs_the_note_once(cluster):
+    nodes = cluster(3, partitions=16)
+    fourth = nodes.add()
+    (note,) = fourth.json("status")["notes"]
+    until(lambda: note in fourth.log(), "n4 logs the note", seconds=10)
+
+    fourth.restart()
+    nodes.wait_until_healthy()
+    fourth.gyre("strict-redis", "on")
+    nodes.add()
+    assert [node.log().count(NOTE) for node in nodes] == [0, 0, 0, 1, 0]
+
+
+def read_frame(stream):
+    """One frame of docs/internals/wire.md, or no bytes at the end of the stream."""
+    header = stream.read(16)
+    return header + stream.read(int.from_bytes(header[:4]))
+
+
+def is_join_request(frame):
+    """A client request (kind 0x10) has a tag and a timeout, followed here by the types ring (0x20) and join (2)."""
+    return frame[5] == 0x10 and frame[28:30] == b"\x20\x02"
+
+
+def relay_until_join(listener, nodes):
+    """Forwards one connection to the first node. Kills all nodes before it passes on the response to a join request."""
+    with listener:
+        client, _ = listener.accept()
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(client)
+        server = stack.enter_context(socket.create_connection((nodes[0].host, nodes[0].ports["listen"])))
+        requests = stack.enter_context(client.makefile("rb"))
+        responses = stack.enter_context(server.makefile("rb"))
+        while request := read_frame(requests):
+            server.sendall(request)
+            response = read_frame(responses)
+            if is_join_request(request):
+                nodes.kill()
+                client.sendall(response)
+                return
+            client.sendall(response)
+
+
+def test_join_prints_the_note_if_the_nodes_fail_right_after_the_join(cluster):
+    nodes = cluster(3, partitions=16)
+    nodes.add(hold=True, wait=False)
+    until(lambda: nodes[0].json("join")["joining"] == ["n4"], "n4 waits to join")
+    listener = socket.create_server(("127.0.0.1", 0))
+    address = f"127.0.0.1:{listener.getsockname()[1]}"
+    threading.Thread(target=relay_until_join, args=(listener, nodes), daemon=True).start()
+
+    result = gyre("join", "n4", f"--node={address}", "--timeout=20s", binary=cluster.binary)
+    assert not nodes.running
+    assert result.stdout == "n4 is joining\n"
+    assert f"note: {NOTE}" in result.stderr
+
+
+def test_bucket_list_uses_the_words_of_bucket_show(cluster):
+    (node,) = cluster(1, partitions=8)
+    node.gyre("bucket", "set", "accounts", "conflicts=lww", "sloppy=off")
+    node.gyre("bucket", "set", "carts", "ttl=1h")
+    until(lambda: node.gyre("bucket", "show", "accounts").stdout.endswith("strict     in force\n"), "accounts is strict")
+    heading, *rows = node.gyre("bucket", "list").stdout.splitlines()
+    assert [row[heading.index("STRICT") :] for row in rows] == ["in force", "off"]
+    assert [bucket["strict"] for bucket in node.json("bucket", "list")["buckets"]] == ["in_force", "off"]
+
+
+def test_the_advice_to_lower_the_quorum_names_its_cost(cluster):
+    nodes = cluster(3, partitions=16)
+    wait_until_in_force(nodes)
+    for node in nodes[1:]:
+        node.stop()
+    warning = "a quorum below a majority gives up the strict guarantee"
+    assert warning in nodes[0].gyre("get", "cart", "--bucket=redis", code=2).stderr
+    response = nodes[0].http("GET", "/buckets/redis/keys/cart")
+    assert response.status == 503
+    assert warning in response.text
 
 
 def test_each_region_has_its_own_setting(cluster):
