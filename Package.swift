@@ -308,7 +308,7 @@ let package = Package(
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreStorage", "GyreNode",
                 "GyreSimulator", "TestSize", nioCore,
             ],
-            data: ["Seeds"]
+            data: ["Schedules", "Seeds"]
         ),
         tests(
             "GyreRedisTests",

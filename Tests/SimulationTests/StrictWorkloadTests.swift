@@ -4,8 +4,8 @@ import Testing
 
 /// Step 30-simulate runs the strict workload on more seeds and cluster sizes in the release binary.
 @Suite struct StrictWorkload {
-    private func options(seed: UInt64, faults: Set<FaultClass>, bug: PlantedBug? = nil) throws -> SimulationOptions {
-        var options = try SimulationOptions(seed: seed, nodes: 3, virtualSeconds: 2, faults: faults, plantedBug: bug)
+    private func options(seed: UInt64, faults: Set<FaultClass>) throws -> SimulationOptions {
+        var options = try SimulationOptions(seed: seed, nodes: 3, virtualSeconds: 2, faults: faults)
         options.workload = .strict
         return options
     }
@@ -20,9 +20,10 @@ import Testing
     }
 
     @Test func aTraceShowsTheKeyAndDoesNotChangeTheRun() throws {
-        var options = try self.options(seed: 1, faults: [.network], bug: .ballotOnArrival)
+        var options = try self.options(seed: 1, faults: [.network])
         let untraced = Simulation.run(options)
-        options.tracedKey = "plain"
+        let keys = try #require(untraced.plan.split(separator: "strict=").last)
+        options.tracedKey = String(keys.prefix { $0 != "," && $0 != " " })
         var lines: [String] = []
         let traced = Simulation.run(options) { lines.append($0) }
         #expect(traced.traceHash == untraced.traceHash)

@@ -162,14 +162,34 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case ballotOnArrival
     /// An owner acknowledges a write without waiting for a prepared transaction.
     case acceptWhilePrepared
+    /// A restart forgets the ceiling, and with it all promises.
+    case restartForgetsPromises
+    /// A holder that withdraws its promise also ends the promises to earlier holders.
+    case withdrawEarlierPromises
+    /// A plain `SET` runs again although an owner has only promised a higher ballot.
+    case repeatIfPromised
+    /// The coordinator of a plain `SET` does not keep its own lock.
+    case setWithoutOwnLock
+    /// An owner that lists a tombstone for removal does not raise its floor.
+    case forgetTombstoneBallot
+    /// The acknowledgment of a disk that is being filled counts.
+    case countWhileFilling
+    /// A new disk is filled without waiting for the locks, gets and writes in progress.
+    case fillAtOnce
+    /// An owner accepts a record from the old identity of a lost disk.
+    case hearLostDisk
+    /// A locked write is first stored by an owner whose lock has ended.
+    case storeWithoutLock
 
-    /// Whether it is about strict keys, and so requires the strict workload.
+    /// Whether it is about strict keys, and so requires the strict workload or a schedule.
     package var isOfBallots: Bool {
         switch self {
         case .keepLowerBallots, .ignorePromise, .withdrawAfterProposal, .countSuperseded,
             .countBelowPromise, .countRefusedSet, .readUnconfirmed, .skipConfirmation,
             .supersedeUnconfirmed, .setOverUnmarked, .repeatAfterOneRefusal, .repeatIfSeen, .ballotOnArrival,
-            .acceptWhilePrepared:
+            .acceptWhilePrepared, .restartForgetsPromises, .withdrawEarlierPromises, .repeatIfPromised,
+            .setWithoutOwnLock, .forgetTombstoneBallot, .countWhileFilling, .fillAtOnce, .hearLostDisk,
+            .storeWithoutLock:
             true
         default: false
         }

@@ -8,9 +8,6 @@ extension SimDisk {
     /// The requests that the disk carries out in place of `request`. The last one provides the reply.
     func withBallotBug(_ bug: PlantedBug?, _ request: StorageRequest) -> [StorageRequest] {
         switch (bug, request) {
-        case (.ignorePromise, .merge(let tag, let name, let record, let isBackground, let receivedAt, let check?)):
-            let lax = BallotCheck(cluster: check.cluster, isProposal: check.isProposal, isBelowPromise: false)
-            return [.merge(tag, name, record: record, isBackground: isBackground, receivedAt: receivedAt, check: lax)]
         case (.setOverUnmarked, .update(let tag, let name, let update)):
             guard let old = update.proposal else { return [request] }
             let proposal = WriteProposal(cluster: old.cluster, ballot: old.ballot, isPlainSet: false)
@@ -28,8 +25,12 @@ extension SimDisk {
         }
     }
 
-    /// What the disk answers instead of refusing a proposal.
+    /// What the disk answers instead of refusing a proposal, or of listing tombstones with their ballots.
     func withBallotBug(_ bug: PlantedBug?, _ outcome: StorageOutcome, of request: StorageRequest) -> StorageOutcome {
+        if bug == .forgetTombstoneBallot, case .endings = request, case .listed(var page) = outcome {
+            page.entries = page.entries.map(\.withoutBallots)
+            return .listed(page)
+        }
         guard bug != nil, case .refused(let refusal) = outcome,
             case .merge(_, let name, let record, _, _, let check?) = request, check.isProposal
         else { return outcome }
@@ -62,5 +63,14 @@ extension Update {
         return .put(
             version, seen: seen, ifAbsent: ifAbsent, now: now, collecting: collecting, isDated: isDated,
             byRules: byRules, skipsClientLimits: skips, proposal: proposal)
+    }
+}
+
+extension ListedObject {
+    fileprivate var withoutBallots: ListedObject {
+        guard let siblings = try? Siblings(encoded: self.record) else { return self }
+        let record = Siblings(context: siblings.context, sorted: siblings.versions).encoded
+        return ListedObject(
+            name: self.name, digest: self.digest, record: record, hasExpiry: self.hasExpiry, lives: self.lives)
     }
 }

@@ -5,6 +5,20 @@ import GyreNode
 import GyreStorage
 import NIOCore
 
+/// What the injected bugs in the ballots remember.
+struct BallotBugState {
+    struct Exchange: Hashable {
+        let server: Int
+        let asker: Int
+        let tag: UInt64
+    }
+
+    /// The nodes at which the last holder has withdrawn its promise.
+    var nodesWithoutPromises: Set<Int> = []
+    /// By the question as its server sees it: the node that has really asked.
+    var disguisedExchanges: [Exchange: Int] = [:]
+}
+
 /// Injected bugs in the messages of strict keys. Those in disk requests are in `SimDisk+BallotBugs.swift`.
 extension SimWorld {
     /// What is sent in place of a message; nil if a forged answer comes back instead.
@@ -29,73 +43,91 @@ extension SimWorld {
         where Siblings.ballot(of: cluster, in: record) == stored(name, at: to):
             self.forge(.replicated(tag: tag, .durable), from: to, to: from)
             return nil
-        case (.repeatAfterOneRefusal, .replicated(let tag, .superseded)),
-            (.repeatAfterOneRefusal, .replicated(let tag, .overwritten)):
+        case (.repeatAfterOneRefusal, .replicated(let tag, .superseded)):
             for other in self.members where other.index != from && other.index != to {
                 self.forge(.replicated(tag: tag, .superseded), from: other.index, to: to)
             }
             return .replicated(tag: tag, .superseded)
+        case (.repeatIfPromised, .replicated(let tag, .outbid)):
+            return .replicated(tag: tag, .superseded)
+        case (.countWhileFilling, .replicated(let tag, .uncounted)):
+            return .replicated(tag: tag, .durable)
+        case (.setWithoutOwnLock, .replicate(let tag, let name, _, _, .proposal)):
+            // Only a plain `SET` holds a lock under the tag of its put.
+            self.forge(.lock(.release(tag: tag, name: name)), from: from, to: from)
+            return message
         default:
             return message
         }
     }
 
-    /// What a node receives in place of a message that has arrived.
-    func withBallotBug(onArrival message: PeerMessage, from: Int, to: Int) -> PeerMessage {
+    /// Gives a node a message that machine `from` has sent under the identity `sender`.
+    func receive(_ message: PeerMessage, from: Int, as sender: NodeID, at to: Int) throws(Violation) {
+        var message = message
+        var sender = sender
         switch (self.options.plantedBug, message) {
         case (.ballotOnArrival, .forward(let tag, let timeout, .write(.put(var put)))):
-            guard let old = put.proposal, old.isPlainSet else { return message }
+            guard let old = put.proposal, old.isPlainSet else { break }
             let stored = self.nodes[to].disk.siblings(put.name).ballots[old.cluster].number
             let now = self.nodes[to].clocks(at: self.queue.now).wall.milliseconds * 1_000_000
             let ballot = WriteBallot(number: max(old.ballot.number, now, stored + 1), proposer: old.ballot.proposer)
             put.proposal = WriteProposal(cluster: old.cluster, ballot: ballot, isPlainSet: true)
-            return .forward(tag: tag, timeoutMilliseconds: timeout, .put(put))
+            message = .forward(tag: tag, timeoutMilliseconds: timeout, .put(put))
+        case (.storeWithoutLock, .forward(let tag, let timeout, .write(.put(var put)))):
+            guard let old = put.proposal, !old.isPlainSet else { break }
+            // The owner is made to grant the lock again. It never promises a ballot twice, so the next one is used.
+            let ballot = WriteBallot(number: old.ballot.number + 1, proposer: old.ballot.first.proposer)
+            let request = PromiseRequest(
+                tag: tag, name: put.name, ballot: ballot, grant: .wanted(milliseconds: 1), depth: .digest, isFirm: true)
+            try self.feed(to, .peer(sender, .lock(.promise(request))))
+            put.proposal = WriteProposal(cluster: old.cluster, ballot: ballot.second, isPlainSet: false)
+            message = .forward(tag: tag, timeoutMilliseconds: timeout, .put(put))
         case (.acceptWhilePrepared, .replicate(let tag, _, _, _, .proposal)):
             let isPrepared = self.nodes[to].disk.recovered.transactions.contains {
                 $0.key.readableBytesView.last == TransactionRecord.Kind.entry.rawValue
             }
             if isPrepared { self.forge(.replicated(tag: tag, .durable), from: to, to: from) }
-            return message
+        case (.withdrawEarlierPromises, .lock(.withdraw)):
+            self.ballotBugs.nodesWithoutPromises.insert(to)
+        case (.withdrawEarlierPromises, .lock(.promise)):
+            self.ballotBugs.nodesWithoutPromises.remove(to)
+        case (.hearLostDisk, .replicate):
+            sender = self.nodes[from].id
+        case (.fillAtOnce, .exchange(let tag, _, _, _)) where self.nodes[from].replaces != nil:
+            // The question seems to come from a node that has all its data.
+            guard let other = self.members.first(where: { $0.index != from && $0.index != to }) else { break }
+            self.ballotBugs.disguisedExchanges[BallotBugState.Exchange(server: to, asker: other.index, tag: tag)] = from
+            sender = other.id
         default:
-            return message
+            break
         }
+        try self.feed(to, .peer(sender, message))
+    }
+
+    /// Whether a message answers a question that `fillAtOnce` has disguised, and so goes to the node that asked.
+    func redirectsToFillingNode(_ message: PeerMessage, from: Int, to: Int) -> Bool {
+        guard case .exchanged(let tag, _, _) = message,
+            let asker = self.ballotBugs.disguisedExchanges.removeValue(
+                forKey: BallotBugState.Exchange(server: from, asker: to, tag: tag))
+        else { return false }
+        self.forge(message, from: from, to: asker)
+        return true
+    }
+
+    /// What the disk of a node is asked in place of `request`.
+    func withBallotBug(_ request: StorageRequest, at index: Int) -> StorageRequest {
+        let ignoresPromises =
+            self.options.plantedBug == .ignorePromise || self.ballotBugs.nodesWithoutPromises.contains(index)
+        guard ignoresPromises,
+            case .merge(let tag, let name, let record, let isBackground, let receivedAt, let check?) = request
+        else { return request }
+        let lax = BallotCheck(cluster: check.cluster, isProposal: check.isProposal, isBelowPromise: false)
+        return .merge(tag, name, record: record, isBackground: isBackground, receivedAt: receivedAt, check: lax)
     }
 
     private func forge(_ message: PeerMessage, from: Int, to: Int) {
         self.nodes[to].life?.redis?.later { () throws(Violation) in
             try self.feed(to, .peer(self.nodes[from].id, message))
         }
-    }
-}
-
-extension SimulationPlan {
-    /// A bug in the ballots shows only if several writes to one key are left unfinished within a short time.
-    mutating func sharpenBallots(for bug: PlantedBug, faults: Set<FaultClass>, _ random: inout SeededRandom) {
-        self.faults = (FaultClass.ofMachines + [.pause]).filter(faults.contains)
-        self.faultInterval = .seconds(10)
-        self.links = LinkRates()
-        self.syncMost = .milliseconds(2)
-        self.spareCount = 0
-        self.thinkTime = .milliseconds(20)
-        self.isStrictRedis = true
-        self.sendsEarly = false
-        let key =
-            switch bug {
-            case .supersedeUnconfirmed, .setOverUnmarked: "weak0"
-            case .acceptWhilePrepared: "a"
-            case .countRefusedSet, .repeatAfterOneRefusal, .keepLowerBallots: "string"
-            case .repeatIfSeen, .ballotOnArrival: "plain"
-            default: random.chance(1, in: 2) ? "string" : "journal"
-            }
-        // A `SET` runs again only if its coordinator is still waiting when the owners answer a repeated proposal.
-        let awaitsResend = bug == .repeatAfterOneRefusal || bug == .repeatIfSeen
-        let needsUnfinishedLock: [PlantedBug] = [
-            .keepLowerBallots, .ignorePromise, .withdrawAfterProposal, .supersedeUnconfirmed,
-        ]
-        self.strict = StrictPlan(
-            groups: StrictKey.groups.filter { $0[0].text == key }, clientCount: Int(random.within(2...5)),
-            strikeOdds: 40, interruptionOdds: [2, 4, 8][Int(random.below(3))],
-            outlastsLeases: needsUnfinishedLock.contains(bug), requestTimeout: .milliseconds(awaitsResend ? 700 : 60),
-            startsSloppy: false)
     }
 }

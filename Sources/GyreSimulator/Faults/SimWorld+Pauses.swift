@@ -5,10 +5,10 @@ import GyreMessages
 /// Paused processes, slow disks and faults that aim at a request. Only runs of the strict workload have them.
 extension SimWorld {
     /// Stops the process of a node as `SIGSTOP` does. Its clocks keep running and its connections stay open.
-    func pause(_ index: Int) {
+    func pause(_ index: Int, for span: TimeSpan? = nil) {
         let machine = self.nodes[index]
         guard machine.life != nil, machine.deferredEvents == nil else { return }
-        let span = self.drawStall()
+        let span = span ?? self.drawStall()
         machine.deferredEvents = []
         self.queue.schedule(.resume(node: index, life: machine.lives), after: span)
         self.trace?.note("node \(index) is paused for \(span.wholeMilliseconds) ms")
@@ -34,8 +34,8 @@ extension SimWorld {
 
     /// Lets the monotonic clock of a node jump, which ends the leases that it has granted earlier than their holders
     /// expect.
-    func skipTime(at index: Int) {
-        let span = TimeSpan.milliseconds(self.faultRandom.within(1...6_000))
+    func skipTime(at index: Int, by span: TimeSpan? = nil) {
+        let span = span ?? .milliseconds(self.faultRandom.within(1...6_000))
         self.nodes[index].startedAt = Instant(nanoseconds: self.nodes[index].startedAt.nanoseconds - span.nanoseconds)
         self.trace?.note("the monotonic clock of node \(index) jumps by \(span.wholeMilliseconds) ms")
         self.mark(.leasesCutShort)

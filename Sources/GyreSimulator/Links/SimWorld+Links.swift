@@ -15,6 +15,7 @@ extension SimWorld {
         if case .exchange(_, _, _, let question) = message { self.noteExchange(question) }
         if case .forward = message { self.marks[.forwarded, default: 0] += 1 }
         if case .transaction(_, .recover) = message { self.mark(.recovered) }
+        if self.redirectsToFillingNode(message, from: index, to: intended) { return }
         guard let message = self.forged(self.outdated(message, from: index), from: index, to: intended),
             let message = self.withBallotBug(message, from: index, to: intended)
         else { return }
@@ -28,6 +29,7 @@ extension SimWorld {
             throw Violation("wire", "node \(index) created a message that cannot be encoded: \(error)")
         }
         self.trace?.onMessage(message, from: index, to: target, hasArrived: false)
+        if self.messageFilter?.intercepts(message, from: self.nodes[index], to: self.nodes[target]) ?? false { return }
         self.hash.record(UInt64(index) << 32 | UInt64(target))
         self.hash.record(bytes)
         self.arrivals.removeAll(keepingCapacity: true)
@@ -82,8 +84,7 @@ extension SimWorld {
         if case .replicate(let tag, let name, let record, _, _) = message, tag == 0 {
             self.nodes[to].disk.noteRepair(record, of: name)
         }
-        let received = self.withBallotBug(onArrival: message, from: from, to: to)
-        try self.feed(to, .peer(self.apparentSender(of: message, from: from, to: to), received))
+        try self.receive(message, from: from, as: self.apparentSender(of: message, from: from, to: to), at: to)
         try self.forgeAnswers(to: message, from: from, at: to)
     }
 

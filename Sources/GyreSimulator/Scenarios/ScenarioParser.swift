@@ -124,7 +124,7 @@ private struct ScenarioHead {
 }
 
 /// The words of one line, from which the verb takes what it needs.
-private struct ScenarioWords {
+struct ScenarioWords {
     private var words: [String]
     private var settings: [(name: String, text: String)] = []
     private let nodes: [String]

@@ -10,7 +10,7 @@ extension SimWorld {
     /// How long a node may take to answer a command when there are no faults.
     private static let replyMax = TimeSpan.seconds(30)
     /// A node grants no locks until those of its previous life have run out.
-    private static let lockDelay = TimeSpan.seconds(4)
+    static let lockDelay = TimeSpan.seconds(4)
     /// How long after a partition a node may still notice that a connection is broken.
     private static let aftermath = TimeSpan.seconds(10)
 
@@ -73,7 +73,7 @@ extension SimWorld {
     }
 
     /// Waits until a node reports that the guarantee is in force, which is what an operator does.
-    private func awaitStrictness() throws(Violation) {
+    func awaitStrictness() throws(Violation) {
         let isInForce = {
             self.members.contains { $0.life?.node.strictness(of: BucketName.redisDatabases[0]).guarantee == .inForce }
         }
@@ -81,14 +81,14 @@ extension SimWorld {
         guard isInForce() else { throw Violation("INV 35", "the strict guarantee does not come into force") }
     }
 
-    private func awaitReplies(_ clients: StrictClients) throws(Violation) {
+    func awaitReplies(_ clients: StrictClients) throws(Violation) {
         try self.run(until: self.queue.now.advanced(by: Self.replyMax), isDone: { clients.unanswered == nil })
         guard let operation = clients.unanswered else { return }
         throw Violation("availability", "a node that kept running never answered \(operation)")
     }
 
     /// Reads every key through each of the machines. No read may fail.
-    private func readAll(_ clients: StrictClients, through machines: [SimNode]) throws(Violation) {
+    func readAll(_ clients: StrictClients, through machines: [SimNode]) throws(Violation) {
         clients.expectsSuccess = true
         for host in machines.compactMap({ $0.life?.redis }) {
             for key in clients.keys { clients.read(key, at: host) }
@@ -96,7 +96,7 @@ extension SimWorld {
         }
     }
 
-    private func checkHistory(_ clients: StrictClients) throws(Violation) {
+    func checkHistory(_ clients: StrictClients) throws(Violation) {
         try clients.history.check(clients.keys, until: self.queue.now.advanced(by: ExpiryPeriod.margin))
     }
 

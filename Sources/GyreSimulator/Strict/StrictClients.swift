@@ -158,7 +158,7 @@ final class StrictClients {
     }
 
     /// Sends commands that are separate operations.
-    private func pipeline(
+    func pipeline(
         _ commands: [StrictCommand], as client: String, at host: SimRedisHost, then: @escaping () -> Void
     ) {
         let operations = commands.map { self.begin([$0.meaning], as: client, at: host) }
@@ -174,7 +174,7 @@ final class StrictClients {
         }
     }
 
-    private func transact(
+    func transact(
         _ commands: [StrictCommand], requiring watched: HistoryCommand?, as client: String,
         on connection: SimConnection, at host: SimRedisHost, then: @escaping () -> Void
     ) {
@@ -243,7 +243,7 @@ final class StrictClients {
     }
 
     /// Sends a put as HTTP and the Swift client do.
-    private func put(_ key: StrictKey, as client: String, at host: SimRedisHost, then: @escaping () -> Void) {
+    func put(_ key: StrictKey, as client: String, at host: SimRedisHost, then: @escaping () -> Void) {
         self.valueCount += 1
         let value = "v\(self.valueCount)"
         let ifAbsent = key.kind == .register && self.random.chance(1, in: 2)

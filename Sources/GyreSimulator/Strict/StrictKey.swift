@@ -102,7 +102,7 @@ struct StrictKey: Hashable {
 }
 
 /// A command as the client sends it, and as the checker understands it.
-struct StrictCommand {
+struct StrictCommand: Sendable {
     let meaning: HistoryCommand
     let line: String
 }

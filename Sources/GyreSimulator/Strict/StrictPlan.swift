@@ -29,11 +29,9 @@ extension SimulationPlan {
         let root = SeededRandom(seed: options.seed)
         var random = root.split("strict")
         var options = options
-        let usualNodes =
-            options.plantedBug == nil ? [3, 3, 5, 5, 7] : options.plantedBug == .ballotOnArrival ? [5] : [3]
-        options.nodes = options.nodes ?? usualNodes.randomElement(using: &random)
+        options.nodes = options.nodes ?? [3, 3, 5, 5, 7].randomElement(using: &random)
         self.init(options: options, random: &random)
-        let replicas = options.plantedBug == nil ? [1, 2, 3, 3, 3, 3, 3, 5][Int(random.below(8))] : 3
+        let replicas = [1, 2, 3, 3, 3, 3, 3, 5][Int(random.below(8))]
         self.replicas = min(replicas, self.nodeCount)
         let namesFamilies = options.faults.count < FaultClass.ofOneCluster.count
         if options.faults.contains(.replicas), namesFamilies || random.chance(1, in: 4) {
@@ -60,7 +58,6 @@ extension SimulationPlan {
         self.faultInterval = .milliseconds(random.within(1_000...4_000) * Int64(max(1, self.faults.count)))
         self.thinkTime = .milliseconds([5, 20, 60][Int(random.below(3))])
         self.drawStrictClients(&random)
-        if let bug = options.plantedBug { self.sharpenBallots(for: bug, faults: options.faults, &random) }
     }
 
     /// Whether the ballots of all nodes follow the true time closely. A wrong clock or a restart puts a counter ahead.

@@ -76,6 +76,7 @@ struct SimDisk: Sendable {
     var recovered: RecoveredState {
         var state = self.engine.recovered
         if self.bug == .reissueDot { state.counterFloor = 1 }
+        if self.bug == .restartForgetsPromises { state.ballots = nil }
         if self.bug == .forgetEntry || self.bug == .forgetDecision {
             let kind: TransactionRecord.Kind = self.bug == .forgetEntry ? .entry : .decision
             state.transactions.removeAll { $0.key.readableBytesView.last == kind.rawValue }

@@ -58,6 +58,10 @@ final class SimWorld {
     var strictClients: StrictClients?
     /// Draws the switches between the strict and the sloppy mode.
     var modeRandom: SeededRandom
+    /// Holds and drops messages while a schedule runs.
+    var messageFilter: MessageFilter?
+    /// What the injected bugs in the ballots remember.
+    var ballotBugs = BallotBugState()
     /// Prints what happens to one key.
     var trace: KeyTrace?
     /// What operators do with users.
@@ -407,7 +411,7 @@ final class SimWorld {
 
     private func store(_ request: StorageRequest, at index: Int) {
         let machine = self.nodes[index]
-        let request = self.misread(request, at: index)
+        let request = self.withBallotBug(self.misread(request, at: index), at: index)
         if request.isRead {
             // What comes back may be old already: answers of one group of reads wait for the last of them.
             let (before, rest) = machine.disk.drawRead()

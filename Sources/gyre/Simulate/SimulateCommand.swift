@@ -77,6 +77,9 @@ struct SimulateCommand: AsyncParsableCommand {
     @Option(help: .hidden)
     var plant: String?
 
+    @Option(help: .hidden)
+    var schedule: String?
+
     @Flag(help: "Print the result as one JSON document.")
     var json = false
 
@@ -92,6 +95,7 @@ struct SimulateCommand: AsyncParsableCommand {
         }
         guard (1...3).contains(self.regions) else { throw ValidationError("--regions must be between 1 and 3") }
         let options = try self.options(for: self.seed)
+        guard self.schedule == nil else { return try self.validateSchedule(options) }
         try self.validateWorkload(options)
         guard options.faults.contains(.addresses) else {
             if options.plantedBug?.isOfIdentity ?? false {
@@ -106,6 +110,15 @@ struct SimulateCommand: AsyncParsableCommand {
                 "--faults addresses chooses its own clusters and faults, so it cannot be used with other "
                     + "faults, --nodes, --format or --regions"
             )
+        }
+    }
+
+    private func validateSchedule(_ options: SimulationOptions) throws {
+        guard self.scenario == nil, self.seeds == 1, self.nodes == nil, self.regions == 1, self.format == nil,
+            self.faults == "all", !self.json
+        else { throw ValidationError("--schedule can be used only with --seed, --plant and --trace-key") }
+        guard options.plantedBug?.isOfBallots ?? true else {
+            throw ValidationError("this --plant value cannot be used with --schedule")
         }
     }
 
@@ -143,6 +156,11 @@ struct SimulateCommand: AsyncParsableCommand {
             return try await reportingFailures(json: self.json) {
                 guard let node = self.crash else { return try self.play(path) }
                 try self.sweep(path, crashing: node)
+            }
+        }
+        if let path = self.schedule {
+            return try await reportingFailures(json: false) {
+                try self.runSchedule(path, options: try self.options(for: self.seed))
             }
         }
         let clock = ContinuousClock()

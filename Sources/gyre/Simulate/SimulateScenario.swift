@@ -102,6 +102,12 @@ extension SimulateCommand {
     }
 
     private static func read(_ path: String) throws -> Scenario {
+        let text = try Self.readText(path)
+        do { return try Scenario(parsing: text) } catch { throw CommandFailure(.usage, "\(path), \(error)") }
+    }
+
+    /// The text of a scenario or a schedule.
+    static func readText(_ path: String) throws -> String {
         let bytes: [UInt8]
         do { bytes = try StandardStreams.readText(path, bytesMax: Scenario.bytesMax) } catch {
             throw CommandFailure(.inputOutput, "\(error)")
@@ -109,6 +115,6 @@ extension SimulateCommand {
         guard let text = String(validating: bytes, as: UTF8.self) else {
             throw CommandFailure(.usage, "\(path) is not UTF-8 text")
         }
-        do { return try Scenario(parsing: text) } catch { throw CommandFailure(.usage, "\(path), \(error)") }
+        return text
     }
 }
