@@ -17,10 +17,11 @@ extension Execution {
     /// The node itself refuses the write of a lock that has run out.
     func commitOnlyKey() {
         let began = self.executor.store.instant
-        let isPut = self.transaction.keys[0].isChanged && self.transaction.keys[0].exists
-        if self.transaction.keys[0].bytes > CollectionCache.quickBytes { self.keepLocksWhilePaused() }
+        let key = self.transaction.keys[0]
+        let isPut = key.isChanged && key.exists
+        if key.bytes > CollectionCache.quickBytes { self.keepLocksWhilePaused() }
         let id = self.locks.first?.id ?? self.executor.nextID()
-        self.executor.cache.write(self.transaction.keys[0], id, through: self.sender) { error in
+        self.executor.cache.write(key, id, through: self.sender) { error in
             // A put that is done unlocks its key.
             if isPut, error == nil { self.locks = [] }
             let isSlow = error != nil && self.executor.store.instant.since(began) >= Self.slowFailure

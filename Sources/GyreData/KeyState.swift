@@ -121,6 +121,10 @@ package struct KeyState: Sendable {
     package var bytes: Int { self.exists ? self.members?.bytes ?? self.value?.readableBytes ?? 0 : 0 }
     /// About what the value takes in memory.
     var footprint: Int { self.bytes + (self.members?.count(at: 0) ?? 0) * Reservation.itemBytes }
+
+    /// Returns `bytes` and `footprint`. It is `mutating` so that an element of an array is not copied for the call.
+    mutating func measure() -> (bytes: Int, footprint: Int) { (self.bytes, self.footprint) }
+
     /// Names the value that was read: any write gives the key another stamp.
     package var stamp: Dot? {
         self.isHollow || self.stored?.version.metadata.isEnding ?? true ? nil : self.stored?.version.dot

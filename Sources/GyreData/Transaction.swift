@@ -125,10 +125,11 @@ package struct Transaction: Sendable {
             let place = self.bound[index]
             self.accesses += 1
             self.keys[place].access = self.accesses
-            let (bytes, footprint) = (self.keys[place].bytes, self.keys[place].footprint)
+            let before = self.keys[place].measure()
             defer {
-                self.growth.bytes += self.keys[place].bytes - bytes
-                self.growth.footprint += self.keys[place].footprint - footprint
+                let after = self.keys[place].measure()
+                self.growth.bytes += after.bytes - before.bytes
+                self.growth.footprint += after.footprint - before.footprint
             }
             yield &self.keys[place]
         }

@@ -12,10 +12,12 @@ struct PendingWrites {
         let ballot: WriteBallot
     }
 
-    private static let countSlots = 1 << 15
+    /// The table of counts has at least this many slots for each place. It is no larger, so that it stays in the cache.
+    private static let countSlotsPerPlace = 16
 
     /// Puts are at even places, and other disk work at odd ones.
     private var writes: [Write?] = []
+    /// Its length is a power of two.
     private var counts: [UInt32] = []
     private var total = 0
 
@@ -24,10 +26,9 @@ struct PendingWrites {
     /// Adds a write, whose tag is that of a put or of disk work.
     mutating func insert(_ write: Write) {
         let place = Self.place(of: write.tag)
-        if self.counts.isEmpty { self.counts = Array(repeating: 0, count: Self.countSlots) }
-        while self.writes.count <= place { self.writes.append(nil) }
+        if self.writes.count <= place { self.grow(toHold: place) }
         precondition(self.writes[place] == nil, "two pending writes have one slot")
-        self.counts[Self.slot(of: write.name)] += 1
+        self.counts[self.slot(of: write.name)] += 1
         self.total += 1
         self.writes[place] = write
     }
@@ -35,7 +36,7 @@ struct PendingWrites {
     /// Removes the write with this tag, if there is one.
     mutating func remove(_ tag: UInt64) -> Write? {
         guard self.contains(tag: tag), let write = self.writes[Self.place(of: tag)].take() else { return nil }
-        self.counts[Self.slot(of: write.name)] -= 1
+        self.counts[self.slot(of: write.name)] -= 1
         self.total -= 1
         return write
     }
@@ -46,7 +47,7 @@ struct PendingWrites {
     }
 
     func contains(_ name: ObjectName) -> Bool {
-        !self.isEmpty && self.counts[Self.slot(of: name)] > 0 && self.writes.contains { $0?.name == name }
+        !self.isEmpty && self.counts[self.slot(of: name)] > 0 && self.writes.contains { $0?.name == name }
     }
 
     /// The tags of the writes to keys with these tokens.
@@ -58,5 +59,14 @@ struct PendingWrites {
         Int(tag & 0xFFFF_FFFF) * 2 + (OperationKind(tag: tag) == .put ? 0 : 1)
     }
 
-    private static func slot(of name: ObjectName) -> Int { Int(name.token.rawValue % UInt64(Self.countSlots)) }
+    private func slot(of name: ObjectName) -> Int { Int(name.token.rawValue & UInt64(self.counts.count - 1)) }
+
+    /// Doubles the number of places until `place` exists, and counts the writes again.
+    private mutating func grow(toHold place: Int) {
+        var length = max(self.writes.count, 16)
+        while length <= place { length *= 2 }
+        self.writes.append(contentsOf: repeatElement(nil, count: length - self.writes.count))
+        self.counts = Array(repeating: 0, count: length * Self.countSlotsPerPlace)
+        for case let write? in self.writes { self.counts[self.slot(of: write.name)] += 1 }
+    }
 }

@@ -17,6 +17,13 @@ struct Promise {
         var isFirm: Bool
     }
 
+    /// What is left to do after a write.
+    enum State {
+        case ended
+        case hasWaitingReads
+        case idle
+    }
+
     /// Above this many keys, the promises of ended locks are replaced by one promise for all keys.
     static let countMax = 65_536
 
@@ -34,6 +41,17 @@ struct Promise {
     mutating func endCurrent() {
         if let current = self.current, current.isFirm { self.earlier = max(self.earlier, current.ballot) }
         self.current = nil
+    }
+
+    /// The disk has answered a write. `stored` is its ballot, if the record now has at least that one.
+    mutating func onWritten(_ stored: WriteBallot?) -> State {
+        // The stored ballot now does the work of every promise that it has reached.
+        if let stored {
+            if stored >= self.earlier { self.earlier = .zero }
+            if let current = self.current, stored >= current.ballot { self.current?.isFirm = false }
+        }
+        if self.isEmpty { return .ended }
+        return self.reads.isEmpty ? .idle : .hasWaitingReads
     }
 }
 
@@ -125,19 +143,10 @@ extension Node {
         guard !self.ballots.promises.isEmpty, let index = self.ballots.promises.index(forKey: write.name) else {
             return
         }
-        if outcome.hasStoredBallot {
-            // The stored ballot now does the work of every promise that it has reached.
-            if write.ballot >= self.ballots.promises.values[index].earlier {
-                self.ballots.promises.values[index].earlier = .zero
-            }
-            if let current = self.ballots.promises.values[index].current, write.ballot >= current.ballot {
-                self.ballots.promises.values[index].current?.isFirm = false
-            }
-        }
-        if self.ballots.promises.values[index].isEmpty {
-            self.ballots.promises.remove(at: index)
-        } else if !self.ballots.promises.values[index].reads.isEmpty {
-            self.continuePromisedReads(of: write.name)
+        switch self.ballots.promises.values[index].onWritten(outcome.hasStoredBallot ? write.ballot : nil) {
+        case .ended: self.ballots.promises.remove(at: index)
+        case .hasWaitingReads: self.continuePromisedReads(of: write.name)
+        case .idle: break
         }
     }
 

@@ -109,7 +109,7 @@ struct LockGrantTable {
     /// Ends what is past its time; returns the objects concerned, each with its new holder if it has one.
     mutating func expire(at now: Instant) -> [(name: ObjectName, next: LockGrant?)] {
         // The order of a dictionary must reach nobody.
-        let late = self.lines.filter { $0.value.contains { now >= $0.until } }.keys.sorted()
+        let late = self.lines.compactMap { name, line in line.contains { now >= $0.until } ? name : nil }.sorted()
         return late.map { name in
             let wasHeld = self.lines[name]?.first.map { now < $0.until } ?? false
             self.lines[name]?.removeAll { now >= $0.until }

@@ -25,9 +25,10 @@ struct LockTable: ~Copyable {
     var allTags: [UInt64] { self.operations.tags }
 
     /// Keeps `operation` under its request, and returns where it lies.
-    mutating func place(_ operation: LockOperation) -> Int {
+    mutating func place(_ operation: consuming LockOperation) -> Int {
+        let id = operation.id
         let index = self.operations.place(operation)
-        self.tags[operation.id] = self.operations.tag(index)
+        self.tags[id] = self.operations.tag(index)
         return index
     }
 

@@ -22,9 +22,11 @@ extension Node {
             let others = self.buckets.table.records.filter {
                 $0.properties.siblings == .lastWriteWins && !BucketName.isRedisDatabase($0.name.bytes)
             }
-            return (BucketName.redisDatabases + others.map(\.name)).sorted()
+            return others.isEmpty ? Self.redisDatabases : (Self.redisDatabases + others.map(\.name)).sorted()
         }
     }
+
+    private static let redisDatabases = BucketName.redisDatabases.sorted()
 
     /// Takes the next steps; called with every tick.
     mutating func continueStrictness() {
@@ -36,11 +38,13 @@ extension Node {
         self.reviewStrictBuckets()
         let members = self.switchMembers
         self.strictness.switchover.retain(members)
-        let agreed = self.strictness.switchover.agreed(self.switchCandidates(), by: members)
+        var candidates = self.switchCandidates()
+        let agreed = self.strictness.switchover.agreed(candidates, by: members)
         self.publishStrictness(agreed.map { $0.advanced(to: .switching) })
+        if !agreed.isEmpty { candidates = self.switchCandidates() }
         self.updateSwitchRound(members)
         self.advanceSwitchRound(members)
-        self.reportSwitchProgress()
+        self.reportSwitchProgress(candidates)
     }
 
     /// Ends the guarantee of every bucket for which this node does not use ballots.
@@ -66,8 +70,8 @@ extension Node {
         return candidates
     }
 
-    private mutating func reportSwitchProgress() {
-        var progress = SwitchProgress(candidates: self.switchCandidates().map(\.fingerprint))
+    private mutating func reportSwitchProgress(_ candidates: [StrictnessRecord]) {
+        var progress = SwitchProgress(candidates: candidates.map(\.fingerprint))
         if let round = self.strictness.switchover.round {
             progress.round = round.id
             progress.stage = round.stage
