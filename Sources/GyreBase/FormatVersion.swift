@@ -1,16 +1,18 @@
 /// A version of the records and messages that a program can read. It is both the protocol version on the wire and the
 /// `format_version` of a data directory. docs/internals/storage-format.md describes what each version added.
+@usableFromInline
 package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The number, 1 or more.
-    package let rawValue: UInt16
+    @usableFromInline package let rawValue: UInt16
 
     /// Wraps a number, which may be that of a later program.
     package init(rawValue: UInt16) { self.rawValue = rawValue }
 
     /// The number.
-    package var description: String { String(self.rawValue) }
+    @usableFromInline package var description: String { String(self.rawValue) }
 
     /// Older first.
+    @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 

@@ -43,7 +43,7 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
     @inlinable
     package var key: ByteBuffer { self.parts.key }
     /// Where the object lies in the token space; derived from the other two.
-    package let token: Token
+    @usableFromInline package let token: Token
 
     /// Checks both lengths and computes the token.
     package init(bucket: ByteBuffer, key: ByteBuffer) throws(ObjectNameError) {
@@ -62,6 +62,16 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
 
     /// Equal names have equal tokens, so the token alone is hashed.
     @usableFromInline package func hash(into hasher: inout Hasher) { hasher.combine(self.token) }
+
+    // swift-format-ignore: NoLeadingUnderscores
+    /// What `Dictionary` and `Set` call. The token is already a hash, so it is only mixed with the table's seed instead
+    /// of going through SipHash.
+    @inlinable
+    package func _rawHashValue(seed: Int) -> Int {
+        let product = (self.token.rawValue ^ UInt64(truncatingIfNeeded: seed))
+            .multipliedFullWidth(by: 0x9E37_79B9_7F4A_7C15)
+        return Int(truncatingIfNeeded: product.high ^ product.low)
+    }
 
     /// Equal bucket and equal key.
     @usableFromInline package static func == (a: Self, b: Self) -> Bool {

@@ -1,14 +1,15 @@
 package import GyreBase
 
 /// The position of a write in the order of all writes to a strict key (docs/internals/strict-keys.md). Pure value.
+@usableFromInline
 package struct WriteBallot: Hashable, Comparable, Sendable {
     /// Lower than every ballot that a node issues. It stands for a record without a ballot.
     package static let zero = WriteBallot(number: 0, proposer: 0)
 
     /// A reading of the proposer's ballot counter.
-    package let number: UInt64
+    @usableFromInline package let number: UInt64
     /// Identifies one life of one node. The lowest bit is set in the second ballot of a lock.
-    package let proposer: UInt64
+    @usableFromInline package let proposer: UInt64
 
     /// Joins the two.
     package init(number: UInt64, proposer: UInt64) {
@@ -23,6 +24,7 @@ package struct WriteBallot: Hashable, Comparable, Sendable {
     package var second: WriteBallot { WriteBallot(number: self.number, proposer: self.proposer | 1) }
 
     /// Orders by number, then by proposer.
+    @inlinable
     package static func < (a: Self, b: Self) -> Bool {
         a.number == b.number ? a.proposer < b.proposer : a.number < b.number
     }

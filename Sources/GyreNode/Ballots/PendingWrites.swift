@@ -15,8 +15,10 @@ struct PendingWrites {
     /// The table of counts has at least this many slots for each place. It is no larger, so that it stays in the cache.
     private static let countSlotsPerPlace = 16
 
-    /// Puts are at even places, and other disk work at odd ones.
-    private var writes: [Write?] = []
+    /// Puts are at even places, and other disk work at odd ones. A free place has the tag 0.
+    private var tags: [UInt64] = []
+    private var names: [ObjectName?] = []
+    private var ballots: [WriteBallot] = []
     /// Its length is a power of two.
     private var counts: [UInt32] = []
     private var total = 0
@@ -26,33 +28,37 @@ struct PendingWrites {
     /// Adds a write, whose tag is that of a put or of disk work.
     mutating func insert(_ write: Write) {
         let place = Self.place(of: write.tag)
-        if self.writes.count <= place { self.grow(toHold: place) }
-        precondition(self.writes[place] == nil, "two pending writes have one slot")
+        if self.tags.count <= place { self.grow(toHold: place) }
+        precondition(self.tags[place] == 0, "two pending writes have one slot")
         self.counts[self.slot(of: write.name)] += 1
         self.total += 1
-        self.writes[place] = write
+        self.tags[place] = write.tag
+        self.names[place] = write.name
+        self.ballots[place] = write.ballot
     }
 
     /// Removes the write with this tag, if there is one.
     mutating func remove(_ tag: UInt64) -> Write? {
-        guard self.contains(tag: tag), let write = self.writes[Self.place(of: tag)].take() else { return nil }
-        self.counts[self.slot(of: write.name)] -= 1
+        let place = Self.place(of: tag)
+        guard self.contains(tag: tag), let name = self.names[place].take() else { return nil }
+        self.tags[place] = 0
+        self.counts[self.slot(of: name)] -= 1
         self.total -= 1
-        return write
+        return Write(tag: tag, name: name, ballot: self.ballots[place])
     }
 
     func contains(tag: UInt64) -> Bool {
         let place = Self.place(of: tag)
-        return place < self.writes.count && self.writes[place]?.tag == tag
+        return tag != 0 && place < self.tags.count && self.tags[place] == tag
     }
 
     func contains(_ name: ObjectName) -> Bool {
-        !self.isEmpty && self.counts[self.slot(of: name)] > 0 && self.writes.contains { $0?.name == name }
+        !self.isEmpty && self.counts[self.slot(of: name)] > 0 && self.names.contains(name)
     }
 
     /// The tags of the writes to keys with these tokens.
     func tags(in tokens: ClosedRange<Token>) -> [UInt64] {
-        self.writes.compactMap { write in write.flatMap { tokens.contains($0.name.token) ? $0.tag : nil } }
+        zip(self.tags, self.names).compactMap { tag, name in name.flatMap { tokens.contains($0.token) ? tag : nil } }
     }
 
     private static func place(of tag: UInt64) -> Int {
@@ -63,10 +69,13 @@ struct PendingWrites {
 
     /// Doubles the number of places until `place` exists, and counts the writes again.
     private mutating func grow(toHold place: Int) {
-        var length = max(self.writes.count, 16)
+        var length = max(self.tags.count, 16)
         while length <= place { length *= 2 }
-        self.writes.append(contentsOf: repeatElement(nil, count: length - self.writes.count))
+        let added = length - self.tags.count
+        self.tags.append(contentsOf: repeatElement(0, count: added))
+        self.names.append(contentsOf: repeatElement(nil, count: added))
+        self.ballots.append(contentsOf: repeatElement(.zero, count: added))
         self.counts = Array(repeating: 0, count: length * Self.countSlotsPerPlace)
-        for case let write? in self.writes { self.counts[self.slot(of: write.name)] += 1 }
+        for case let name? in self.names { self.counts[self.slot(of: name)] += 1 }
     }
 }
