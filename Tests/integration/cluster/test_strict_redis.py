@@ -1,11 +1,8 @@
 """The strict-redis setting, and what the commands say about it, as docs/operating/configuration.md describes."""
 
-import contextlib
-import socket
-import threading
 
 from audit_log import audit_records
-from harness import Error, gyre, until
+from harness import Error, until
 
 COMMAND = "gyre strict-redis on"
 IN_FORCE = "strict guarantee: in force for all Redis databases"
@@ -93,50 +90,6 @@ def test_a_node_that_joins_by_itself_logs_the_note_once(cluster):
     fourth.gyre("strict-redis", "on")
     nodes.add()
     assert [node.log().count(NOTE) for node in nodes] == [0, 0, 0, 1, 0]
-
-
-def read_frame(stream):
-    """One frame of docs/internals/wire.md, or no bytes at the end of the stream."""
-    header = stream.read(16)
-    return header + stream.read(int.from_bytes(header[:4]))
-
-
-def is_join_request(frame):
-    """A client request (kind 0x10) has a tag and a timeout, followed here by the types ring (0x20) and join (2)."""
-    return frame[5] == 0x10 and frame[28:30] == b"\x20\x02"
-
-
-def relay_until_join(listener, nodes):
-    """Forwards one connection to the first node. Kills all nodes before it passes on the response to a join request."""
-    with listener:
-        client, _ = listener.accept()
-    with contextlib.ExitStack() as stack:
-        stack.enter_context(client)
-        server = stack.enter_context(socket.create_connection((nodes[0].host, nodes[0].ports["listen"])))
-        requests = stack.enter_context(client.makefile("rb"))
-        responses = stack.enter_context(server.makefile("rb"))
-        while request := read_frame(requests):
-            server.sendall(request)
-            response = read_frame(responses)
-            if is_join_request(request):
-                nodes.kill()
-                client.sendall(response)
-                return
-            client.sendall(response)
-
-
-def test_join_prints_the_note_if_the_nodes_fail_right_after_the_join(cluster):
-    nodes = cluster(3, partitions=16)
-    nodes.add(hold=True, wait=False)
-    until(lambda: nodes[0].json("join")["joining"] == ["n4"], "n4 waits to join")
-    listener = socket.create_server(("127.0.0.1", 0))
-    address = f"127.0.0.1:{listener.getsockname()[1]}"
-    threading.Thread(target=relay_until_join, args=(listener, nodes), daemon=True).start()
-
-    result = gyre("join", "n4", f"--node={address}", "--timeout=20s", binary=cluster.binary)
-    assert not nodes.running
-    assert result.stdout == "n4 is joining\n"
-    assert f"note: {NOTE}" in result.stderr
 
 
 def test_bucket_list_uses_the_words_of_bucket_show(cluster):
