@@ -1,6 +1,5 @@
 """The strict-redis setting, and what the commands say about it, as docs/operating/configuration.md describes."""
 
-
 from audit_log import audit_records
 from harness import Error, until
 
