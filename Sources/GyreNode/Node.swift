@@ -28,7 +28,7 @@ package struct Node: ~Copyable {
     /// Counts the changes of the ring that are over.
     package var ringEpoch: UInt64 { self.ringChange.state.version }
     /// That of the own record, which has it as a text.
-    package private(set) var diskFormat: FormatVersion
+    package internal(set) var diskFormat: FormatVersion
     /// What happened so far.
     package internal(set) var counters = NodeCounters()
 
@@ -37,11 +37,13 @@ package struct Node: ~Copyable {
     /// What the shell has to do after this step, in this order. The buffer is the shell's: it is here only while a step is taken.
     var effects: [NodeEffect] = []
     var peers: Peers
+    var monitor: HealthMonitor
     var clocks: Clocks
     var dots: DotSource
     var puts: SlotTable<PutOperation>
     var gets: SlotTable<GetOperation>
     var forwards: SlotTable<ForwardOperation>
+    var forwarding = ForwardingState()
     var lists: SlotTable<ListOperation>
     var explains: SlotTable<ExplainOperation>
     var inspections: SlotTable<InspectOperation>
@@ -83,7 +85,7 @@ package struct Node: ~Copyable {
     private var membershipTick = Instant.start
     /// Whether clients may be given contexts that nodes of 8569ea5 refuse.
     package private(set) var givesRiakContexts = false
-    private var membershipEffects: [MembershipEffect] = []
+    var membershipEffects: [MembershipEffect] = []
     /// Places of a table that were just looked for; a buffer.
     var found: [Int] = []
     /// An existential makes the compiler pass the node by address. As a value it is copied for each call of a method that is not
@@ -138,6 +140,7 @@ package struct Node: ~Copyable {
         self.ringChange = ringChange
         self.tombstones = TombstoneState(life: StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds))
         self.peers = Peers(reachable: [me.node])
+        self.monitor = HealthMonitor(at: now.instant)
         self.clocks = Clocks(of: me.node, at: now, expiryDelay: options.deletion.expiryDelay)
         self.dots = DotSource(
             author: recovered.author ?? me.node, floor: recovered.counterFloor, block: options.leaseBlock)
@@ -217,6 +220,7 @@ package struct Node: ~Copyable {
         defer { swap(&self.effects, &effects) }
         let first = self.effects.count
         self.now = self.clocks.cluster.read(now)
+        if let pause = self.monitor.noteStep(at: now.instant) { self.peers.watch.excuse(pause) }
         switch input {
         case .client(let address, let request, let timeout):
             self.onRequest(request, .client(address), timeout: timeout)
@@ -257,16 +261,22 @@ package struct Node: ~Copyable {
             self.continueAccess()
             self.withMembership { membership, _, out in membership.stop(into: &out) }
         }
+        self.finishStep()
+        if !self.traces.isEmpty { self.traces.mark(&self.effects, from: first) }
+    }
+
+    /// Does the work that handlers have left for the end of the step.
+    private mutating func finishStep() {
         repeat {
+            if !self.forwarding.released.isEmpty { self.sendReleasedWrites() }
             if self.regions.hasWork { self.workForRegions() }
             if self.transactions.hasWork { self.settleTransactions() }
             if !self.locks.writes.isEmpty { self.endLockedWrites() }
             if !self.clearAnswers.isEmpty { self.continueClears() }
             if !self.ballots.deferred.isEmpty { self.continueBallots() }
         } while self.transactions.hasWork || !self.ballots.deferred.isEmpty || !self.locks.writes.isEmpty
-            || !self.clearAnswers.isEmpty
+            || !self.clearAnswers.isEmpty || !self.forwarding.released.isEmpty
         if self.draining { self.noticeDrained() }
-        if !self.traces.isEmpty { self.traces.mark(&self.effects, from: first) }
     }
 
     private mutating func noticeDrained() {
@@ -278,6 +288,7 @@ package struct Node: ~Copyable {
     private mutating func onPeer(_ node: NodeID, _ message: PeerMessage, random: inout SeededRandom) {
         if !self.peers.unheard.isEmpty { self.noteHeard(node) }
         self.peers.quiet.forget(node)
+        self.watch(message, from: node)
         if self.ringChange.isBanned(node) {
             // It may not know yet; membership tells it, and nothing else is said to it.
             guard case .membership = message else { return }
@@ -338,7 +349,10 @@ package struct Node: ~Copyable {
 
     mutating func onStorage(_ reply: StorageReply) {
         let tag = reply.tag.rawValue
-        if reply.outcome.hasWritten, tag != self.regions.keeping { self.dots.hasWritten = true }
+        if reply.outcome.hasWritten {
+            self.monitor.diskMovedAt = self.now.instant
+            if tag != self.regions.keeping { self.dots.hasWritten = true }
+        }
         if reply.outcome.hasStoredObject { self.identity.hasStoredObjects = true }
         if !self.ballots.pendingWrites.isEmpty, let write = self.ballots.pendingWrites.remove(tag) {
             self.onPendingWrite(write, reply.outcome)
@@ -354,6 +368,7 @@ package struct Node: ~Copyable {
     private mutating func onTick(random: inout SeededRandom) {
         // A node that has stood still may not have read yet what peers have said.
         if self.now.instant.since(self.clocks.lastTick) >= QuietPeers.most / 2 { self.peers.quiet = QuietPeers() }
+        self.continueHealth()
         self.expireOperations()
         if !self.traces.isEmpty { self.traces.retain(self.traces.tags.filter { self.keepsTrace($0) }) }
         self.requestLog.expire(at: self.now.instant)
@@ -441,56 +456,5 @@ package struct Node: ~Copyable {
     func isReachable(_ node: NodeID) -> Bool {
         for candidate in self.peers.reachable where candidate.rawValue == node.rawValue { return true }
         return false
-    }
-
-    /// Lets membership take an input in and carries its effects over into the node's own.
-    mutating func withMembership(_ body: (inout Membership, Instant, inout [MembershipEffect]) -> Void) {
-        self.membershipEffects.removeAll(keepingCapacity: true)
-        body(&self.membership, self.now.instant, &self.membershipEffects)
-        var ringChanged = false
-        var dead: [NodeID] = []
-        for effect in self.membershipEffects {
-            switch effect {
-            case .send(let node, let message): self.send(node, .membership(message))
-            case .dial(let address): self.effects.append(.dial(address))
-            case .memberChanged(let node, let old, let new):
-                self.event(.member(node, new))
-                if new == .dead { self.peers.quiet.forget(node) }
-                // What it has not sent to other regions lies on the other owners.
-                if new == .dead, old != nil { self.noteLoss() }
-                // One that stops says so, is never suspected, and still answers what it has done.
-                if old == .suspect, new == .dead { dead.append(node) }
-            case .ringChanged: ringChanged = true
-            case .becameNormal: self.event(.normal)
-            case .persist: self.effects.append(.persist(self.membership.members))
-            case .duplicateIdentity(let address): self.event(.duplicateIdentity(address))
-            case .keepFormat(let format):
-                self.diskFormat = format
-                self.effects.append(.keepFormat(format))
-            case .diskIsBehind:
-                self.regions.standing.isDiskBehind = true
-                self.event(.diskIsBehind)
-            }
-        }
-        self.noteReachable()
-        // What waits for a node that is silent on an open connection would wait for its whole deadline.
-        for node in dead where self.peers.connected.contains(node) { self.giveUpOn(node) }
-        if ringChanged { self.onMembersChanged() }
-    }
-
-    /// Finds out anew who can be asked.
-    mutating func noteReachable() {
-        self.peers.reachable =
-            self.peers.connected.filter {
-                $0 != self.me && self.membership.isAlive($0) && !self.peers.unheard.contains($0)
-            } + [self.me]
-        self.peers.reachable.sort()
-    }
-
-    /// The identity whose place this node has taken is no longer needed by anybody.
-    mutating func retireReplaced() {
-        self.withMembership { membership, now, out in
-            membership.retireReplaced(at: now, into: &out)
-        }
     }
 }

@@ -106,6 +106,8 @@ package enum NodeEvent: Hashable, Sendable {
     case ring(hash: UInt64, members: Int)
     /// The disk is full but for a reserve, so that puts are refused; or there is room again.
     case diskFull(Bool)
+    /// The health of this node has changed.
+    case health(NodeHealth)
     /// The local record of a key is corrupt; it is being fetched from the other replicas.
     case corruptRecord(Token)
     /// A corrupt record was rewritten from the other replicas.

@@ -153,6 +153,10 @@ package struct NodeCounters: Sendable, Equatable {
     package var readRepairs: UInt64 = 0
     /// Extra replicas asked because one was slow.
     package var hedges: UInt64 = 0
+    /// Forwarded reads that were also sent to a second owner.
+    package var forwardHedges: UInt64 = 0
+    /// How often a peer was found to be slow.
+    package var slowPeersFound: UInt64 = 0
     /// Writes answered from memory because the request had been seen.
     package var deduplicated: UInt64 = 0
     /// Corrupt records found on the own disk.
@@ -225,6 +229,7 @@ package struct NodeCounters: Sendable, Equatable {
             ("exchange_bytes", self.exchangeBytes),
             ("exchanges_done", self.exchangesDone), ("exchanges_failed", self.exchangesFailed),
             ("exchanges_in_sync", self.exchangesInSync),
+            ("forward_hedges", self.forwardHedges),
             ("forwards", self.forwards), ("healed", self.healed), ("hedges", self.hedges),
             ("held_by_few", self.lockedByFew),
             ("hints_delivered", self.hintsDelivered), ("hints_kept", self.hintsKept),
@@ -234,6 +239,7 @@ package struct NodeCounters: Sendable, Equatable {
             ("overloaded", self.overloaded),
             ("read_repairs", self.readRepairs), ("reads_answered", self.readsAnswered),
             ("replica_reads", self.replicaReads), ("replica_writes", self.replicaWrites),
+            ("slow_peers_found", self.slowPeersFound),
             ("stand_ins", self.fallbacks),
             ("strict_confirmations", self.strictConfirmations),
             ("strict_locked_reads", self.strictLockedReads),

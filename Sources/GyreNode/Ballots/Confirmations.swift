@@ -45,7 +45,9 @@ extension Node {
         let request = PromiseRequest(
             tag: tag, name: self.locks[index].name, ballot: ballot,
             grant: grant ?? .held(self.locks[index].transaction?.id.number ?? tag), depth: depth, isFirm: strict.isFirm)
-        if node == self.me { self.onPromise(from: node, request) } else { self.send(node, .lock(.promise(request))) }
+        guard node != self.me else { return self.onPromise(from: node, request) }
+        self.time(.read, tag, of: request.name, at: node)
+        self.send(node, .lock(.promise(request)))
     }
 
     /// The lock's ballot is too low, and the counter has been raised. The read starts again.

@@ -16,6 +16,7 @@ extension Node {
         return self.otherRing == nil && owners.count <= 3 && needed.most == owners.count / 2 + 1
             && owners.allSatisfy {
                 self.isReachable($0) && (self.peers.quiet.isEmpty || !self.peers.quiet.contains($0))
+                    && !self.isAvoided($0)
             }
     }
 
@@ -23,7 +24,7 @@ extension Node {
     mutating func wouldCoordinate(_ write: WriteRequest) -> Bool {
         let token = write.name.token
         return self.ring.owners(of: self.ring.partition(of: token)).slot(of: self.me) != nil
-            && !self.isRebuilding(token) && !self.disk.refuses(.write(write))
+            && !self.isRebuilding(token) && !self.disk.refuses(.write(write)) && !self.isStalled
     }
 
     /// Whether this node can coordinate a plain `SET` whose ballot was chosen earlier or elsewhere.

@@ -26,7 +26,8 @@ extension Node {
     /// A healthy node that has no place among `replicas` yet: the next one clockwise.
     func fallback(besides replicas: ReplicaSet, for token: Token) -> NodeID? {
         let list = self.ring.preferenceList(for: token) {
-            self.isReachable($0) && !self.peers.quiet.contains($0) && replicas.place(of: $0) == nil
+            self.isReachable($0) && !self.peers.quiet.contains($0) && !self.peers.degraded.contains($0)
+                && replicas.place(of: $0) == nil
         }
         return list.slots.first { replicas.place(of: $0.node) == nil }?.node
     }

@@ -36,6 +36,7 @@ extension Node {
         case .floor(let number): self.raiseBallotFloor(to: WriteBallot(number: number, proposer: .max))
         case .outbid(let tag, let counter):
             self.ballots.counter.observe(counter, at: self.now.instant)
+            self.stopTimer(.read, tag, at: node)
             self.onOutbid(tag)
         case .waits(let tag): self.onLockAnswer(from: node, tag, .waits)
         case .granted(let tag): self.onLockAnswer(from: node, tag, .granted)
@@ -47,9 +48,10 @@ extension Node {
         }
     }
 
-    /// Whether the grants that this node forgot at its restart no longer matter. For a strict key, they never do.
+    /// Whether the disk works, and the grants that this node forgot at its restart no longer matter. For a strict key, they
+    /// never do.
     mutating func mayGrantLock(for name: ObjectName) -> Bool {
-        self.now.instant >= self.locks.from || self.usesBallots(in: name.bucket)
+        !self.isStalled && (self.now.instant >= self.locks.from || self.usesBallots(in: name.bucket))
     }
 
     /// The grant that a peer asks for; nil, after a refusal, if this node grants none now.

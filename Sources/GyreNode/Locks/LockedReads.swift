@@ -61,6 +61,7 @@ extension Node {
             if self.locks[index].strict != nil {
                 self.askForPromise(index, of: node, whole: false, grant: .wanted(milliseconds: milliseconds))
             } else if node == self.locks[index].owners[1] {
+                self.time(.read, tag, of: name, at: node)
                 self.send(node, .lock(.acquireAndRead(tag: tag, milliseconds: milliseconds, name: name)))
             } else {
                 self.fetchLocked(index, from: node, whole: false)
@@ -74,7 +75,9 @@ extension Node {
         let (tag, name, wish) = (self.locks.tag(index), self.locks[index].name, self.locks[index].wish)
         switch (self.locks[index].owner(replacedBy: node), node == self.me) {
         case (nil, true): self.store(.read(StorageTag(rawValue: tag), name, wish.depth))
-        case (nil, false): self.send(node, wish.fetch(tag, name, whole: whole))
+        case (nil, false):
+            self.time(.read, tag, of: name, at: node)
+            self.send(node, wish.fetch(tag, name, whole: whole))
         case (let owner?, true): self.store(.hint(StorageTag(rawValue: tag), .read(target: owner, name, .record)))
         case (let owner?, false): self.send(node, .fetchHint(tag: tag, target: owner, name: name, whole: whole))
         }

@@ -88,7 +88,8 @@ extension Node {
         var owners = readers
         if let own = readers.firstIndex(of: self.me), own > 0 { readers.insert(readers.remove(at: own), at: 0) }
         let isStrict = self.locks[index].strict != nil
-        if isStrict { self.moveSlowOwnersLast(in: &readers, for: index) }
+        readers = self.slowestLast(readers)
+        if isStrict { self.moveSilentOwnersLast(in: &readers, for: index) }
         // Only the owners that lock a strict key are read, so they must be at least R.
         let least = isStrict ? overlap.raised(to: Needed(self.locks[index].needs.all, 0)) : overlap
         var (chosen, suffices) = (SlotSet(), false)
@@ -103,6 +104,11 @@ extension Node {
         if isStrict, suffices {
             readers.removeAll { !owners.contains($0) }
             if let own = readers.firstIndex(of: self.me) { readers.swapAt(0, own) }
+        }
+        while readers.count > self.locks[index].needs.all, let last = readers.last, self.isAvoided(last),
+            !owners.contains(last)
+        {
+            readers.removeLast()
         }
         // Owners that everybody takes for dead decide nothing. What they still do, if they are not, is merged later.
         let mayBeFew =
@@ -127,7 +133,7 @@ extension Node {
     }
 
     /// Puts silent owners last. So it does with this node if its copy is known to be out of date.
-    private mutating func moveSlowOwnersLast(in owners: inout [NodeID], for index: Int) {
+    private mutating func moveSilentOwnersLast(in owners: inout [NodeID], for index: Int) {
         if case .verify = self.locks[index].chore, owners.first == self.me { owners.append(owners.removeFirst()) }
         let quiet = self.peers.quiet
         guard !quiet.isEmpty else { return }
@@ -158,6 +164,7 @@ extension Node {
         self.locks[index].phase = .asking(since: self.now.instant, isInLine: false)
         guard node == self.me else {
             let milliseconds = UInt32(clamping: until.since(self.now.instant).wholeMilliseconds)
+            self.time(.read, tag, of: name, at: node)
             return self.send(node, .lock(.acquire(tag: tag, milliseconds: milliseconds, name: name)))
         }
         let answer = self.admit(LockGrantTable.LockGrant(holder: self.me, tag: tag, until: until), for: name)
@@ -166,6 +173,7 @@ extension Node {
 
     /// An owner locks the object, has somebody before us in line, or cannot lock it.
     mutating func onLockAnswer(from node: NodeID, _ tag: UInt64, _ answer: LockGrantTable.Answer) {
+        self.stopTimer(.read, tag, at: node)
         guard let index = self.locks.index(of: tag), case .asking(let since, _) = self.locks[index].phase,
             self.locks[index].owners[self.locks[index].granted] == node
         else { return }

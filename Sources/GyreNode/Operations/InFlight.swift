@@ -106,7 +106,7 @@ extension Node {
         // An answered write counts only until the local disk has it.
         case .put: self.puts.count - self.writes.answered + self.writes.silent
         case .get: self.gets.count
-        case .forward: self.forwards.count
+        case .forward: self.forwards.count + self.forwarding.heldCount
         case .diskWork: self.diskWork.count
         case .heal: self.healing.heals.count
         case .list: self.lists.count
@@ -126,7 +126,7 @@ extension Node {
         switch kind {
         case .put: self.puts.count > self.writes.answered
         case .get: self.gets.count > 0
-        case .forward: self.forwards.count > 0
+        case .forward: self.forwards.count + self.forwarding.heldCount > 0
         case .list: self.lists.count > 0
         case .lock: self.locks.count > 0 || self.ballots.sets.count > 0
         case .clear: self.clears.count > 0

@@ -151,7 +151,7 @@ extension Node {
         guard source.countsTowardLoad else { return .accepted }
         let isWithinLimits =
             self.inFlight < self.options.inFlightMax && self.writes.recordBytes < self.options.recordBytesMax
-        return isWithinLimits ? .accepted : .overloaded
+        return isWithinLimits && !self.isStalled ? .accepted : .overloaded
     }
 
     /// Whether copies of all these records fit on the disk.

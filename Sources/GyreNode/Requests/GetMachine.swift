@@ -31,6 +31,8 @@ package struct GetMachine: Sendable {
     package let primariesNeeded: Int
     /// Places whose own owner is asked; the others have a fallback, which knows hints only.
     package let primaries: SlotSet
+    /// Slow owners, which are asked after the other owners.
+    package let avoided: SlotSet
     /// Replicas not asked so far that can be reached.
     package private(set) var idle: SlotSet
     /// Replicas asked for a digest that have not answered.
@@ -44,9 +46,13 @@ package struct GetMachine: Sendable {
     private var digests: InlineArray<7, UInt64> = InlineArray(repeating: 0)
 
     /// Reads with R = `needed` from the `reachable` replicas, `primariesNeeded` of them among the `primaries`.
-    package init(reachable: SlotSet, needed: Int, primaries: SlotSet? = nil, primariesNeeded: Int = 0) {
+    package init(
+        reachable: SlotSet, needed: Int, primaries: SlotSet? = nil, primariesNeeded: Int = 0,
+        avoided: SlotSet = SlotSet()
+    ) {
         precondition(needed >= 1, "R of \(needed)")
         self.idle = reachable
+        self.avoided = avoided
         self.needed = needed
         self.primaries = primaries ?? reachable
         self.primariesNeeded = primariesNeeded
@@ -148,13 +154,16 @@ package struct GetMachine: Sendable {
     /// A place to ask besides `slots` so that they come nearer to enough; nil when they are, or when there is none.
     private func missing(from slots: SlotSet, idle: SlotSet) -> Int? {
         if slots.intersection(self.primaries).count < self.primariesNeeded {
-            return idle.intersection(self.primaries).first
+            return self.next(from: idle.intersection(self.primaries))
         }
         return slots.count < self.needed ? self.next(from: idle) : nil
     }
 
     /// Owners know more than their fallbacks, so they are asked first.
-    private func next(from idle: SlotSet) -> Int? { idle.intersection(self.primaries).first ?? idle.first }
+    private func next(from idle: SlotSet) -> Int? {
+        let owners = idle.intersection(self.primaries)
+        return owners.subtracting(self.avoided).first ?? owners.first ?? idle.first
+    }
 
     private mutating func conclusion() -> Step {
         if self.records.count == 1, self.stale(against: self.digests[self.records[0].slot]).isEmpty {

@@ -135,7 +135,8 @@ extension Node {
         again.wish.after = nil
         again.machine = GetMachine(
             reachable: self.reachablePlaces(operation.replicas), needed: operation.machine.needed,
-            primaries: operation.machine.primaries, primariesNeeded: operation.machine.primariesNeeded)
+            primaries: operation.machine.primaries, primariesNeeded: operation.machine.primariesNeeded,
+            avoided: operation.machine.avoided)
         self.beginGet(again)
     }
 
@@ -151,6 +152,7 @@ extension Node {
             if let target = self.gets[index].replicas.target(at: slot) {
                 self.send(node, .fetchHint(tag: tag, target: target, name: name, whole: whole))
             } else {
+                self.time(.read, tag, of: name, at: node)
                 self.send(node, self.gets[index].wish.fetch(tag, name, whole: whole))
             }
         }

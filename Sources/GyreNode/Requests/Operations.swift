@@ -146,6 +146,11 @@ struct ForwardOperation {
     var wasSentAgain = false
     /// When it is looked whether the owner has said anything meanwhile.
     var lookAt = Instant.distantFuture
+    /// When a read is also sent to a second owner, and that owner.
+    var hedgeAt = Instant.distantFuture
+    var hedge: NodeID?
+    /// Whether `ForwardingState` keeps later writes of the key behind this one.
+    var isOrdered = false
     let isWrite: Bool
     let needed: UInt8
     /// The state of the ring by which the owner was chosen.

@@ -180,9 +180,10 @@ extension Node {
     private mutating func sendCopy(_ index: Int, _ record: ByteBuffer, to owner: NodeID) {
         let need = self.puts[index].request.diskNeed
         let role: RecordRole = self.puts[index].ballot == nil ? .copy : .proposal
-        self.send(
-            owner,
-            .replicate(tag: self.puts.tag(index), name: self.puts[index].name, record: record, need: need, role: role))
+        let tag = self.puts.tag(index)
+        let name = self.puts[index].name
+        if record.readableBytes <= Self.timedBytesMax { self.time(.write, tag, of: name, at: owner) }
+        self.send(owner, .replicate(tag: tag, name: name, record: record, need: need, role: role))
     }
 
     /// Whoever was asked for `place` will not acknowledge: another node stands in if there is one, and otherwise this node keeps

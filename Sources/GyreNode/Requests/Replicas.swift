@@ -29,7 +29,7 @@ extension Node {
 
     /// Reads for another node.
     mutating func onFetch(from node: NodeID, _ tag: UInt64, _ name: ObjectName, _ depth: ReadDepth) {
-        guard self.inFlight < self.options.inFlightMax else {
+        guard self.inFlight < self.options.inFlightMax, !self.isStalled else {
             self.counters.overloaded += 1
             return self.send(node, .fetched(tag: tag, .overloaded))
         }
@@ -129,6 +129,7 @@ extension Node {
         counters.append(StatusReport.Counter(name: "storage_filter_negatives", value: figures.filterNegatives))
         counters.append(StatusReport.Counter(name: "storage_tombstones", value: figures.tombstones))
         counters.append(StatusReport.Counter(name: "tombstones_wait_for", value: UInt64(self.collectorsMissing)))
+        counters.append(StatusReport.Counter(name: "slow_peers", value: UInt64(self.slowPeers.count)))
         let ahead = self.clocks.cluster.ownDifference
         if let room = self.disk.room {
             counters.append(StatusReport.Counter(name: StatusReport.diskFree, value: room.freeBytes))

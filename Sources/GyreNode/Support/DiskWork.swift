@@ -26,6 +26,8 @@ enum DiskWork {
     case lease
     /// Writing down what the next life wants to know; nobody waits for it.
     case note
+    /// Finding out whether the disk answers at all.
+    case check
     /// The disk's figures, for all who asked for the node's status before the look began.
     case figures([ReplyTarget])
     /// Part of an `InspectOperation`: the object, or the hint for a target.
@@ -153,6 +155,7 @@ extension Node {
             self.dots.onLeased(ceiling)
             self.withMembership { membership, _, out in membership.noteLease(ceiling, into: &out) }
         case .note: break
+        case .check: self.onDiskChecked()
         case .figures(let askers): self.onFigures(askers, outcome)
         case .inspect(let work, let target): self.onInspectRead(work, target: target, outcome)
         case .list(let node, let tag, let question, let countMax, let rest):

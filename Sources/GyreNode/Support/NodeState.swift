@@ -14,6 +14,11 @@ struct Peers {
     var unheard: [NodeID] = []
     var latencies = PeerLatencies()
     var quiet = QuietPeers()
+    var watch = PeerWatch()
+    var probeCount: UInt32 = 0
+    /// Peers that report a fault and are asked last, and those of them that are not asked at all.
+    var degraded: [NodeID] = []
+    var stalled: [NodeID] = []
 
     init(reachable: [NodeID]) { self.reachable = reachable }
 }

@@ -10,6 +10,7 @@ extension Node {
             self.peers.connected.append(node)
         }
         self.peers.quiet.forget(node)
+        self.peers.watch.add(node)
         self.greetWithClocks(node)
         if !self.locks.releasesOwed.isEmpty { self.sendReleasesOwed(to: node) }
         self.ringChange.witnesses[node] = nil
@@ -27,6 +28,7 @@ extension Node {
     mutating func onPeerDown(_ node: NodeID, random: inout SeededRandom) {
         self.peers.connected.removeAll { $0 == node }
         self.peers.unheard.removeAll { $0 == node }
+        self.peers.watch.remove(node)
         self.clocks.cluster.disconnect(node)
         self.ringChange.witnesses[node] = nil
         self.ringChange.versions[node] = nil

@@ -12,7 +12,10 @@ extension Node {
         let full = own.holders.filter { !self.hasRoom(at: $0, for: own) }
         guard
             full.isEmpty || own.isCarried(by: { node in own.holder(node) != nil && !full.contains { $0.node == node } })
-        else { return self.abort(own, .diskFull) }
+        else {
+            let failure: Failure = self.includeSlowOwners(after: own) ? .conflict : .diskFull
+            return self.abort(own, failure)
+        }
         if let first = own.keys.first(where: { $0.record != nil })?.replicas {
             own.parties = Parties(holders: own.holders.map(\.node), deciders: first.readPlaces.map(first.node))
         }
@@ -22,6 +25,9 @@ extension Node {
         for holder in own.holders {
             let records = own.records(of: holder)
             let grant = holder.grant ?? 0
+            if let name = records.first?.name, own.bytes <= Self.timedBytesMax {
+                self.time(.write, own.id.number, of: name, at: holder.node)
+            }
             self.ask(
                 holder, own,
                 own.parties.map { .prepare(grant: grant, $0, records, need: own.diskNeed) } ?? .check(grant: grant))
@@ -126,6 +132,7 @@ extension Node {
                 } else if Siblings.isTail(record) {
                     self.owe(key.name, to: node)
                 } else {
+                    self.probe(node, with: record, of: key.name)
                     self.keepHint(for: node, key.name, record)
                 }
             }

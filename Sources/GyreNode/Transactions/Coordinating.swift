@@ -43,6 +43,7 @@ extension Node {
             own.keys.append(Coordination.Key(name: name, replicas: replicas, quorums: self.quorums, least: least))
         }
         guard own.lacking(from: first, { own.holder($0) != nil }) == nil else { return self.failForOwners(own) }
+        self.leaveOutSlowOwners(of: own)
         self.continueLocking(own)
     }
 
@@ -75,6 +76,7 @@ extension Node {
     {
         let names = holder.places[holder.count...].prefix(most).map { own.keys[$0].name }
         holder.round += 1
+        if !waits, let name = names.first { self.time(.read, own.id.number, of: name, at: holder.node) }
         self.ask(holder, own, .lock(round: holder.round, keep: UInt32(holder.count), names: names, waits: waits))
     }
 
@@ -112,6 +114,7 @@ extension Node {
     /// Too few owners take part. Another attempt is worth it unless too many are dead or have been silent for long.
     mutating func failForOwners(_ own: Coordination) {
         let now = self.now.instant
+        _ = self.includeSlowOwners(after: own)
         for node in own.passed where !self.isReachable(node) && self.membership.isAlive(node) {
             self.peers.quiet.look(at: node, now)
         }
@@ -161,9 +164,9 @@ extension Node {
     private mutating func isTooSlow(_ holder: Coordination.Holder, _ own: Coordination) -> Bool {
         let now = self.now.instant
         let silence = holder.node == self.me ? .zero : self.peers.quiet.look(at: holder.node, now)
-        guard now.since(holder.askedAt.advanced(by: own.transferTime)) >= TransactionState.silenceMost else {
-            return false
-        }
+        let waited = now.since(holder.askedAt.advanced(by: own.transferTime))
+        if waited >= TransactionState.repeatInterval, self.stopsWaiting(for: holder.node, in: own) { return true }
+        guard waited >= TransactionState.silenceMost else { return false }
         if silence >= QuietPeers.most { return true }
         guard case .lock(_, _, _, let waits) = holder.question, !waits || silence >= TransactionState.silenceMost else {
             return false

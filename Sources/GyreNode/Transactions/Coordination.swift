@@ -74,6 +74,8 @@ final class Coordination {
     var holders: [Holder] = []
     /// Owners that take no part, or no longer.
     var passed: [NodeID] = []
+    /// Whether some of those were only slow.
+    var hasLeftOutOwners = false
     /// The holders whose dots are in its records.
     var authors: [NodeID] = []
     /// Nil until it is prepared, and where it writes nothing.

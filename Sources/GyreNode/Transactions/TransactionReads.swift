@@ -22,6 +22,11 @@ extension Node {
         operation.transaction = own
         operation.strict = self.strictLock(in: get.name.bucket, isFirm: false)
         operation.readers = own.keys[place].replicas.owners.filter { own.holder($0) != nil }
+        if operation.readers.count < operation.needs.all, self.includeSlowOwners(after: own) {
+            self.abort(own, .conflict)
+            return self.answer(target, .failed(.conflict))
+        }
+        operation.readers = self.slowestLast(operation.readers)
         if let mine = operation.readers.firstIndex(of: self.me) { operation.readers.swapAt(0, mine) }
         self.readLocked(self.locks.place(operation))
     }
@@ -32,6 +37,7 @@ extension Node {
         guard own.holder(node) != nil, self.peers.quiet.silence(of: node, at: now) < QuietPeers.most else {
             return true
         }
+        if self.locks[index].shortage == nil, self.stopsWaiting(for: node, in: own) { return true }
         guard self.locks[index].hasWaited(TransactionState.silenceMost, at: now), self.locks[index].shortage == nil,
             self.locks[index].answers.count(where: { $0 == nil }) * 2 < self.locks[index].readers.count
         else { return false }

@@ -28,6 +28,8 @@ struct TransactionState {
     /// Whether every member runs a program that has them, for good.
     var isEnabled = false
     var flushedAt: Instant?
+    /// Until then, transactions also use slow owners.
+    var includesSlowOwnersUntil = Instant.start
     /// Those that this node coordinates, by their number, and by the executor's name until it releases them.
     var coordinated: [UInt64: Coordination] = [:]
     var requests: [RequestID: Coordination] = [:]

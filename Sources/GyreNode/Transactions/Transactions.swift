@@ -100,17 +100,22 @@ extension Node {
         case .lock(let round, let keep, let names, let waits):
             self.onLock(part ?? self.participate(in: id, .locking), round, keep: Int(keep), names, waits: waits)
         case .locked(let round, let count, let grant, let dot, let fullDisk):
+            self.stopTimer(.read, id.number, at: node)
             guard let own, let holder = own.holder(node) else { return self.tell(node, id, .release) }
             holder.fullDisk = fullDisk
             self.onLocked(own, at: holder, round, count: Int(count), grant, dot)
-        case .refused: if let own { self.passBy(node, in: own) }
+        case .refused:
+            for kind in RequestClass.allCases { self.stopTimer(kind, id.number, at: node, isServed: false) }
+            if let own { self.passBy(node, in: own) }
         case .renew: if let part { self.noteCoordinator(of: part) }
         case .release: if let part, part.phase == .locking { self.unlock(part) }
         case .check(let grant): self.tell(node, id, part?.grant == grant && part?.phase == .locking ? .yes : .refused)
         case .prepare(let grant, let parties, let records, let need):
             guard let part, part.grant == grant else { return self.tell(node, id, .refused) }
             self.onPrepare(part, parties, records, need: need)
-        case .yes: if let own { self.onYes(own, from: node) }
+        case .yes:
+            self.stopTimer(.write, id.number, at: node)
+            if let own { self.onYes(own, from: node) }
         case .recover(let parties, let ballot):
             self.onRecover(part ?? self.participate(in: id, .unlocked), from: node, parties, ballot)
         case .promised(let ballot, let accepted): if let part { self.onPromised(part, from: node, ballot, accepted) }

@@ -50,7 +50,7 @@ struct Told {
             self.events.append((index, event))
         case .normal, .member, .ring, .dotClash, .duplicateIdentity, .diskIsBehind, .left, .drained, .slow, .clock,
             .clocksDisagree, .diskFull, .strictRedis, .accessMode, .user, .expired, .collecting, .changed, .published,
-            .region:
+            .region, .health:
             break
         }
     }

@@ -1,0 +1,38 @@
+/// Why a running node is degraded (docs/internals/slow-nodes.md). The raw value is gossiped: never change it.
+package enum HealthFault: String, CaseIterable, Sendable {
+    /// A disk request has been pending for several seconds.
+    case stalledDisk = "stalled-disk"
+    /// Most peers find its writes slow, but not its reads.
+    case slowDisk = "slow-disk"
+    /// Most peers find its reads slow, although its process is responsive.
+    case slowNetwork = "slow-network"
+    /// Most peers find it slow, and its process does not run for long periods.
+    case pauses
+    /// It hears too few nodes for a read.
+    case isolated
+    /// Its disk or its speed has returned to normal a few seconds ago.
+    case recovering
+}
+
+extension MemberRecord {
+    /// The name of the label in which a degraded node reports its fault.
+    package static let healthLabel = "health"
+
+    /// The fault that the node reports; nil if it is healthy, or if this program does not know the fault.
+    package var healthFault: HealthFault? {
+        self.labels.first { $0.name == MemberRecord.healthLabel }.flatMap { HealthFault(rawValue: $0.value) }
+    }
+}
+
+extension Membership {
+    /// Tells the other members about a fault of this node, or that it has none.
+    package mutating func report(_ fault: HealthFault?, into effects: inout [MembershipEffect]) {
+        guard fault != self.me.healthFault, self.me.state != .removed else { return }
+        self.me.labels.removeAll { $0.name == MemberRecord.healthLabel }
+        if let fault { self.me.labels.append(MemberLabel(name: MemberRecord.healthLabel, value: fault.rawValue)) }
+        self.me.labels.sort()
+        self.me.recordVersion = Membership.raised(self.me.recordVersion)
+        self.noteOwnChange()
+        self.finish(into: &effects)
+    }
+}

@@ -1,0 +1,131 @@
+import GyreBase
+package import GyreMembership
+
+/// The health of a node, and what it does about it.
+package struct NodeHealth: Hashable, Sendable {
+    /// Nil for a healthy node.
+    package let fault: HealthFault?
+    /// Whether the node asks its clients to use other nodes.
+    package let shedsClients: Bool
+
+    /// Joins the two.
+    package init(fault: HealthFault?, shedsClients: Bool) {
+        self.fault = fault
+        self.shedsClients = shedsClients
+    }
+}
+
+/// The symptoms from which a node judges its own health (docs/internals/slow-nodes.md). A value inside the node.
+struct HealthMonitor {
+    static let reviewInterval = TimeSpan.milliseconds(100)
+    /// A longer time between two steps means that the process did not run.
+    static let pauseLeast = TimeSpan.milliseconds(50)
+    /// A longer time between two ticks in which the process did run means that it had too much work.
+    private static let busyLeast = TimeSpan.milliseconds(30)
+    /// The clock is read once for a batch of steps. The time after this many steps was spent on them.
+    private static let largeBatchSteps = 200
+    /// `pausedTime` and `busyTime` lose their value at this rate, so that each is a share of this span.
+    private static let window: Int64 = 5_000_000_000
+    /// After this long without a finished write, pending disk work is checked with a request of its own.
+    private static let diskCheckDelay = TimeSpan.milliseconds(500)
+    private static let stallLeast = TimeSpan.seconds(5)
+    private static let isolationLeast = TimeSpan.seconds(5)
+    private static let slownessLeast = TimeSpan.seconds(10)
+    private static let recoveryTime = TimeSpan.seconds(10)
+    /// A fault has no effect on clients before this time, in which other nodes can report that they have one too.
+    private static let reactionDelay = TimeSpan.seconds(1)
+
+    private(set) var health = NodeHealth(fault: nil, shedsClients: false)
+    var reviewAt = Instant.start
+    /// Whether half of the members or more are dead or degraded.
+    var isClusterImpaired = false
+
+    private var lastStep: Instant
+    private var lastTick: Instant
+    /// The steps since the clock last advanced.
+    private var batchSteps = 0
+    /// The time since the last tick in which no step began, and the part of it that large batches explain.
+    private var pausedSinceTick: Int64 = 0
+    private var workedSinceTick: Int64 = 0
+    private var pausedTime: Int64 = 0
+    private var busyTime: Int64 = 0
+
+    /// The disk had finished a write at this time, or had nothing to do.
+    var diskMovedAt: Instant
+    /// Whether the disk has yet to answer the request that checks it.
+    var isCheckingDisk = false
+    /// This node had heard enough nodes at this time.
+    var heardEnoughAt: Instant
+
+    private var slowSince: Instant?
+    private var faultSince: Instant?
+    private var recoversAt = Instant.start
+
+    init(at now: Instant) {
+        self.lastStep = now
+        self.lastTick = now
+        self.diskMovedAt = now
+        self.heardEnoughAt = now
+    }
+
+    /// Notes a step of the node. If the process did not run before it, returns for how long.
+    @inline(__always)
+    mutating func noteStep(at now: Instant) -> TimeSpan? {
+        let gap = now.since(self.lastStep)
+        let batchSteps = self.batchSteps
+        self.lastStep = now
+        self.batchSteps = gap.nanoseconds == 0 ? batchSteps + 1 : 1
+        guard gap.nanoseconds > Self.pauseLeast.nanoseconds else { return nil }
+        self.pausedSinceTick += gap.nanoseconds
+        if batchSteps >= Self.largeBatchSteps { self.workedSinceTick += gap.nanoseconds }
+        // Answers of the disk and of peers may still be unread.
+        self.diskMovedAt = min(now, self.diskMovedAt.advanced(by: gap))
+        self.heardEnoughAt = min(now, self.heardEnoughAt.advanced(by: gap))
+        return gap
+    }
+
+    /// Notes a tick, and returns for how long the process has run since the last one.
+    mutating func noteTick(at now: Instant) -> TimeSpan {
+        let gap = now.since(self.lastTick).nanoseconds
+        let running = max(0, gap - self.pausedSinceTick)
+        let lostMilliseconds = min(gap, Self.window) / 1_000_000
+        func decayed(_ time: Int64) -> Int64 { time - time * lostMilliseconds / (Self.window / 1_000_000) }
+        let paused = self.pausedSinceTick - self.workedSinceTick
+        let busy = self.workedSinceTick + (running > Self.busyLeast.nanoseconds ? running : 0)
+        self.pausedTime = decayed(self.pausedTime) + min(paused, Self.window)
+        self.busyTime = decayed(self.busyTime) + min(busy, Self.window)
+        self.pausedSinceTick = 0
+        self.workedSinceTick = 0
+        self.lastTick = now
+        return TimeSpan(nanoseconds: running)
+    }
+
+    func needsDiskCheck(at now: Instant) -> Bool {
+        !self.isCheckingDisk && now.since(self.diskMovedAt) >= Self.diskCheckDelay
+    }
+
+    /// Finds the present health. `report` is what most peers say about this node.
+    mutating func review(report: SlownessReport, at now: Instant) {
+        self.slowSince = report.isEmpty ? nil : self.slowSince ?? now
+        var fault = self.symptom(report: report, at: now)
+        // A node that hears its peers again is needed at once, so isolation has no recovery time.
+        if fault != nil, fault != .isolated { self.recoversAt = now.advanced(by: Self.recoveryTime) }
+        if fault == nil, now < self.recoversAt { fault = .recovering }
+        self.faultSince = fault == nil ? nil : self.faultSince ?? now
+        let hasWaited = self.faultSince.map { now.since($0) >= Self.reactionDelay } ?? false
+        // Nodes that recover together must not begin to shed clients when the first ones are healthy again.
+        let mayShed = fault != .recovering || self.health.shedsClients
+        self.health = NodeHealth(
+            fault: fault, shedsClients: fault == .isolated || hasWaited && mayShed && !self.isClusterImpaired)
+    }
+
+    private func symptom(report: SlownessReport, at now: Instant) -> HealthFault? {
+        if now.since(self.heardEnoughAt) >= Self.isolationLeast { return .isolated }
+        if self.isCheckingDisk, now.since(self.diskMovedAt) >= Self.stallLeast { return .stalledDisk }
+        guard let since = self.slowSince, now.since(since) >= Self.slownessLeast else { return nil }
+        if self.pausedTime >= Self.window / 5 { return .pauses }
+        // A node that is slow because it has much work is not faulty.
+        if self.busyTime >= Self.window / 8 { return nil }
+        return report.contains(.reads) ? .slowNetwork : .slowDisk
+    }
+}

@@ -1,0 +1,111 @@
+import GyreBase
+
+/// Times a sample of the reads or of the writes that a node sends to one peer (docs/internals/slow-nodes.md).
+///
+/// All spans are in nanoseconds.
+struct RequestTimer {
+    private struct Sample {
+        let tag: UInt64
+        var sentAt: Instant
+    }
+
+    /// The most late time that is remembered. It drains in 10 s.
+    static let debtMax: Int64 = 2_500_000_000
+    private static let drainDivisor: Int64 = 4
+    private static let samplesMax = 8
+    private static let sampleInterval = TimeSpan.milliseconds(10)
+    /// A request that has no answer after this time is taken to be lost.
+    private static let sampleAgeMax = TimeSpan.seconds(2)
+    /// For this long, two late answers in a row mean that the next request would be late too.
+    private static let answerMemory = TimeSpan.seconds(1)
+    /// For this long after its last answer, a peer is a reference for the others.
+    private static let referenceMemory = TimeSpan.seconds(5)
+
+    /// The unanswered requests, oldest first.
+    private var samples: [Sample] = []
+    private var nextSampleAt = Instant.start
+    private var mean: Int64 = 0
+    /// The latencies of the last two rounds. A round begins with a request that was sent after the previous round began.
+    private var latestRound: Int64 = 0
+    private var previousRound: Int64 = 0
+    private var roundBeganAt = Instant.start
+    private var chargedUntil = Instant.start
+
+    private(set) var answeredAt: Instant?
+    /// For how long the peer has been late, less a quarter of the time in which it has not.
+    private(set) var debt: Int64 = 0
+
+    /// Whether time alone cannot change anything.
+    var isAtRest: Bool { self.samples.isEmpty && self.debt == 0 && self.previousRound == 0 }
+
+    var isWaiting: Bool { !self.samples.isEmpty }
+
+    /// Times a request unless enough others are being timed, and returns whether it does.
+    mutating func onSent(_ tag: UInt64, at now: Instant) -> Bool {
+        guard now >= self.nextSampleAt, self.samples.count < Self.samplesMax else { return false }
+        self.nextSampleAt = now.advanced(by: Self.sampleInterval)
+        self.samples.append(Sample(tag: tag, sentAt: now))
+        return true
+    }
+
+    /// The peer has served a request. Earlier ones are forgotten, because they are lost or wait for a lock.
+    mutating func onServed(_ tag: UInt64, at now: Instant) {
+        guard let index = self.samples.firstIndex(where: { $0.tag == tag }) else { return }
+        let sentAt = self.samples[index].sentAt
+        let latency = max(0, now.since(sentAt).nanoseconds)
+        self.samples.removeFirst(index + 1)
+        self.mean += self.answeredAt == nil ? latency : (latency - self.mean) / 8
+        self.answeredAt = now
+        if sentAt >= self.roundBeganAt {
+            self.previousRound = self.latestRound
+            self.latestRound = latency
+            self.roundBeganAt = now
+        } else {
+            self.latestRound = min(self.latestRound, latency)
+        }
+    }
+
+    /// The peer has refused a request, which says nothing about its speed.
+    mutating func onRefused(_ tag: UInt64) {
+        if let index = self.samples.firstIndex(where: { $0.tag == tag }) { self.samples.remove(at: index) }
+    }
+
+    /// This node did not run for `span`, so the peer is not to blame for that time.
+    mutating func excuse(_ span: TimeSpan) {
+        for index in self.samples.indices { self.samples[index].sentAt = self.samples[index].sentAt.advanced(by: span) }
+    }
+
+    /// Forgets lost requests and old answers.
+    mutating func expire(at now: Instant) {
+        while let oldest = self.samples.first, now.since(oldest.sentAt) > Self.sampleAgeMax {
+            self.samples.removeFirst()
+        }
+        guard let answeredAt = self.answeredAt, now.since(answeredAt) > Self.answerMemory else { return }
+        self.latestRound = 0
+        self.previousRound = 0
+    }
+
+    /// How long a request to the peer takes at least.
+    func delay(at now: Instant) -> Int64 { max(self.oldestAge(at: now), min(self.latestRound, self.previousRound)) }
+
+    /// The latency with which other peers are compared; nil if too little is known.
+    func reference(at now: Instant) -> Int64? {
+        guard self.isWaiting || self.answeredAt.map({ now.since($0) < Self.referenceMemory }) ?? false else {
+            return nil
+        }
+        return max(self.mean, self.latestRound, self.oldestAge(at: now))
+    }
+
+    /// Adds the time since the last review to the debt, or the whole age of a request that has just become late.
+    mutating func charge(_ elapsed: Int64, at now: Instant) {
+        let uncharged = min(self.oldestAge(at: now), now.since(self.chargedUntil).nanoseconds)
+        self.debt = min(Self.debtMax, self.debt + max(elapsed, uncharged))
+        self.chargedUntil = now
+    }
+
+    mutating func drain(_ elapsed: Int64) { self.debt = max(0, self.debt - elapsed / Self.drainDivisor) }
+
+    private func oldestAge(at now: Instant) -> Int64 {
+        self.samples.first.map { max(0, now.since($0.sentAt).nanoseconds) } ?? 0
+    }
+}

@@ -1,0 +1,271 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreRing
+
+/// Requests that this node passes to an owner of their key.
+extension Node {
+    /// A forwarded read that has no answer after this time is also sent to a second owner.
+    private static let forwardHedgeDelay = TimeSpan.milliseconds(50)
+    /// A write that keeps others waiting is given up if its coordinator has finished no write for this long.
+    private static let blockingWriteMax = TimeSpan.milliseconds(750)
+
+    /// Hands the operation to the first owner that can be reached, or else to a fallback; it is not handed on again.
+    mutating func forward(
+        _ request: ClientRequest, _ target: ReplyTarget, replicas: ReplicaSet, needed: UInt8, deadline: Instant,
+        besides refuser: NodeID? = nil, isRefuserFull: Bool = false
+    ) {
+        let isFull = self.disk.refuses(request)
+        if case .peer(let node, _) = target {
+            if isFull { return self.answer(target, .failed(.diskFull)) }
+            // One of the two does not know the ring of today.
+            self.visit(.foreignRequestRefused)
+            self.tellRing(to: node, wantsRest: true)
+            return self.answer(target, .failed(.notMember))
+        }
+        let now = self.now.instant
+        guard let owner = self.coordinator(among: replicas, for: target, besides: refuser) else {
+            if isRefuserFull || isFull && replicas.place(of: self.me) != nil {
+                return self.answer(target, .failed(.diskFull))
+            }
+            self.counters.unavailable += 1
+            return self.answer(target, .failed(.unavailable(needed: needed, got: 0)))
+        }
+        let isWrite = if case .get = request { false } else { true }
+        var isOrdered = false
+        if case .client = target, case .write(let write) = request {
+            let isAdmitted = self.forwarding.admit(write.name, to: owner) {
+                guard refuser == nil else { return nil }
+                return .init(request: request, target: target, replicas: replicas, needed: needed, deadline: deadline)
+            }
+            guard isAdmitted else { return }
+            isOrdered = true
+        }
+        let latest = isWrite ? now.advanced(by: self.options.resendMost) : deadline
+        let resendAt = min(self.now.halfWay(to: deadline), latest)
+        let hedgeAt = isWrite || refuser != nil ? .distantFuture : now.advanced(by: Self.forwardHedgeDelay)
+        let tag = self.forwards.insert(
+            ForwardOperation(
+                target: target, request: request, to: owner, isSecond: refuser != nil, started: now, deadline: deadline,
+                resendAt: resendAt, lookAt: now.advanced(by: QuietPeers.patience), hedgeAt: hedgeAt,
+                isOrdered: isOrdered, isWrite: isWrite, needed: needed, generation: self.ringChange.generation))
+        self.traces.keep(tag)
+        self.counters.forwards += 1
+        if !isWrite { self.forwarding.noteRead() }
+        if let name = request.name, request.valueBytes <= Self.timedBytesMax {
+            self.time(isWrite ? .write : .read, tag, of: name, at: owner)
+        }
+        self.sendForward(tag, to: owner, request, deadline: deadline)
+    }
+
+    /// The best other node to coordinate a request. A slow owner comes after the other owners, but before fallbacks.
+    private func coordinator(among replicas: ReplicaSet, for target: ReplyTarget, besides other: NodeID?) -> NodeID? {
+        let owners = replicas.primaries.intersection(replicas.readPlaces).map { replicas.node(at: $0) }
+        let fallbacks = replicas.replaced.intersection(replicas.readPlaces).map { replicas.node(at: $0) }
+        var candidates = (self.slowestLast(owners) + fallbacks)
+            .filter { $0 != self.me && $0 != other && self.isReachable($0) }
+        if case .lock(let tag) = target, let index = self.locks.index(of: tag) {
+            // At any other owner it might wait for a transaction that waits for its lock.
+            let granting = self.locks[index].owners
+            // A write with a ballot is first stored only where its lock stands.
+            let others = self.locks[index].strict == nil ? candidates.filter { !granting.contains($0) } : []
+            candidates = candidates.filter(granting.contains) + others
+        }
+        return candidates.first { !self.peers.quiet.contains($0) } ?? candidates.first
+    }
+
+    @discardableResult
+    private mutating func endForward(_ index: Int) -> ForwardOperation {
+        let operation = self.forwards.remove(index)
+        if operation.isOrdered, let name = operation.request.name { self.forwarding.end(name) }
+        return operation
+    }
+
+    /// Forwards the writes that were held behind writes to another coordinator.
+    mutating func sendReleasedWrites() {
+        for write in self.forwarding.takeReleased() {
+            guard self.now.instant < write.deadline else {
+                self.counters.unavailable += 1
+                self.answer(write.target, .failed(.unavailable(needed: write.needed, got: 0)))
+                continue
+            }
+            self.forward(
+                write.request, write.target, replicas: write.replicas, needed: write.needed, deadline: write.deadline)
+        }
+    }
+
+    /// Sends a late read to a second owner as well. The first answer counts.
+    private mutating func hedgeForward(_ index: Int) {
+        self.forwards[index].hedgeAt = .distantFuture
+        let operation = self.forwards[index]
+        guard let name = operation.request.name else { return }
+        let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: true)
+        guard let second = self.coordinator(among: replicas, for: operation.target, besides: operation.to),
+            !self.isAvoided(second), self.forwarding.takeHedge()
+        else { return }
+        self.forwards[index].hedge = second
+        self.counters.forwardHedges += 1
+        self.sendForward(self.forwards.tag(index), to: second, operation.request, deadline: operation.deadline)
+    }
+
+    /// Whether later writes of the key wait for this one, whose coordinator has stopped writing.
+    private func blocksInVain(_ operation: ForwardOperation) -> Bool {
+        guard operation.isWrite, self.now.instant.since(operation.started) >= Self.blockingWriteMax,
+            self.isAvoided(operation.to), let name = operation.request.name
+        else { return false }
+        let isBlocking =
+            if case .setQueue = operation.target { !(self.ballots.sets.queues[name]?.waiting.isEmpty ?? true) } else {
+                operation.isOrdered && self.forwarding.holdsWrites(of: name)
+            }
+        return isBlocking && self.hasStoppedWriting(operation.to, for: Self.blockingWriteMax)
+    }
+
+    /// Hands a request to exactly `node`, once: what a client asks, or what this node asks itself.
+    mutating func handOver(_ request: ClientRequest, _ target: ReplyTarget, to node: NodeID, deadline: Instant) {
+        let tag = self.forwards.insert(
+            ForwardOperation(
+                target: target, request: request, to: node, isSecond: true, started: self.now.instant,
+                deadline: deadline, resendAt: .distantFuture, isWrite: false, needed: 1,
+                generation: self.ringChange.generation))
+        self.sendForward(tag, to: node, request, deadline: deadline)
+    }
+
+    private mutating func sendForward(_ tag: UInt64, to owner: NodeID, _ request: ClientRequest, deadline: Instant) {
+        let left = max(1, deadline.since(self.now.instant).wholeMilliseconds)
+        self.send(owner, .forward(tag: tag, timeoutMilliseconds: UInt32(clamping: left), request))
+    }
+
+    /// A new connection to `node` has taken the place of the one over which writes were handed to it. It may lead to a later life, which
+    /// does not know them again: they are not sent once more. An answer may still come.
+    mutating func keepFromResending(to node: NodeID) {
+        self.found.removeAll(keepingCapacity: true)
+        self.forwards.indices(into: &self.found) { $0.isWrite && $0.to == node }
+        for index in self.found { self.forwards[index].resendAt = .distantFuture }
+    }
+
+    /// Ends what was handed on and is past its deadline. What was half of its time without an answer is sent once more: the answer may
+    /// have met a connection that was not open yet. The owner knows a write again by its `RequestID`, since the connection to it is
+    /// still the same, and so is its life.
+    mutating func expireForwards() {
+        let now = self.now
+        self.found.removeAll(keepingCapacity: true)
+        self.forwards.indices(into: &self.found) {
+            now.instant >= min($0.resendAt, $0.lookAt, $0.hedgeAt, $0.deadline)
+        }
+        let late = self.found
+        for index in late {
+            guard now.instant >= self.forwards[index].deadline else {
+                if now.instant >= self.forwards[index].hedgeAt { self.hedgeForward(index) }
+                if now.instant >= self.forwards[index].lookAt, self.passByQuietOwner(index) { continue }
+                guard now.instant >= self.forwards[index].resendAt else { continue }
+                self.forwards[index].resendAt = .distantFuture
+                self.forwards[index].wasSentAgain = true
+                let operation = self.forwards[index]
+                self.sendForward(
+                    self.forwards.tag(index), to: operation.to, operation.request, deadline: operation.deadline)
+                continue
+            }
+            let operation = self.endForward(index)
+            self.counters.timeouts += 1
+            self.noteSlow(operation, isDone: false)
+            self.answer(operation.target, .failed(.timeout))
+        }
+    }
+
+    /// An owner lets a request wait. One that says nothing to anybody here is not waited for any longer: one more owner is asked to read, and
+    /// of a write nobody knows whether it was done. False when the request goes on waiting.
+    private mutating func passByQuietOwner(_ index: Int) -> Bool {
+        let operation = self.forwards[index]
+        let now = self.now.instant
+        self.forwards[index].lookAt = now.advanced(by: QuietPeers.patience)
+        let span = self.peers.quiet.look(at: operation.to, now)
+        if operation.isWrite || operation.isSecond {
+            guard span >= QuietPeers.most || self.blocksInVain(operation) else { return false }
+            self.endForward(index)
+            self.counters.timeouts += 1
+            self.noteSlow(operation, isDone: false)
+            self.answer(operation.target, .failed(operation.unanswered))
+            return true
+        }
+        guard span >= QuietPeers.patience, let name = operation.request.name else { return false }
+        self.endForward(index)
+        self.forward(
+            operation.request, operation.target,
+            replicas: self.replicaSet(of: name.token, isSloppy: false, isRead: true), needed: operation.needed,
+            deadline: operation.deadline, besides: operation.to)
+        return true
+    }
+
+    /// An owner has answered for us.
+    mutating func onForwarded(from node: NodeID, _ tag: UInt64, _ response: ClientResponse) {
+        if tag == Takeover.tag { return self.noteDead(response, from: node) }
+        let isDone = if case .failed = response { false } else { true }
+        self.stopTimer(.read, tag, at: node, isServed: isDone)
+        self.stopTimer(.write, tag, at: node, isServed: isDone)
+        guard let index = self.forwards.index(of: tag),
+            self.forwards[index].to == node || self.forwards[index].hedge == node && isDone
+        else { return }
+        let operation = self.endForward(index)
+        var response = response
+        if case .failed(let failure) = response, operation.wasSentAgain, operation.isWrite {
+            // What it does not know, or refuses, may be what it did when it was asked first.
+            if case .unknown = failure {} else { response = .failed(.unknown(needed: operation.needed, got: 0)) }
+        }
+        if response == .failed(.notMember), self.waitsForRing(operation, tag) { return }
+        let isElsewhere = response == .failed(.notMember) || response == .failed(.diskFull)
+        if isElsewhere, !operation.isSecond, let name = operation.request.name,
+            self.now.instant < operation.deadline
+        {
+            // It owns the key no longer, stops, or has a full disk; nothing was done, so another owner may be asked once.
+            self.visit(.requestSentElsewhere)
+            if response == .failed(.notMember) { self.tellRing(to: node, wantsRest: true) }
+            return self.forward(
+                operation.request, operation.target,
+                replicas: self.replicaSet(of: name.token, isSloppy: false, isRead: !operation.isWrite),
+                needed: operation.needed, deadline: operation.deadline, besides: node,
+                isRefuserFull: response == .failed(.diskFull))
+        }
+        self.noteSlow(operation, isDone: isDone)
+        if case .stored = response { self.announce(operation.request, operation.target) }
+        self.answer(operation.target, response)
+    }
+
+    /// Lets a request begin again with the next tick when it was refused because the ring changes, and no other owner is left to ask. Until
+    /// two nodes have both kept a step of the change, each may take the other for the owner.
+    private mutating func waitsForRing(_ operation: ForwardOperation, _ tag: UInt64) -> Bool {
+        guard let name = operation.request.name,
+            operation.deadline.since(self.now.instant) > self.options.tickInterval * 5
+        else { return false }
+        let isChanging = self.otherRing != nil || self.ringChange.staged != self.ringChange.state
+        guard
+            operation.generation != self.ringChange.generation
+                || isChanging && self.allOwners(of: name.token).contains(operation.to)
+        else { return false }
+        let hasAnother = self.ring.owners(of: self.ring.partition(of: name.token)).contains {
+            $0 != self.me && $0 != operation.to && self.isReachable($0)
+        }
+        guard operation.isSecond || !hasAnother else { return false }
+        self.early.append(
+            EarlyRequest(
+                target: operation.target, request: operation.request, trace: self.traces.contexts[tag],
+                deadline: operation.deadline))
+        return true
+    }
+
+    /// Fails the requests that were forwarded to `node`. A read is tried once more at another owner.
+    mutating func failForwards(to node: NodeID) {
+        self.found.removeAll(keepingCapacity: true)
+        self.forwards.indices(into: &self.found) { $0.to == node }
+        for index in self.found {
+            let operation = self.endForward(index)
+            if !operation.isWrite, !operation.isSecond, let name = operation.request.name {
+                self.forward(
+                    operation.request, operation.target,
+                    replicas: self.replicaSet(of: name.token, isSloppy: false, isRead: true), needed: operation.needed,
+                    deadline: operation.deadline, besides: node)
+                continue
+            }
+            self.answer(operation.target, .failed(operation.unanswered))
+        }
+    }
+}

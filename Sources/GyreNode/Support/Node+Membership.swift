@@ -1,0 +1,63 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+
+/// The link between the node and its membership.
+extension Node {
+    /// Lets membership take an input in and carries its effects over into the node's own.
+    mutating func withMembership(_ body: (inout Membership, Instant, inout [MembershipEffect]) -> Void) {
+        self.membershipEffects.removeAll(keepingCapacity: true)
+        body(&self.membership, self.now.instant, &self.membershipEffects)
+        var ringChanged = false
+        var haveRecordsChanged = false
+        var dead: [NodeID] = []
+        for effect in self.membershipEffects {
+            switch effect {
+            case .send(let node, let message): self.send(node, .membership(message))
+            case .dial(let address): self.effects.append(.dial(address))
+            case .memberChanged(let node, let old, let new):
+                haveRecordsChanged = true
+                self.event(.member(node, new))
+                if new == .dead { self.peers.quiet.forget(node) }
+                // What it has not sent to other regions lies on the other owners.
+                if new == .dead, old != nil { self.noteLoss() }
+                // One that stops says so, is never suspected, and still answers what it has done.
+                if old == .suspect, new == .dead { dead.append(node) }
+            case .ringChanged: ringChanged = true
+            case .becameNormal: self.event(.normal)
+            case .persist:
+                haveRecordsChanged = true
+                self.effects.append(.persist(self.membership.members))
+            case .duplicateIdentity(let address): self.event(.duplicateIdentity(address))
+            case .keepFormat(let format):
+                self.diskFormat = format
+                self.effects.append(.keepFormat(format))
+            case .diskIsBehind:
+                self.regions.standing.isDiskBehind = true
+                self.event(.diskIsBehind)
+            }
+        }
+        if haveRecordsChanged { dead += self.readMemberHealth() }
+        self.noteReachable()
+        // What waits for a node that is silent on an open connection would wait for its whole deadline.
+        for node in dead where self.peers.connected.contains(node) { self.giveUpOn(node) }
+        if ringChanged { self.onMembersChanged() }
+    }
+
+    /// Finds out anew who can be asked.
+    mutating func noteReachable() {
+        self.peers.reachable =
+            self.peers.connected.filter {
+                $0 != self.me && self.membership.isAlive($0) && !self.peers.unheard.contains($0)
+                    && !self.peers.stalled.contains($0)
+            } + [self.me]
+        self.peers.reachable.sort()
+    }
+
+    /// The identity whose place this node has taken is no longer needed by anybody.
+    mutating func retireReplaced() {
+        self.withMembership { membership, now, out in
+            membership.retireReplaced(at: now, into: &out)
+        }
+    }
+}

@@ -1,0 +1,53 @@
+import GyreBase
+import GyreMessages
+
+/// How a transaction does without slow owners (docs/internals/slow-nodes.md). They get its records as hints.
+extension Node {
+    /// After a transaction has needed an owner that it had left out, none are left out for this long.
+    private static let inclusionTime = TimeSpan.seconds(1)
+
+    private var mayLeaveOutOwners: Bool {
+        self.avoidsAnyPeer && self.now.instant >= self.transactions.includesSlowOwnersUntil
+    }
+
+    /// Takes slow owners that have not been asked yet out of the transaction, as far as the others suffice.
+    mutating func leaveOutSlowOwners(of own: Coordination) {
+        guard self.mayLeaveOutOwners else { return }
+        let unasked = own.holders.filter { $0.round == 0 }.map(\.node)
+        for node in self.slowestLast(unasked).reversed() where self.mayLeaveOut(node, of: own) {
+            own.holders.removeAll { $0.node == node }
+            own.passed.append(node)
+            own.hasLeftOutOwners = true
+        }
+    }
+
+    /// Whether a transaction that waits for a holder should go on without it. This counts as leaving it out.
+    mutating func stopsWaiting(for node: NodeID, in own: Coordination) -> Bool {
+        // Only the vote of an author is indispensable. The next attempt has another author.
+        guard own.phase == .locking || own.phase == .locked || own.phase == .voting && own.authors.contains(node),
+            self.mayLeaveOutOwners, self.mayLeaveOut(node, of: own)
+        else { return false }
+        if own.phase != .voting { own.hasLeftOutOwners = true }
+        return true
+    }
+
+    /// Whether a transaction that lacks owners had left some out. If so, its next attempt includes them.
+    mutating func includeSlowOwners(after own: Coordination) -> Bool {
+        guard own.hasLeftOutOwners else { return false }
+        self.transactions.includesSlowOwnersUntil = self.now.instant.advanced(by: Self.inclusionTime)
+        return true
+    }
+
+    /// Whether `node` is slow, and the other holders are enough to lock, read and write each of its keys.
+    private mutating func mayLeaveOut(_ node: NodeID, of own: Coordination) -> Bool {
+        guard self.isAvoided(node), let holder = own.holder(node) else { return false }
+        for place in holder.places {
+            let key = own.keys[place]
+            let reads = self.needed(by: GetRequest(name: key.name))?.all ?? self.quorum.reads
+            let least = key.least.raised(to: Needed(reads)).raised(to: self.standardWrites(of: key.name.bucket))
+            let others = key.replicas.reachablePlaces { $0 != node && own.holder($0) != nil }
+            guard key.replicas.suffices(others, overlap: least) else { return false }
+        }
+        return true
+    }
+}
