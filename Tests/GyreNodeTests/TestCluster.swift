@@ -91,7 +91,7 @@ final class TestCluster {
         count: Int, replicas: Int = 3, reads: Int = 2, writes: Int = 2, founder: Int? = nil, held: Int? = nil,
         waits: Bool = false, requestLogMax: Int = 16_384, old: Int? = nil, format: FormatVersion = .newest,
         expiryDelay: TimeSpan = DeletionOptions().expiryDelay, given: Quorum.Given = .all, rebuilding: Int? = nil,
-        isRedisStrict: Bool? = nil, inFlightMax: Int? = nil
+        isRedisStrict: Bool? = nil, inFlightMax: Int? = nil, configure: (inout NodeOptions) -> Void = { _ in }
     ) throws {
         let records = try (0..<count).map { index in
             var record = try Self.record(index)
@@ -112,6 +112,7 @@ final class TestCluster {
         options.requestLogMax = requestLogMax
         if let inFlightMax { options.inFlightMax = inFlightMax }
         options.deletion.expiryDelay = expiryDelay
+        configure(&options)
         // Where nodes know each other, their cluster has formed in an earlier life.
         var recovered = RecoveredState()
         let clusterID = founder == nil && old == nil && format >= .clusterIdentity ? ClusterID(rawValue: 7) : nil

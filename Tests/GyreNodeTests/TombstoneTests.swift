@@ -43,6 +43,41 @@ import Testing
         #expect(cluster.nodes.reduce(0) { $0 + $1.node.counters.tombstonesCollected } == 3)
     }
 
+    private func writeAndDelete(key number: Int, in cluster: TestCluster) throws {
+        cluster.ask(0, try cluster.put("v", "k\(number)", seen: .overwrite))
+        let id = RequestID(client: 2, sequence: UInt64(number))
+        cluster.ask(0, .delete(DeleteRequest(id: id, name: try cluster.name("k\(number)"), seen: .overwrite)))
+    }
+
+    /// The rounds that have come as far as their markers.
+    private func rounds(_ cluster: TestCluster) -> Int {
+        cluster.sent.count { sent in
+            if case .tombstones(.finishFor) = sent.message { sent.to == cluster.ids[1] } else { false }
+        }
+    }
+
+    /// In seven seconds, six members have a round at the start and then one every three seconds.
+    @Test(arguments: [(3, 10...200), (6, 3...3)])
+    func roundsAreSpacedInLargerClusters(nodes: Int, expected: ClosedRange<Int>) throws {
+        let cluster = try TestCluster(count: nodes)
+        for number in 0..<175 {
+            try self.writeAndDelete(key: number, in: cluster)
+            cluster.advance(.milliseconds(40))
+        }
+        #expect(expected.contains(self.rounds(cluster)))
+    }
+
+    @Test func aBacklogIsCollectedWithoutSpacing() throws {
+        let cluster = try TestCluster(count: 6) { options in
+            options.deletion.countLeast = 3
+            options.deletion.countMax = 3
+        }
+        for number in 0..<30 { try self.writeAndDelete(key: number, in: cluster) }
+        cluster.advance(.milliseconds(2_900))
+        #expect(self.rounds(cluster) >= 5)
+        #expect(cluster.nodes.reduce(0) { $0 + $1.node.counters.tombstonesCollected } == 90)
+    }
+
     @Test func keysThatLiveStay() throws {
         let cluster = try TestCluster(count: 3)
         cluster.advance(.seconds(2))

@@ -123,10 +123,19 @@ extension Node {
         round.waiting = round.members
         self.tombstones.round = round
         guard round.drops.isEmpty else { return self.tellCollectors(.finishFor(round: round.number, marks: all)) }
-        let isWhole = round.from.rawValue == 0 && round.last.rawValue == .max
         self.passTombstones(upTo: round.last)
-        self.endTombstoneRound(
-            after: isNothing && isWhole ? self.options.deletion.restInterval : self.options.deletion.retryInterval)
+        let options = self.options.deletion
+        let pause = isNothing && round.coversRing ? options.restInterval : options.retryInterval
+        self.endTombstoneRound(after: max(pause, self.spacing(after: round)))
+    }
+
+    /// The shortest pause after a completed round.
+    ///
+    /// Among n members a round costs about n² messages, so a pause proportional to n keeps the rate of each member
+    /// constant. A round that covered only part of the ring had full lists, and the backlog must not wait.
+    private func spacing(after round: TombstoneRound) -> TimeSpan {
+        guard round.coversRing, round.members.count > DeletionOptions.unspacedMembersMax else { return .zero }
+        return self.options.deletion.retryInterval * Int64(round.members.count) / 2
     }
 
     /// All are quiet: nothing older than the listed tombstones exists any more.
@@ -134,7 +143,8 @@ extension Node {
         guard let round = self.tombstones.round else { return }
         self.passTombstones(upTo: round.last)
         // Clients who delete much come first: what they leave can wait.
-        self.endTombstoneRound(after: self.now.rest(3, since: round.began).since(self.now.instant))
+        let pause = self.now.rest(3, since: round.began).since(self.now.instant)
+        self.endTombstoneRound(after: max(pause, self.spacing(after: round)))
         for (node, marks) in round.drops.sorted(by: { $0.key < $1.key }) {
             let message = TombstoneMessage.drop(round: round.number, marks: marks)
             if node == self.me {

@@ -4,6 +4,9 @@ import GyreStorage
 
 /// How what is left of deleted and expired objects is collected.
 package struct DeletionOptions: Sendable {
+    /// With more members than this, rounds without a backlog are half a `retryInterval` per member apart.
+    static let unspacedMembersMax = 5
+
     /// How long the leader waits after a round that found nothing to collect, so that members are not asked for nothing.
     package var restInterval = TimeSpan.seconds(10)
     /// How long it waits after one that failed, or found what not all owners have yet.
@@ -53,6 +56,9 @@ struct TombstoneRound {
     var last = Token(rawValue: .max)
     /// What is dropped when all have said yes: by owner.
     var drops: [NodeID: [TombstoneMark]] = [:]
+
+    /// Whether the lists had room for the tombstones of the whole ring.
+    var coversRing: Bool { self.from.rawValue == 0 && self.last.rawValue == .max }
 }
 
 /// The part that this node takes in a round, whoever leads it.
