@@ -91,7 +91,8 @@ extension Execution {
         let (name, named) = (key.name, Set(list.segments.map(\.id.family)))
         // A head stays in the registry of a family for as long as it names one of that.
         var families = list.sums.new > 0 ? named.sorted() : []
-        if seals, !named.contains(name.token.rawValue) { families.append(name.token.rawValue) }
+        let family = self.executor.family(toSeal: name, referenced: named)
+        if seals, !named.contains(family) { families.append(family) }
         var areRegistered = true
         Fanout.run(families.count) { place, fanout in
             self.executor.change(SegmentID.registry(of: families[place])) { registry in
@@ -105,26 +106,32 @@ extension Execution {
             guard areRegistered else { return self.giveUpSealing() }
             guard seals else { return self.prepare(lists.dropFirst(), then: then) }
             self.executor.cache.discard(list)
-            self.seal(name, Sealing(list, by: self.executor.sealingRule)) {
+            self.seal(name, into: family, Sealing(list, by: self.executor.sealingRule)) {
                 self.prepare(lists.dropFirst(), then: then)
             }
         }
     }
 
-    private func seal(_ name: ObjectName, _ sealing: consuming Sealing, then: @escaping () -> Void) {
+    private func seal(_ name: ObjectName, into family: UInt64, _ sealing: consuming Sealing, then: @escaping () -> Void)
+    {
         var sealing = sealing
-        let id = SegmentID(family: name.token.rawValue, number: self.executor.random.next())
+        let writes = self.executor.store.safeWrites(like: name)
+        let id = self.executor.newSegment(in: family, writes: writes)
         guard let value = sealing.next(as: id) else {
             self.transaction.bind([name])
             self.transaction.key.replaceMembers(with: sealing.head)
             return then()
         }
         let put = id.put(
-            value, self.executor.nextID(), writes: self.executor.store.safeWrites(like: name),
+            value, self.executor.nextID(), writes: writes,
             need: self.transaction.additions == 0 ? .update : .addition)
         self.executor.segments.ask(put) { response in
             self.forwardAt = self.executor.store.instant
-            if case .stored = response { self.seal(name, sealing, then: then) } else { self.giveUpSealing() }
+            if case .stored = response {
+                self.seal(name, into: family, sealing, then: then)
+            } else {
+                self.giveUpSealing()
+            }
         }
     }
 }

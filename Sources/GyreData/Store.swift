@@ -34,6 +34,10 @@ package protocol Store: AnyObject {
     func mayHaveKeys(in bucket: ByteBuffer) -> Bool
     /// Whether the node is the first among the owners that it reaches.
     func isFirstOwner(of name: ObjectName) -> Bool
+    /// Whether enough owners are reachable to lock the object and to store it on `writes` of them.
+    func hasQuorum(for name: ObjectName, writes: QuorumSize) -> Bool
+    /// Whether a reachable owner of the object is slow or has stopped responding.
+    func hasSlowOwner(_ name: ObjectName) -> Bool
     /// The W of that key, or a majority if that is more.
     func safeWrites(like name: ObjectName) -> QuorumSize
     /// Hands a request to the node; `then` is called once.

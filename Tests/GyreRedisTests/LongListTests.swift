@@ -86,6 +86,32 @@ struct LongListTests {
         try converse("LLEN m | LPOP m | RPOP m -> :7 $3 e33 $3 e39", in: cluster)
     }
 
+    @Test func listsAreSealedWhileTwoOfFiveNodesAreDown() throws {
+        let cluster = try self.cluster(nodes: 5)
+        func ownersUp(_ name: ObjectName) -> Int { cluster.owners(of: name).count { $0 < 3 } }
+        // The registry of the first family of this key has no quorum.
+        let candidate = try (0..<1_000).map { "l\($0)" }.first { key in
+            try ownersUp(name(key)) >= 2 && ownersUp(SegmentID.registry(of: name(key).token.rawValue)) < 2
+        }
+        let key = try #require(candidate)
+        try cluster.kill(3)
+        try cluster.kill(4)
+        try cluster.wait(.seconds(6))
+        let push = "RPUSH \(key) " + (0..<40).map { "e\($0)" }.joined(separator: " ")
+        try converse("\(push) -> :40\n\(push) -> :80\nwait 100", in: cluster)
+        let record = try #require(cluster.records(of: try name(key)).first { !$0.versions.isEmpty })
+        let segments = record.versions.segments
+        #expect(segments.count == 16)
+        #expect(Set(segments.map(\.family)).count == 1)
+        #expect(Set(segments.map { cluster.owners(of: $0.name) }).count > 2, "segments are spread over the ring")
+        try converse("LINDEX \(key) 0 | LINDEX \(key) 79 -> $2 e0 $3 e39", in: cluster, on: cluster.connect(1))
+        try cluster.start(3)
+        try cluster.start(4)
+        try converse("wait 5000\nDEL \(key)", in: cluster)
+        try cluster.wait(.seconds(45))
+        #expect(try self.segmentKeys(cluster).isEmpty)
+    }
+
     @Test func anExpiredListKeepsItsSegmentsUntilAllNodesAgree() throws {
         let cluster = try self.cluster()
         try converse("\(Self.fill) | EXPIRE l 20\nwait 500", in: cluster)

@@ -18,6 +18,22 @@ extension Node {
         self.ring.owners(of: self.ring.partition(of: name.token)).first { self.isReachable($0) } == self.me
     }
 
+    /// Whether enough owners are reachable to lock the object and to store it on `writes` of them, without fallbacks.
+    package mutating func hasQuorum(for name: ObjectName, writes: QuorumSize) -> Bool {
+        let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: false)
+        let reachable = self.reachablePlaces(replicas)
+        let needed = self.quorums.each { $0.sizes(writes, .matching, standard: $0.writes)?.all ?? $0.replicas }
+        let overlap = self.overlap(in: name.bucket)
+        return needed.tally(reachable, in: replicas.lists).isEnough && replicas.suffices(reachable, overlap: overlap)
+    }
+
+    /// Whether a reachable owner is slow or has stopped responding.
+    package mutating func hasSlowOwner(_ name: ObjectName) -> Bool {
+        self.allOwners(of: name.token).contains { node in
+            self.isReachable(node) && (self.isAvoided(node) || self.peers.quiet.contains(node))
+        }
+    }
+
     /// A majority at least.
     package mutating func safeWrites(like name: ObjectName) -> QuorumSize {
         let writes = self.standardWrites(of: name.bucket).ofRead

@@ -39,6 +39,11 @@ extension NodeShell: RedisHost {
     func mayHaveKeys(in bucket: ByteBuffer) -> Bool { self.withNode { $0.mayHaveKeys(in: bucket) } }
     func isFirstOwner(of name: ObjectName) -> Bool { self.withNode { $0.isFirstOwner(of: name) } }
     func safeWrites(like name: ObjectName) -> QuorumSize { self.withNode { $0.safeWrites(like: name) } }
+    func hasSlowOwner(_ name: ObjectName) -> Bool { self.withNode { $0.hasSlowOwner(name) } }
+
+    func hasQuorum(for name: ObjectName, writes: QuorumSize) -> Bool {
+        self.withNode { $0.hasQuorum(for: name, writes: writes) }
+    }
 
     func release(_ lock: RequestID) { self.deliver(.release(lock)) }
     func renew(_ lock: RequestID) { self.deliver(.renew(lock)) }

@@ -136,6 +136,11 @@ final class SimRedisHost: RedisHost {
     func mayHaveKeys(in bucket: ByteBuffer) -> Bool { self.machine.life?.node.mayHaveKeys(in: bucket) ?? false }
     func isFirstOwner(of name: ObjectName) -> Bool { self.machine.life?.node.isFirstOwner(of: name) ?? false }
     func safeWrites(like name: ObjectName) -> QuorumSize { self.machine.life?.node.safeWrites(like: name) ?? .all }
+    func hasSlowOwner(_ name: ObjectName) -> Bool { self.machine.life?.node.hasSlowOwner(name) ?? false }
+
+    func hasQuorum(for name: ObjectName, writes: QuorumSize) -> Bool {
+        self.machine.life?.node.hasQuorum(for: name, writes: writes) ?? false
+    }
 
     func doAside<Result: Sendable>(_ work: @escaping @Sendable () -> Result, then: @escaping (Result) -> Void) {
         self.later(.milliseconds(5)) { then(work()) }

@@ -161,3 +161,17 @@ def test_backlog_survives_crashes_copies_and_a_join(cluster, jobs):
     drain(nodes, jobs)
     assert max(node.memory_bytes("VmHWM") for node in nodes) < 768 << 20
     until(lambda: not any("/" in key for key in segments(nodes[1])), "the segments are deleted", 120, interval=0.5)
+
+
+def test_list_grows_while_two_of_five_nodes_are_down(cluster):
+    nodes = cluster(5, **SETTINGS)
+    owners = {owner["name"] for owner in nodes[0].json("ring", "--bucket=redis", "q")["owners"]}
+    for node in nodes:
+        if node.name not in owners:
+            node.kill()
+    writer, reader, _ = (node.client() for node in nodes if node.name in owners)
+    jobs = Jobs(48, 1 << 20)
+    for start in range(0, jobs.count, 4):
+        assert done(writer, "RPUSH", "q", *map(jobs.text, range(start, start + 4))) == start + 4
+    for start in range(0, jobs.count, 4):
+        assert jobs.numbers(done(reader, "LPOP", "q", 4)) == list(range(start, start + 4))
