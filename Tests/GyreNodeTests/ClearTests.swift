@@ -7,13 +7,13 @@ import Testing
 
 extension TestCluster {
     /// What was written until now, as a node says; nil when it does not.
-    fileprivate func moment(via node: Int = 0) -> Moment? {
+    func moment(via node: Int = 0) -> Moment? {
         guard case .moment(let moment) = self.ask(node, .admin(.moment(after: nil))) else { return nil }
         return moment
     }
 
     /// Clears a bucket, each page through the next node; nil when a page fails.
-    fileprivate func clear(_ moment: Moment, prefix: String = "") -> UInt64? {
+    func clear(_ moment: Moment, prefix: String = "") -> UInt64? {
         var walk = ClearWalk(
             buckets: [ByteBuffer(string: "default")], prefix: ByteBuffer(string: prefix), moment: moment)
         var turn = 0

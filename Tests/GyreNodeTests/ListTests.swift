@@ -179,6 +179,29 @@ struct ListTests {
         #expect(cluster.ask(0, .list(all)) == .failed(.unavailable(needed: 2, got: 1)))
     }
 
+    @Test("asks a slow owner only if the others are too few")
+    func avoidsSlowOwners() throws {
+        let cluster = try TestCluster(count: 3)
+        cluster.advance(.seconds(2))
+        let all = ClientRequest.list(ListRequest(bucket: ByteBuffer(string: "default")))
+        func askedPeers() -> [NodeID] {
+            cluster.sent = []
+            cluster.ask(0, all)
+            return cluster.sent.compactMap { if case .list = $0.message { $0.to } else { nil } }
+        }
+        let usual = try #require(askedPeers().first)
+        let other = try #require(cluster.ids[1...].first { $0 != usual })
+        cluster.nodes[try #require(cluster.ids.firstIndex(of: usual))].diskStuck = true
+        for index in 0..<50 {
+            cluster.ask(0, try cluster.put("v", "k\(index)", seen: .overwrite))
+            cluster.advance(.milliseconds(20))
+        }
+        try #require(cluster.nodes[0].node.slowPeers == [usual])
+        #expect(askedPeers() == [other])
+        cluster.deliver(0, .peerDown(other))
+        #expect(askedPeers() == [usual])
+    }
+
     @Test("asks another owner when a record is damaged, and shows the key all the same")
     func meetsDamage() throws {
         let cluster = try TestCluster(count: 3)

@@ -111,6 +111,19 @@ struct AtomicCommitTests {
             in: RedisCluster(nodes: 3))
     }
 
+    /// The key counts of an owner must include a transaction that it has only prepared.
+    @Test func areFoundInASparseDatabaseOnceTheyAreAcknowledged() throws {
+        let cluster = try RedisCluster(nodes: 6)
+        for number in 0..<6 {
+            let keys = "a\(number) b\(number)"
+            let write = "MSET a\(number) 1 b\(number) 1"
+            let connection = cluster.connect(number)
+            #expect(try cluster.ask(connection, [write, "KEYS *"]).hasPrefix("+OK *2 "))
+            try converse(
+                "DEL \(keys) | \(write) | FLUSHDB | EXISTS \(keys) -> :2 +OK +OK :0", in: cluster, on: connection)
+        }
+    }
+
     @Test(arguments: [2, 10])
     func takeAtMostFiveRoundTrips(count: Int) throws {
         let cluster = try RedisCluster(nodes: 3)

@@ -18,6 +18,8 @@ struct ClearOperation {
         case fixing(Moment, isDateFixed: Bool)
         /// Owners are asked for the objects that they hold, until `last` and not longer than `ends`.
         case listing(ClearRequest, last: Token, ends: Instant)
+        /// The page had nothing to delete. Key counts are collected until `ends`, to skip what is empty after `next`.
+        case counting(ClearRequest, next: ListPosition, ends: Instant)
         /// Keys are being deleted; what follows them is at `next`.
         case deleting(ClearRequest, next: ListPosition?)
     }
@@ -31,6 +33,8 @@ struct ClearOperation {
     var waiting: [NodeID] = []
     /// What the others hold.
     var pages: [(entries: [NamedRecord], next: ListPosition?)] = []
+    /// What the key counts say, once they have been requested.
+    var emptyPartitions: EmptyPartitions?
     /// The objects to be deleted, how many of them were begun, and until when that goes on: on a slow disk a page ends before its time is up.
     var victims: [ClearVictim] = []
     var sent = 0

@@ -80,8 +80,10 @@ extension Node {
         if case .peer = target {
         } else {
             // The first owners of partitions are all nodes alike, so that they share the work.
-            let owners = self.ring.owners(of: self.ring.partition(of: request.from.first))
-            if let owner = owners.first(where: { self.isReachable($0) }), owner != self.me {
+            let owners = self.ring.owners(of: self.ring.partition(of: request.from.first)).filter {
+                self.isReachable($0)
+            }
+            if let owner = owners.first(where: { !self.isAvoided($0) }) ?? owners.first, owner != self.me {
                 return self.handOver(.admin(.clear(request)), target, to: owner, deadline: deadline)
             }
         }
@@ -165,6 +167,41 @@ extension Node {
         self.listToClear(request, operation)
     }
 
+    // MARK: - Skipping empty partitions
+
+    /// Ends a page that had nothing to delete, after requesting key counts if that is likely to save messages.
+    private mutating func endEmptyPage(_ index: Int, _ request: ClearRequest, next: ListPosition?) {
+        let last = request.end.map { Token(rawValue: $0.first.rawValue - 1) } ?? Token(rawValue: .max)
+        // The counts omit values that the merge rules hide, which would be visible again with `conflicts=siblings`.
+        let mayHideValues = self.mergesByRules(in: request.bucket) && !BucketName.isRedisDatabase(request.bucket)
+        let leftOut = self.clears[index].leftOut
+        guard let next, !mayHideValues,
+            let plan = self.planKeyCounts(of: request.bucket, in: next.first...last, keysWanted: 1, leftOut: leftOut)
+        else { return self.endClear(index, .cleared(ClearedKeys(deleted: 0, next: next))) }
+        let patience = self.clears[index].deadline.since(self.now.instant) / ClearOperation.patienceDivisor
+        self.clears[index].phase = .counting(request, next: next, ends: self.now.instant.advanced(by: patience))
+        self.clears[index].emptyPartitions = plan.empty
+        let tag = self.clears.tag(index)
+        self.requestKeyCounts(of: request.bucket, from: plan.peers, tag: tag, timeout: patience)
+    }
+
+    /// A node has answered the request for its key counts.
+    mutating func onCountedToClear(from node: NodeID, _ index: Int, _ counts: KeyCounts?) {
+        self.clears[index].emptyPartitions?.take(counts, from: node)
+        if self.clears[index].emptyPartitions?.isComplete ?? false { self.endCounting(index) }
+    }
+
+    /// Tells the client to continue at the first partition that is not known to be empty.
+    private mutating func endCounting(_ index: Int) {
+        guard case .counting(let request, let from, _) = self.clears[index].phase,
+            let empty = self.clears[index].emptyPartitions
+        else { preconditionFailure("a clear has key counts only while it collects them") }
+        var next = empty.firstToList(from: from)
+        if let end = request.end, let position = next, position >= end { next = nil }
+        self.clears[index].phase = .deleting(request, next: next)
+        self.endClear(index, .cleared(ClearedKeys(deleted: 0, next: next)))
+    }
+
     // MARK: - Deleting
 
     /// Deletes everything that was listed, as far as all lists go.
@@ -178,7 +215,7 @@ extension Node {
         self.clears[index].phase = .deleting(request, next: next)
         self.clears[index].victims = victims
         self.clears[index].number = self.now.wall.milliseconds
-        guard !victims.isEmpty else { return self.endClear(index, .cleared(ClearedKeys(deleted: 0, next: next))) }
+        guard !victims.isEmpty else { return self.endEmptyPage(index, request, next: next) }
         let left = self.clears[index].deadline.since(self.now.instant)
         self.clears[index].sendUntil = self.now.instant.advanced(by: left / 2)
         self.sendDeletes(index)
@@ -306,7 +343,7 @@ extension Node {
                 switch self.clears[index].phase {
                 case .fixing: self.onMoment(index, answer.response)
                 case .deleting: self.onDeleted(index, answer.place, answer.response)
-                case .listing: break
+                case .listing, .counting: break
                 }
             }
         }
@@ -328,7 +365,9 @@ extension Node {
         self.clears.indices(into: &self.found) { $0.isLate(at: now.instant) }
         let late = self.found
         for index in late {
-            if now.instant >= self.clears[index].deadline {
+            if case .counting = self.clears[index].phase {
+                self.endCounting(index)
+            } else if now.instant >= self.clears[index].deadline {
                 self.counters.timeouts += 1
                 self.endClear(index, .failed(.timeout))
             } else {
@@ -348,9 +387,11 @@ extension Node {
 }
 
 extension ClearOperation {
-    /// Whether a listing has taken too long.
+    /// Whether a listing or the key counts have taken too long.
     fileprivate func isLate(at now: Instant) -> Bool {
-        guard case .listing(_, _, let ends) = self.phase else { return false }
-        return now >= ends || now >= self.deadline
+        switch self.phase {
+        case .listing(_, _, let ends), .counting(_, _, let ends): now >= ends || now >= self.deadline
+        case .fixing, .deleting: false
+        }
     }
 }

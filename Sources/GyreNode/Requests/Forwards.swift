@@ -199,6 +199,8 @@ extension Node {
     /// An owner has answered for us.
     mutating func onForwarded(from node: NodeID, _ tag: UInt64, _ response: ClientResponse) {
         if tag == Takeover.tag { return self.noteDead(response, from: node) }
+        let kind = OperationKind(tag: tag)
+        if kind == .list || kind == .clear { return self.onKeyCounts(from: node, tag, response) }
         let isDone = if case .failed = response { false } else { true }
         self.stopTimer(.read, tag, at: node, isServed: isDone)
         self.stopTimer(.write, tag, at: node, isServed: isDone)

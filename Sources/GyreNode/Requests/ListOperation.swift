@@ -56,6 +56,10 @@ struct ListOperation {
     var pages: [ListPage] = []
     /// Whether those were asked again who did not name what others show.
     var hasAskedAgain = false
+    /// Whether it was decided whether to request key counts. A page requests them at most once.
+    var hasPlannedKeyCounts = false
+    /// What the key counts say, once they have been requested.
+    var emptyPartitions: EmptyPartitions?
 
     /// Whether a client can go on from here.
     var hasComeForward: Bool { self.position > self.request.from }

@@ -11,7 +11,7 @@ import NIOCore
 /// that one owner shows and another does not name is therefore asked for once more, at that other.
 ///
 /// Stateless: a page says where to go on, and any node can. Work per page is bounded by rounds, so a page may be empty and yet
-/// not the last. Hints that fallbacks keep are not looked at.
+/// not the last. Hints that fallbacks keep are not looked at. In a sparse bucket, a page skips the `EmptyPartitions`.
 extension Node {
     /// A client wants a part of a listing.
     mutating func startList(_ request: ListRequest, _ target: ReplyTarget, timeout: TimeSpan) {
@@ -49,6 +49,12 @@ extension Node {
     /// Asks R owners about the next run of the ring, or answers when that cannot be or need not be.
     private mutating func nextRound(_ operation: ListOperation) {
         var operation = operation
+        if let empty = operation.emptyPartitions {
+            guard let position = empty.firstToList(from: operation.position) else {
+                return self.endList(operation, next: nil)
+            }
+            operation.position = position
+        }
         if operation.isFull || operation.rounds >= ListOperation.roundsMax {
             return self.endList(operation, next: operation.position)
         }
@@ -79,20 +85,15 @@ extension Node {
     }
 
     /// The longest run of partitions from `position` on that `needed` reachable nodes own as a whole, and those nodes; fewer
-    /// nodes when not even the first partition has so many. `kept` is among them if it owns the first.
+    /// nodes when not even the first partition has so many. `kept` is among them if it can be asked for the first.
     func run(
         from position: ListPosition, needed: Int, leftOut: [NodeID], keeping kept: NodeID? = nil
     ) -> (nodes: [NodeID], last: Token) {
         var partition = self.ring.partition(of: position.first).index
-        func candidates(_ partition: Int) -> [NodeID] {
-            self.ring.owners(of: PartitionID(index: partition)).filter { node in
-                self.isReachable(node) && !leftOut.contains(node) && !(node == self.me && self.healing.mustRebuild)
-            }
-        }
-        var nodes = candidates(partition)
+        var nodes = self.ownersToList(partition, needed: needed, leftOut: leftOut)
         let kept = kept.flatMap { nodes.contains($0) ? $0 : nil }
         while nodes.count >= needed, partition + 1 < self.options.partitionCount {
-            let further = candidates(partition + 1)
+            let further = self.ownersToList(partition + 1, needed: needed, leftOut: leftOut)
             let both = nodes.filter { further.contains($0) }
             guard both.count >= needed, kept.map(both.contains) ?? true else { break }
             nodes = both
@@ -104,6 +105,16 @@ extension Node {
         let end = UInt64(partition + 1)
         let last = end == UInt64(self.options.partitionCount) ? UInt64.max : (end << shift) - 1
         return (Array(nodes.prefix(needed)), Token(rawValue: last))
+    }
+
+    /// The owners that may be asked to list a partition. Slow owners are included only if the others are too few.
+    private func ownersToList(_ partition: Int, needed: Int, leftOut: [NodeID]) -> [NodeID] {
+        let replicas = ReplicaSet(owners: self.ring.owners(of: PartitionID(index: partition)))
+        let usable = replicas.reachablePlaces { node in
+            self.isReachable(node) && !leftOut.contains(node) && !(node == self.me && self.healing.mustRebuild)
+        }
+        let avoided = self.avoidedPlaces(among: usable, of: replicas) { $0.count >= needed }
+        return usable.subtracting(avoided).map { replicas.node(at: $0) }
     }
 
     /// An owner has answered.
@@ -130,6 +141,38 @@ extension Node {
         }
         let isThrough = operation.take(findings)
         if isThrough { return self.endList(operation, next: nil) }
+        if findings.contains(where: \.lives) {
+            self.nextRound(operation)
+        } else {
+            self.continueAfterEmptyRound(operation)
+        }
+    }
+
+    /// Requests the key counts of all nodes before the next round, if that is likely to save messages.
+    private mutating func continueAfterEmptyRound(_ operation: ListOperation) {
+        // A survey also needs expired values and delete markers, which are not counted.
+        guard let bucket = operation.request.bucket, !operation.target.isSurvey, !operation.hasPlannedKeyCounts else {
+            return self.nextRound(operation)
+        }
+        var operation = operation
+        operation.hasPlannedKeyCounts = true
+        let plan = self.planKeyCounts(
+            of: bucket, in: operation.position.first...Token(rawValue: .max),
+            keysWanted: Int(operation.request.limit) - operation.names.count, leftOut: operation.leftOut)
+        guard let plan else { return self.nextRound(operation) }
+        operation.emptyPartitions = plan.empty
+        // When this time is up, `expireLists` continues with the counts that have arrived.
+        operation.roundEnds = self.now.instant.advanced(by: operation.patience)
+        let tag = self.lists.insert(operation)
+        self.requestKeyCounts(of: bucket, from: plan.peers, tag: tag, timeout: operation.patience)
+    }
+
+    /// A node has answered the request for its key counts.
+    mutating func onCountedToList(from node: NodeID, _ index: Int, _ counts: KeyCounts?) {
+        guard self.lists[index].waiting.isEmpty else { return }
+        self.lists[index].emptyPartitions?.take(counts, from: node)
+        guard self.lists[index].emptyPartitions?.isComplete ?? false else { return }
+        let operation = self.lists.remove(index)
         self.nextRound(operation)
     }
 

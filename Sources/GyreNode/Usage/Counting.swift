@@ -79,12 +79,16 @@ extension Node {
         while let asker = self.usage.askers.first, min(asker.at, self.now.wall).milliseconds < self.usage.table.soonest
         {
             self.usage.askers.removeFirst()
-            self.answer(asker.target, self.keyCounts(of: asker.bucket))
+            if self.isNoMember {
+                self.answer(asker.target, .failed(.notMember))
+            } else {
+                self.answer(asker.target, .inquired(self.keyCounts(of: asker.bucket).encoded))
+            }
         }
     }
 
-    private mutating func keyCounts(of bucket: ByteBuffer) -> ClientResponse {
-        guard !self.isNoMember else { return .failed(.notMember) }
+    /// The counts as they are now. They include keys that have expired since the last tick, and no prepared writes.
+    mutating func keyCounts(of bucket: ByteBuffer) -> KeyCounts {
         var counts: [KeyCounts.Count?] = []
         for partition in 0..<self.options.partitionCount {
             var sum = Usage()
@@ -93,10 +97,12 @@ extension Node {
                 sum.add(usage)
                 if row != bucket { isShared = true }
             }
-            counts.append(isKnown && !isShared && sum.keys >= 0 ? KeyCounts.Count(keys: sum.keys, mark: sum.mark) : nil)
+            // Listings and clears skip an empty partition, so a disputed clock must not make one appear empty.
+            let isDoubtful = self.isTimeDisputed && sum.keys == 0 && sum.bytes > 0
+            let isExact = isKnown && !isShared && !isDoubtful && sum.keys >= 0
+            counts.append(isExact ? KeyCounts.Count(keys: sum.keys, mark: sum.mark) : nil)
         }
         let owners = self.ring.members.map(\.node).filter { $0 != self.me && self.isReachable($0) }
-        let answer = KeyCounts(ring: self.ring.hash, needed: self.neededToList(bucket), owners: owners, counts: counts)
-        return .inquired(answer.encoded)
+        return KeyCounts(ring: self.ring.hash, needed: self.neededToList(bucket), owners: owners, counts: counts)
     }
 }

@@ -1,0 +1,76 @@
+import GyreBase
+import GyreMessages
+
+/// The partitions in which a bucket has no keys, according to the key counts of their owners. Pure value.
+///
+/// The counts are requested after the listing or clear has begun, so one of any R owners has counted each write that was
+/// acknowledged before. A partition is empty only if R owners say so and no owner reports a key.
+struct EmptyPartitions {
+    /// The partitions that remain to be listed.
+    private let partitions: ClosedRange<Int>
+    private let partitionCount: Int
+    private let ringHash: UInt64
+    /// R of the bucket.
+    private let needed: Int
+    /// The nodes that were asked and have not answered.
+    private var waiting: [NodeID]
+    /// By partition: how many owners have reported that it is empty.
+    private var emptyReports: [UInt8]
+    /// By partition: whether it must be listed whatever other owners report.
+    private var isOccupied: [Bool]
+
+    /// Nothing is known yet. The ring and R are those of the local counts, `own`.
+    init(partitions: ClosedRange<Int>, own: KeyCounts, asked: [NodeID]) {
+        self.partitions = partitions
+        self.partitionCount = own.counts.count
+        self.ringHash = own.ring
+        self.needed = own.needed
+        self.waiting = asked
+        self.emptyReports = Array(repeating: 0, count: own.counts.count)
+        self.isOccupied = Array(repeating: false, count: own.counts.count)
+        self.add(own)
+    }
+
+    /// Whether no outstanding answer can allow another partition to be skipped.
+    var isComplete: Bool {
+        self.waiting.isEmpty || self.partitions.allSatisfy { self.isOccupied[$0] || self.isEmpty($0) }
+    }
+
+    /// Records the answer of a node. Each node counts once, and `counts` is nil if it has none to give.
+    mutating func take(_ counts: KeyCounts?, from node: NodeID) {
+        guard let index = self.waiting.firstIndex(of: node) else { return }
+        self.waiting.remove(at: index)
+        if let counts { self.add(counts) }
+    }
+
+    /// Prevents the partition of `token` from being skipped.
+    mutating func markOccupied(_ token: Token) { self.isOccupied[self.partition(of: token)] = true }
+
+    /// The first position at or after `position` that must be listed, or nil if the rest of the ring is empty.
+    func firstToList(from position: ListPosition) -> ListPosition? {
+        let rest = self.partition(of: position.first)..<self.partitionCount
+        guard let partition = rest.first(where: { !self.isEmpty($0) }) else { return nil }
+        return max(position, ListPosition(of: Token(rawValue: UInt64(partition) << self.shift)))
+    }
+
+    private var shift: UInt64 { UInt64(64 - self.partitionCount.trailingZeroBitCount) }
+
+    private func partition(of token: Token) -> Int { Int(token.rawValue >> self.shift) }
+
+    private func isEmpty(_ partition: Int) -> Bool {
+        !self.isOccupied[partition] && Int(self.emptyReports[partition]) >= self.needed
+    }
+
+    private mutating func add(_ counts: KeyCounts) {
+        // Owners in different rings do not form a quorum.
+        guard counts.ring == self.ringHash, counts.counts.count == self.partitionCount else { return }
+        for partition in self.partitions {
+            guard let count = counts.counts[partition] else { continue }
+            if count.keys > 0 {
+                self.isOccupied[partition] = true
+            } else if Int(self.emptyReports[partition]) < self.needed {
+                self.emptyReports[partition] += 1
+            }
+        }
+    }
+}
