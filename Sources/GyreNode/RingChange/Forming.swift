@@ -93,7 +93,7 @@ extension Node {
         let readsIDs = self.membership.members.allSatisfy { $0.state == .removed || $0.format >= .clusterIdentity }
         let id = state.nextClusterID ?? (readsIDs ? ClusterID(drawing: &random) : nil)
         let proposal = RingState(version: 0, base: [], next: forming, nextClusterID: id)
-        if state.next != nil { return self.learn(proposal) }
+        if state.next != nil { return self.learn(proposal, isOwn: true) }
         self.visit(.foundingProposed)
         self.keepRing(proposal)
     }

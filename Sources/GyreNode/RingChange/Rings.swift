@@ -149,8 +149,13 @@ extension Node {
         }
     }
 
-    /// Takes in a state and puts what it changes on the disk.
-    mutating func learn(_ theirs: RingState) {
+    /// Merges a state and stores the result.
+    ///
+    /// The node that makes a mark or a proposal announces it to all peers. If the peers relayed it too, a change would
+    /// cost n³ messages. A new version is always announced, because a leaving node waits to hear it from every peer.
+    ///
+    /// - Parameter isOwn: whether `theirs` is a proposal of this node.
+    mutating func learn(_ theirs: RingState, isOwn: Bool = false) {
         var merged = self.ringChange.staged
         let keeper = self.ringChange
         if theirs.replicas != nil { merged.keep(replicas: self.options.quorum.replicas) }
@@ -161,35 +166,37 @@ extension Node {
         if merged.version == keeper.staged.version, keeper.staged.next != nil, !merged.hasProposal(of: keeper.staged) {
             self.visit(.proposalsUnited)
         }
-        self.keepRing(merged)
+        let isUnion = !merged.hasProposal(of: keeper.staged) && !merged.hasProposal(of: theirs)
+        self.keepRing(merged, isNews: isOwn || isUnion || merged.version != keeper.staged.version)
     }
 
-    mutating func keepRing(_ state: RingState) {
+    /// Stores a state. With `isNews`, it is then sent to all connected peers.
+    mutating func keepRing(_ state: RingState, isNews: Bool = true) {
         if state.format > .first {
             self.withMembership { membership, _, out in membership.keep(state.format, into: &out) }
         }
         self.adoptClusterID(of: state)
         self.ringChange.staged = state
         self.ringChange.keepsInFlight += 1
-        let tag = self.diskTag(.ring(.kept(state)))
+        let tag = self.diskTag(.ring(.kept(state, isNews: isNews)))
         self.store(.keep(tag, document: .ring, state.document))
     }
 
     /// The disk has answered about the ring.
     mutating func onRingWork(_ work: RingWork, _ outcome: StorageOutcome) {
         switch work {
-        case .kept(let state): self.onRingKept(state)
+        case .kept(let state, let isNews): self.onRingKept(state, isNews: isNews)
         case .listForRemoval(let partition): self.onHandoverList(partition, outcome)
         case .remove(let partition, let objects): self.onHandoverRemoved(partition, objects, outcome)
         }
     }
 
-    /// The disk has a state: it comes into force, and everybody connected hears of it with the next tick.
-    private mutating func onRingKept(_ state: RingState) {
+    /// A state has been stored and comes into force. With `isNews`, the next tick sends it to all connected peers.
+    private mutating func onRingKept(_ state: RingState, isNews: Bool) {
         self.ringChange.keepsInFlight -= 1
         let before = self.ringChange.state
         self.ringChange.state = state
-        self.ringChange.isNews = true
+        if isNews { self.ringChange.isNews = true }
         if before.version != state.version || !state.hasProposal(of: before) { self.ringChange.sync = nil }
         self.visitKept(before, state)
         self.rebuildRings()

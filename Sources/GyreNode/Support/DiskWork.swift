@@ -118,8 +118,8 @@ enum AccessWork {
 
 /// The ring.
 enum RingWork {
-    /// What is known of it, on its way to the disk.
-    case kept(RingState)
+    /// The ring state on its way to the disk. With `isNews`, all peers are told once it is stored.
+    case kept(RingState, isNews: Bool)
     /// A page of a partition that is being removed here, and its removal.
     case listForRemoval(partition: Int)
     case remove(partition: Int, [(name: ObjectName, digest: RecordDigest?)])
