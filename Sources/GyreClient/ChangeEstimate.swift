@@ -29,8 +29,7 @@ package struct ChangeEstimate: Sendable {
         let all = Double(max(1, gained.values.reduce(0, +)))
         let fetching = gained.map { node, count -> Double in
             let pace = TransferPace(status.report(of: node))
-            let rate = TransferPace.keysPerSecond(
-                share: Double(count) / all, alone: Double(pace.keysAlone), shared: Double(pace.keysShared))
+            let rate = pace.keysPerSecond(share: Double(count) / all)
             return Double(count) * max(keys / rate, bytes / Double(pace.bytes))
         }
         let replicas = Double(status.reports.first?.replicas ?? 0)

@@ -2,10 +2,16 @@
 ///
 /// The defaults are those of a node on two processors, for versions that do not tell.
 package struct TransferPace: Hashable, Sendable {
+    /// The share of the moving partitions from which a node fetches at the rate `keysAlone`.
+    package static let aloneShareLeast = 0.5
+    private static let perNodeCounter = "pace_per_node"
+
     /// Keys a second that it fetches where it gains most of what changes hands.
     package var keysAlone: UInt64 = 57_000
-    /// Keys a second that all fetch together where several gain.
+    /// Keys per second when several nodes gain partitions.
     package var keysShared: UInt64 = 20_000
+    /// Whether each of these nodes fetches at the rate `keysShared`. Older versions divide the rate among them.
+    package var isPerNode = false
     /// Bytes a second that it fetches.
     package var bytes: UInt64 = 64 << 20
     /// Steps a second of all its handovers together. A step is a comparison with one owner, or the removal of a page.
@@ -27,15 +33,18 @@ package struct TransferPace: Hashable, Sendable {
                 self[keyPath: path] = max(1, counter.value)
             }
         }
+        self.isPerNode = report?.counters.contains { $0.name == Self.perNodeCounter && $0.value > 0 } ?? false
     }
 
     /// What a report says of it.
     package var counters: [StatusReport.Counter] {
         Self.fields.map { StatusReport.Counter(name: $0.name, value: self[keyPath: $0.path]) }
+            + [StatusReport.Counter(name: Self.perNodeCounter, value: self.isPerNode ? 1 : 0)]
     }
 
     /// Keys a second for a node that gains `share` of all that changes hands, 0 to 1.
-    package static func keysPerSecond(share: Double, alone: Double, shared: Double) -> Double {
-        max(1, share < 0.5 ? share * shared : alone)
+    package func keysPerSecond(share: Double) -> Double {
+        guard share < Self.aloneShareLeast else { return Double(self.keysAlone) }
+        return max(1, Double(self.keysShared) * (self.isPerNode ? 1 : share))
     }
 }

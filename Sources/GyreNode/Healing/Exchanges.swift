@@ -97,10 +97,9 @@ extension Node {
         if let region = self.healing.exchanges[index].purpose.region {
             return !self.takesListing(for: region)
         }
-        guard case .copy = step, self.healing.exchanges[index].purpose.isRingChange, let sync = self.ringChange.sync
-        else {
-            return false
-        }
+        guard case .copy = step else { return false }
+        if self.healing.throttle.delays(.fetching, at: self.now.instant) { return true }
+        guard self.healing.exchanges[index].purpose.isRingChange, let sync = self.ringChange.sync else { return false }
         return self.now.instant < sync.nextPage
     }
 
@@ -286,6 +285,7 @@ extension Node {
             self.ringChange.sync?.charge(keys: keys, at: self.now.instant)
             self.visit(.recordsFetched)
         }
+        self.notePage(records, .fetching)
         self.healing.exchanges[index].copied = 0
         self.merge(index, records)
     }
@@ -444,6 +444,7 @@ extension Node {
     mutating func noteForeground(_ span: TimeSpan) {
         let mean = self.healing.foreground.nanoseconds
         self.healing.foreground = TimeSpan(nanoseconds: mean + (span.nanoseconds - mean) / 16)
+        self.healing.throttle.writes.record(span)
     }
 
     /// Lets the measure of the clients' wait fade, and bytes be sent again.
@@ -451,5 +452,6 @@ extension Node {
         self.healing.foreground = TimeSpan(
             nanoseconds: self.healing.foreground.nanoseconds - self.healing.foreground.nanoseconds / 64)
         self.earnExchangeBytes(span)
+        self.continueThrottle()
     }
 }

@@ -13,6 +13,9 @@ struct Healing: ~Copyable {
     var budget: Int64
     /// How long clients wait on average, of late.
     var foreground = TimeSpan.zero
+    var throttle = TransferThrottle()
+    /// Requests of other nodes that wait for the throttle, oldest first; at most `ExchangeOptions.servedMax`.
+    var delayedPages: [DelayedPage] = []
     /// When the rounds that nobody asks for go on, and where.
     var roundAt = Instant.start
     var roundPartition = 0

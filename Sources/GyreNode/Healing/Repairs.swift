@@ -215,7 +215,7 @@ extension Node {
     private mutating func beginPairs(of index: Int) {
         guard self.now.instant >= self.healing.plans[index].retryAt, !self.draining else { return }
         let purpose = self.healing.plans[index].purpose
-        let activeMax = self.activeMax(for: purpose)
+        let activeMax = purpose.isRingChange ? self.options.ringChange.fetchMax : self.options.exchange.repairMax
         while self.healing.plans[index].active < activeMax, !self.mustYield,
             let pair = self.healing.plans[index].pairs.popLast()
         {
@@ -234,11 +234,6 @@ extension Node {
                 return self.postpone(index, pair)
             }
         }
-    }
-
-    private func activeMax(for purpose: ExchangePurpose) -> Int {
-        guard let sync = self.ringChange.sync, sync.purpose == purpose else { return self.options.exchange.repairMax }
-        return sync.activeMax
     }
 
     /// A tree is not built yet: the comparison is tried again later, as long as patience lasts.

@@ -11,7 +11,11 @@ extension Node {
         from node: NodeID, _ tag: UInt64, _ step: UInt32, _ partition: Int, _ question: ExchangeQuestion
     ) {
         if self.otherRing != nil, let step = question.ringStep { self.visit(step) }
-        self.admit(question, of: partition, .node(node, tag: tag, step: step))
+        let asker = ExchangeAsker.node(node, tag: tag, step: step)
+        if case .objects = question, self.healing.throttle.delays(.serving, at: self.now.instant) {
+            return self.delayPage(question, of: partition, asker)
+        }
+        self.admit(question, of: partition, asker)
     }
 
     /// A client wants to know what this node holds.
@@ -37,7 +41,7 @@ extension Node {
     }
 
     /// The first question about a partition waits for the transactions in it.
-    private mutating func admit(_ question: ExchangeQuestion, of partition: Int, _ asker: ExchangeAsker) {
+    mutating func admit(_ question: ExchangeQuestion, of partition: Int, _ asker: ExchangeAsker) {
         let shape = self.trees.forest.shape
         switch question {
         case .root where partition < shape.partitionCount, .objects(_, _, nil) where partition < shape.partitionCount:
@@ -132,8 +136,9 @@ extension Node {
             answer = .overloaded
         } else if isWhole {
             let sound = page.entries.filter { $0.digest != nil }
-            answer = .objects(
-                sound.map { NamedRecord(name: $0.name, record: $0.record) }, isComplete: page.isComplete)
+            let records = sound.map { NamedRecord(name: $0.name, record: $0.record) }
+            if case .node = asker { self.notePage(records, .serving) }
+            answer = .objects(records, isComplete: page.isComplete)
         } else {
             answer = .keys(entries, isComplete: page.isComplete)
         }

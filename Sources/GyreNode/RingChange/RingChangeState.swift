@@ -29,7 +29,7 @@ package struct RingChangeOptions: Hashable, Sendable {
     package var lookInterval = TimeSpan.milliseconds(50)
     /// How often a node that does not know the ring asks for it.
     package var askInterval = TimeSpan.milliseconds(200)
-    /// Comparisons at once of all nodes together that gain something.
+    /// Concurrent comparisons of each node that gains partitions.
     package var fetchMax = 4
     /// Partitions that are handed over at once.
     package var handoversMax = 2
@@ -40,7 +40,7 @@ package struct RingChangeOptions: Hashable, Sendable {
     package var removeRest = 3
     /// Keys a second that a node fetches, where it alone gains what changes hands: with more, clients wait longer. For two processors.
     package var fetchRate = 2 * Self.fetchRatePerProcessor
-    /// Keys a second that all nodes fetch together, where several gain: each has its log and its tables to write.
+    /// Keys per second that each node fetches when several gain partitions. Such nodes usually serve clients too.
     package var fetchRateOfSeveral = 2 * Self.fetchRateOfSeveralPerProcessor
     private static let fetchRatePerProcessor = 28_500
     private static let fetchRateOfSeveralPerProcessor = 10_000
@@ -73,8 +73,6 @@ struct RingSync {
     var waiting: [Int: [NodeID]]
     /// Partitions that were compared with one owner at least.
     var begun: Set<Int> = []
-    /// Comparisons at once.
-    private(set) var activeMax = 1
     /// Keys a second that may come.
     private(set) var rate = 1
     /// No page is asked for before this.
@@ -88,12 +86,9 @@ struct RingSync {
     var keys: UInt64 = 0
     let began: Instant
 
-    /// Chooses the pace of a node that gains `share` of all that changes hands, 0 to 1. All gainers together make `fetchMax`
-    /// comparisons at once: with more clients wait longer, and nothing comes sooner.
+    /// Chooses the rate of a node that gains `share` (0 to 1) of the partitions that move.
     mutating func pace(share: Double, options: RingChangeOptions) {
-        self.activeMax = max(1, Int((share * Double(options.fetchMax)).rounded()))
-        let (alone, shared) = (Double(options.fetchRate), Double(options.fetchRateOfSeveral))
-        self.rate = Int(TransferPace.keysPerSecond(share: share, alone: alone, shared: shared))
+        self.rate = max(1, share < TransferPace.aloneShareLeast ? options.fetchRateOfSeveral : options.fetchRate)
     }
 
     /// A page of `keys` is asked for; fewer than none when it brought less than was thought. Who was late may make up for a moment.
