@@ -86,6 +86,8 @@ package struct RingPlan: Sendable {
     package let owners: Int
     /// See `owners`.
     package let replicas: Int
+    /// The names of the owners that are down and are not removed by the plan. The change waits for them.
+    package let awaited: [String]
     /// What `gyre commit` takes; says what is planned, and for which ring.
     package let hash: String
 
@@ -137,19 +139,6 @@ extension GyreClient {
         return try await self.asked(request)
     }
 
-    /// Bans a node for good, and answers with what that has lost.
-    /// - Throws: `badRequest` when that is something, unless `isForced`.
-    package func remove(_ name: String, isForced: Bool) async throws(GyreError) -> LastCopies? {
-        let record = try await self.member(name)
-        let lost = try await self.lastCopies(of: [record.node])
-        // Nodes of an older program would not object. Of a living node, every one says that it can leave.
-        if let lost, !isForced, record.liveness == .dead, record.state != .removed {
-            throw GyreError(.badRequest, lost.refusal(of: "gyre remove \(name)"))
-        }
-        try await self.asked(.remove(record.node, isForced: isForced))
-        return lost
-    }
-
     /// A node that owns nothing yet takes the place of another, which is banned if it is dead, and otherwise hands over and goes. Answers
     /// with what that has lost.
     /// - Throws: `badRequest` when that is something, unless `isForced`.
@@ -167,7 +156,7 @@ extension GyreClient {
     }
 
     /// The partitions that have no known copy without `gone`; nil when there are none.
-    private func lastCopies(of gone: [NodeID]) async throws(GyreError) -> LastCopies? {
+    func lastCopies(of gone: [NodeID]) async throws(GyreError) -> LastCopies? {
         let state = try await self.ringReport().state
         guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
         let members = report.members.map(\.record)
@@ -184,7 +173,7 @@ extension GyreClient {
     }
 
     @discardableResult
-    private func asked(_ request: RingRequest) async throws(GyreError) -> RingReport {
+    func asked(_ request: RingRequest) async throws(GyreError) -> RingReport {
         guard case .ring(let report) = try await self.call(.admin(.ring(request))) else {
             throw Self.unexpectedResponse
         }
@@ -208,8 +197,8 @@ extension GyreClient {
         for action in actions { changed.append((action, try await self.member(action.name))) }
         let removed = changed.filter { $0.action == .remove($0.action.name) }
         if let lost = try await self.lastCopies(of: removed.map(\.record.node)) {
-            let name = removed.count == 1 ? removed[0].action.name : "NAME"
-            throw GyreError(.badRequest, lost.refusal(of: "gyre remove \(name)"))
+            let names = removed.map(\.action.name).joined(separator: " ")
+            throw GyreError(.badRequest, lost.refusal(of: "gyre remove \(names)"))
         }
         do {
             return try RingPlanner(status: status, report: first, state: ring.state, changed: changed).plan
@@ -302,10 +291,11 @@ private struct RingPlanner {
             let actions = self.changed.map(\.action)
             let seed = StableHash.xxh3(before.hash, seed: next.hash &+ self.state.version)
             let hash = actions.map(\.text).joined(separator: "+") + "+" + hexadecimal(seed)
+            let awaited = self.status.ownersDown.filter { !gone.contains($0.node) }
             return RingPlan(
                 actions: actions, version: self.state.version, links: links, shares: self.shares(before, next),
                 seconds: estimate.seconds, belowDuring: during, belowAfter: below, zonesShared: shared,
-                owners: owners.count, replicas: replicas, hash: hash)
+                owners: owners.count, replicas: replicas, awaited: awaited.map(\.name).sorted(), hash: hash)
         }
     }
 

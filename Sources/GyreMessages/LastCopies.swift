@@ -21,40 +21,26 @@ package struct LastCopies: Hashable, Sendable {
     package init?(
         of gone: [NodeID], base: Ring, next: Ring?, state: RingState, members: [MemberRecord], isUp: (NodeID) -> Bool
     ) {
-        let banned = Set(members.filter { $0.state == .removed }.map(\.node))
-        let substitutes = Dictionary(members.compactMap { new in new.replaces.map { ($0, new.node) } }) { min($0, $1) }
-        func acting(_ node: NodeID) -> NodeID {
-            var acting = node
-            // Forged records may make a circle.
-            for _ in 0..<substitutes.count {
-                guard let new = substitutes[acting] else { break }
-                acting = new
-            }
-            return acting
-        }
-        // A substitute is whole when the identity before it is banned. Until then, that one's disk is what it lacks.
-        let filling = members.filter { $0.state != .removed }.compactMap { substitutes[$0.node] }
-        func isWhole(_ node: NodeID) -> Bool { !filling.contains(node) }
-        let places = gone.flatMap { isWhole(acting($0)) ? [$0] : [$0, acting($0)] }
-        var (partitions, owning) = (0, Set<NodeID>())
+        let replicas = ReplicaHolders(base: base, next: next, state: state, members: members)
+        // A substitute that is still rebuilding lacks the data of the disk before it.
+        let places = gone + gone.map { replicas.acting(for: $0) }.filter { replicas.isRebuilding($0) }
+        var partitions = 0
+        var owning = Set<NodeID>()
         for index in 0..<base.options.partitionCount {
             let partition = PartitionID(index: index)
-            let owners = base.owners(of: partition).map(acting)
-            guard owners.contains(where: places.contains) else { continue }
-            let gaining = (next?.owners(of: partition) ?? []).map(acting)
-            let others = owners + gaining.filter { state.stage(of: $0) ?? .knows >= .synced }
-            if others.contains(where: { !places.contains($0) && !banned.contains($0) && isUp($0) && isWhole($0) }) {
-                continue
-            }
+            guard replicas.owners(of: partition).contains(where: places.contains) else { continue }
+            let holders = replicas.holders(of: partition)
+            if holders.contains(where: { !places.contains($0) && replicas.hasCopy($0) && isUp($0) }) { continue }
             partitions += 1
-            owning.formUnion(others)
+            owning.formUnion(holders)
         }
         guard partitions > 0 else { return nil }
         self.partitions = partitions
         self.partitionCount = base.options.partitionCount
-        self.going = members.filter { gone.contains($0.node) && owning.contains(acting($0.node)) }.map(\.name).sorted()
+        self.going = members.filter { gone.contains($0.node) && owning.contains(replicas.acting(for: $0.node)) }
+            .map(\.name).sorted()
         self.down = members.filter {
-            owning.contains($0.node) && !places.contains($0.node) && !banned.contains($0.node) && !isUp($0.node)
+            owning.contains($0.node) && !places.contains($0.node) && $0.state != .removed && !isUp($0.node)
         }.map(\.name).sorted()
     }
 

@@ -15,7 +15,7 @@ extension StatusSummary {
         async let waits = client.answers(
             to: FoundingQuestion(), of: status.members(with: FoundingQuestion.counter), timeout: timeout)
         async let regions = RegionSummary(status, client, timeout: timeout)
-        let change = status.isRingChanging ? try? await client.ringReport() : nil
+        let change = status.isRingChanging || status.hasAbsentMembers ? try? await client.ringReport() : nil
         return StatusSummary(status, change, links: await links, foundingWaits: await waits, regions: await regions)
     }
 }

@@ -75,6 +75,7 @@ package struct StatusSummary: Sendable {
     private let first: StatusReport?
     private let agreesOnRing: Bool
     private let deletion: DeletionSummary
+    private let rebuild: RebuildSummary
 
     /// What is left of deleted keys and cannot be collected, and why; nil when nothing waits.
     package var deletions: String? { self.deletion.text }
@@ -117,7 +118,10 @@ package struct StatusSummary: Sendable {
         }
         self.openness = Self.openness(self.rows)
         self.deletion = DeletionSummary(self.rows, isRingChanging: status.isRingChanging, regions: regions)
-        self.problems = Self.problems(self.rows, status) + Self.blocked(self.rows, status, change) + regions.problems
+        self.rebuild = RebuildSummary(status, change)
+        self.problems =
+            Self.problems(self.rows, status) + self.rebuild.problems + Self.blocked(self.rows, status, change)
+            + regions.problems
     }
 
     /// The one word for a member in the eyes of one node.
@@ -215,7 +219,7 @@ package struct StatusSummary: Sendable {
             ("transactions", self.transactions.map(JSONText.text) ?? JSONText.null),
             ("strict", .object(self.strictness.fields)), ("notes", JSONText(notes: self.strictness.note)),
         ]
-        return .object(fields + self.regions.fields)
+        return .object(fields + self.rebuild.fields + self.regions.fields)
     }
 
     private var ring: JSONText {

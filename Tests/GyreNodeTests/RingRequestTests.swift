@@ -54,4 +54,21 @@ import Testing
         let again = self.reason(cluster.ask(0, .admin(.ring(.join(cluster.ids[0])))))
         #expect(again.contains("is leaving, which cannot be undone"), "\(again)")
     }
+
+    @Test(
+        arguments: [
+            (4, 3, 1, "n2 is still running. To hand over its data first, run 'gyre leave n2'."),
+            (3, 3, 1, "n2 is still running and cannot leave: only 2 nodes would remain"),
+            (3, 3, 0, "n1 is still running and cannot leave: only 2 nodes would remain"),
+            (1, 1, 0, "n1 is still running and cannot leave: no other node would remain"),
+        ] as [(Int, Int, Int, String)])
+    func removeAdvisesOnlyALeaveThatIsAccepted(count: Int, replicas: Int, index: Int, beginning: String) throws {
+        let cluster = try TestCluster(count: count, replicas: replicas, reads: 1, writes: 1)
+        let node = cluster.ids[index]
+        let reason = self.reason(cluster.ask(0, .admin(.ring(.remove(node, isForced: false)))))
+        #expect(reason.hasPrefix(beginning), "\(reason)")
+        let leave = cluster.ask(index, .admin(.ring(.leave(node, isForced: false))))
+        let isAccepted = if case .ring = leave { true } else { false }
+        #expect(reason.contains("'gyre leave n\(index + 1)'") == isAccepted)
+    }
 }

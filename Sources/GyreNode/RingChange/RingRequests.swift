@@ -55,11 +55,11 @@ extension Node {
 
     private func place(of owner: NodeID) -> NodeID? { self.baseOwners.first { $0.node == owner }?.place }
 
-    /// Whether a node that can be reached waits for the place of this one.
-    private var hasSuccessor: Bool {
-        guard let place = self.place(of: self.me) else { return false }
+    /// Whether a node that can be reached waits for the place of `owner`.
+    private func hasSuccessor(_ owner: NodeID) -> Bool {
+        guard let place = self.place(of: owner) else { return false }
         return self.membership.members.contains {
-            $0.node != self.me && $0.state == .normal && $0.placeTaken == place && self.isReachable($0.node)
+            $0.node != owner && $0.state == .normal && $0.placeTaken == place && self.isReachable($0.node)
         }
     }
 
@@ -105,6 +105,26 @@ extension Node {
             + ". To proceed anyway, run: gyre \(verb) \(argument) --force"
     }
 
+    /// Why the last owner cannot leave, even by force; nil if `node` is not the last.
+    private func noneLeft(without node: NodeID, _ owners: [RingMember]) -> String? {
+        let isAlone = owners.allSatisfy { owner in
+            owner.node == node || self.membership.record(of: owner.node)?.state == .leaving
+        }
+        guard owners.contains(where: { $0.node == node }), isAlone, !self.hasSuccessor(node) else { return nil }
+        return "no other node would remain to take over its data. Start another node first: \(self.start)"
+    }
+
+    /// Says that `node` is running, and either advises `gyre leave` or explains why that would be refused.
+    private func stillRunning(_ node: NodeID, _ owners: [RingMember]) -> String {
+        let name = self.nameOf(node)
+        if self.membership.record(of: node)?.state != .leaving,
+            let reason = self.noneLeft(without: node, owners) ?? self.tooFew(without: node, owners, "leave")
+        {
+            return "\(name) is still running and cannot leave: \(reason)"
+        }
+        return "\(name) is still running. To hand over its data first, run 'gyre leave \(self.argument(for: node))'"
+    }
+
     /// The partitions that have no known copy without `node`; nil when there are none.
     func lastCopies(of node: NodeID) -> LastCopies? {
         guard self.isFormed else { return nil }
@@ -134,12 +154,8 @@ extension Node {
             case .removed: return "\(self.nameOf(node)) has already been removed"
             case .joining, .normal: break
             }
-            let isAlone = owners.allSatisfy { owner in
-                owner.node == node || self.membership.record(of: owner.node)?.state == .leaving
-            }
-            if owners.contains(where: { $0.node == node }), isAlone, !self.hasSuccessor {
-                return "\(self.nameOf(node)) cannot leave: no other node would remain to take over its data. Start "
-                    + "another node first: \(self.start)"
+            if let reason = self.noneLeft(without: node, owners) {
+                return "\(self.nameOf(node)) cannot leave: \(reason)"
             }
             return isForced ? nil : self.tooFew(without: node, owners, "leave")
         case .remove(let node, let isForced):
@@ -165,9 +181,7 @@ extension Node {
     private func objection(toRemoving node: NodeID, isForced: Bool, owners: [RingMember]) -> String? {
         if node == self.me {
             let other = self.membership.members.first { $0.node != node && self.isReachable($0.node) }
-            return
-                "\(self.nameOf(node)) is still running. To hand over its data first, "
-                + "run 'gyre leave \(self.argument(for: node))'"
+            return self.stillRunning(node, owners)
                 + (other.map {
                     ". To remove it now and lose any data that exists only on that node, send the request "
                         + "to another node: "
@@ -179,11 +193,9 @@ extension Node {
         }
         if record.state == .removed || isForced { return nil }
         if self.isReachable(node) {
-            let argument = self.argument(for: node)
-            return
-                "\(record.name) is still running. To hand over its data first, run 'gyre leave \(argument)'. "
-                + "To remove it now and lose any data that exists only on that node, "
-                + "run 'gyre remove \(argument) --force'"
+            return self.stillRunning(node, owners)
+                + ". To remove it now and lose any data that exists only on that node, "
+                + "run 'gyre remove \(self.argument(for: node)) --force'"
         }
         return self.lastCopies(of: node)?.refusal(of: "gyre remove \(self.argument(for: node))")
             ?? self.tooFew(without: node, owners, "remove")
@@ -232,6 +244,7 @@ extension Node {
             ("transfer_partitions_foreign", report.partitionsForeign),
             ("transfer_partitions_gained", report.partitionsGained),
             ("transfer_partitions_missing", report.partitionsMissing),
+            ("transfer_throttle", UInt64(self.healing.throttle.level)),
         ] + self.deadFigures() + self.settingFigures
     }
 

@@ -175,44 +175,70 @@ struct LeaveCommand: AsyncParsableCommand {
     }
 }
 
-/// Bans a dead node for good.
+/// Removes dead nodes permanently.
 struct RemoveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove",
-        abstract: "Permanently remove a node that is down, and rebuild its replicas elsewhere.",
+        abstract: "Permanently remove nodes that are down, and rebuild their replicas elsewhere.",
         discussion: """
-            Data that exists only on the removed node is lost. If the node has the last copy of entire partitions, \
-            the command reports how many and requires --force.
+            Data that exists only on the removed nodes is lost. If they have the last copies of entire partitions, \
+            the command reports how many and requires --force. All nodes are checked before any is removed.
+
+            Nothing is rebuilt while another node is down. The command names such nodes. Start them, or remove \
+            them too.
 
             For a node that is still running, use 'gyre leave', which moves its data first. A removed node cannot \
             rejoin with its old data. To use the machine again, start it with an empty data directory.
             """)
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "Name or node ID of the node.") var name: String
-    @Flag(help: "Wait until the node's replicas have been rebuilt on other nodes.") var wait = false
+    @Argument(help: ArgumentHelp("Names or node IDs of the nodes.", valueName: "name")) var names: [String]
+    @Flag(help: "Wait until the replicas have been rebuilt on other nodes.") var wait = false
     @Flag(
         help: """
-            Proceed even if the node is running, it has the last copy of some keys, or fewer \
+            Proceed even if a node is running, the nodes have the last copy of some keys, or fewer \
             than N nodes would remain.
             """)
     var force = false
 
     func run() async throws {
         try await self.cluster.withClient { client in
-            let node = try await client.member(self.name).node
-            let lost = try await client.remove(self.name, isForced: self.force)
+            var nodes: Set<NodeID> = []
+            for name in self.names { nodes.insert(try await client.member(name).node) }
+            let lost = try await client.remove(self.names, isForced: self.force)
+            var text = RebuildSummary.removal(of: self.names)
+            var rebuild = await Self.rebuild(client)
             if self.wait {
-                try await ChangeWaiter(client: client, isQuiet: self.cluster.json).wait("remove \(self.name)") {
-                    status in
-                    status.reports.allSatisfy { report in
-                        report.members.first { $0.record.node == node }?.ownedSlots ?? 0 == 0
-                    }
-                }
+                if let obstacle = rebuild?.obstacle { StandardStreams.writeError("\(text), but \(obstacle)") }
+                try await self.waitForRebuild(of: nodes, client)
+                rebuild = await Self.rebuild(client)
+                if lost == nil { text += ", and \(nodes.count == 1 ? "its" : "their") replicas have been rebuilt" }
+            } else if let obstacle = rebuild?.obstacle {
+                text += ", but \(obstacle)"
             }
+            let fields: [(String, JSONText)] = [
+                ("node", .text(self.names[0])), ("nodes", .list(self.names.map(JSONText.text))),
+                ("done", .bool(self.wait)),
+            ]
             announce(
-                "\(self.name) was removed" + (self.wait && lost == nil ? ", and its replicas have been rebuilt" : ""),
-                lost: lost, json: self.cluster.json, [("node", .text(self.name)), ("done", .bool(self.wait))])
+                text, lost: lost, json: self.cluster.json, fields + (rebuild?.fields ?? RebuildSummary.unknownFields))
+        }
+    }
+
+    /// The state of the rebuild, or nil after a warning. The removal has succeeded, so the command must not fail here.
+    private static func rebuild(_ client: GyreClient) async -> RebuildSummary? {
+        do throws(GyreError) {
+            return RebuildSummary(try await client.gatherStatus(), try await client.ringReport())
+        } catch {
+            StandardStreams.writeError("gyre: cannot check the rebuild (\(error.message)); run 'gyre status'")
+            return nil
+        }
+    }
+
+    private func waitForRebuild(of nodes: Set<NodeID>, _ client: GyreClient) async throws {
+        let waiter = ChangeWaiter(client: client, isQuiet: self.cluster.json)
+        try await waiter.wait("remove \(self.names.joined(separator: " "))") { status in
+            !status.reports.flatMap(\.members).contains { nodes.contains($0.record.node) && $0.ownedSlots > 0 }
         }
     }
 }

@@ -79,6 +79,10 @@ struct PlanCommand: AsyncParsableCommand {
         for share in plan.shares { shares.add([share.name, percentText(share.before), percentText(share.after)]) }
         let summary = [
             "\(byteText(plan.bytes)) to move, in about \(Int(plan.seconds.rounded(.up))) s",
+            plan.awaited.isEmpty
+                ? nil
+                : "the change does not start until \(plan.awaited.joined(separator: ", ")) "
+                    + "\(plan.awaited.count == 1 ? "is" : "are") back or removed",
             "partitions with fewer than \(countText(plan.replicas, "replica")): "
                 + "\(plan.belowDuring) during the change, \(plan.belowAfter) after it",
             "partitions with two replicas in the same zone after the change: \(plan.zonesShared)",
@@ -100,7 +104,7 @@ struct PlanCommand: AsyncParsableCommand {
             ("seconds", .number(Duration.seconds(plan.seconds).roundedSeconds)),
             ("below_n_during", .integer(Int64(plan.belowDuring))), ("below_n_after", .integer(Int64(plan.belowAfter))),
             ("zones_shared_after", .integer(Int64(plan.zonesShared))), ("nodes", .list(shares)),
-            ("notes", JSONText(notes: note)),
+            ("notes", JSONText(notes: note)), ("waiting_for", .list(plan.awaited.map(JSONText.text))),
             (
                 "links",
                 .list(

@@ -1,0 +1,98 @@
+import GyreBase
+import GyreMembership
+package import GyreMessages
+import GyreRing
+
+/// A node to be removed, with the name or node ID that the operator gave for it.
+private struct Removal {
+    let argument: String
+    let record: MemberRecord
+}
+
+extension [Removal] {
+    /// The command that removes these nodes.
+    fileprivate var command: String { "gyre remove " + self.map(\.argument).joined(separator: " ") }
+}
+
+/// The permanent removal of nodes.
+extension GyreClient {
+    /// Removes nodes, after checking all of them.
+    ///
+    /// - Returns: the partitions that have lost their last copy; nil if there are none.
+    /// - Throws: `badRequest` if a node is running, a last copy would be lost or fewer than N nodes would remain,
+    ///   unless `isForced`. An error after the first removal names the nodes that have been removed.
+    package func remove(_ names: [String], isForced: Bool) async throws(GyreError) -> LastCopies? {
+        var removals: [Removal] = []
+        for name in names {
+            let record = try await self.member(name)
+            guard !removals.contains(where: { $0.record.node == record.node }) else {
+                throw GyreError(.badRequest, "\(record.name) is listed more than once", try: "list each node once")
+            }
+            removals.append(Removal(argument: name, record: record))
+        }
+        let pending = removals.filter { $0.record.state != .removed }
+        let lost = try await self.lastCopies(of: removals.map(\.record.node))
+        // A node checks only one removal at a time, and older versions do not check for last copies.
+        if let lost, !isForced, !pending.isEmpty, pending.allSatisfy({ $0.record.liveness == .dead }) {
+            throw GyreError(.badRequest, lost.refusal(of: removals.command))
+        }
+        if removals.count > 1 { try await self.check(together: pending, isForced: isForced) }
+        for (index, removal) in removals.enumerated() {
+            do throws(GyreError) {
+                try await self.asked(.remove(removal.record.node, isForced: isForced))
+            } catch {
+                guard index > 0 else { throw error }
+                let done = removals[..<index].map(\.argument).joined(separator: ", ")
+                throw GyreError(
+                    error.code,
+                    "\(done) \(index == 1 ? "was" : "were") removed, but the request to remove \(removal.argument) "
+                        + "failed: \(error.message)",
+                    try: error.hint, command: error.commandHint, mayHaveHappened: true)
+            }
+        }
+        return lost
+    }
+
+    /// Refuses a set of removals that the node would refuse partway through.
+    private func check(together removals: [Removal], isForced: Bool) async throws(GyreError) {
+        guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
+        if !isForced, let running = removals.first(where: { $0.record.liveness != .dead }) {
+            let isAlive = running.record.liveness == .alive
+            throw GyreError(
+                .badRequest,
+                "\(running.argument) \(isAlive ? "is still running" : "is not yet known to be down"), "
+                    + "so no node was removed",
+                try: "list only nodes that 'gyre status' shows as down")
+        }
+        if let asked = removals.first(where: { $0.record.node == report.me }) {
+            throw GyreError(
+                .badRequest, "\(asked.argument) received this command and cannot remove itself, so no node was removed",
+                try: "use --node with the address of a node that remains")
+        }
+        let nodes = Set(removals.map(\.record.node))
+        let removesOwner = report.members.contains { nodes.contains($0.record.node) && $0.ownedSlots > 0 }
+        guard !isForced, removesOwner else { return }
+        let replicas = try await self.ringReport().state.nextReplicas ?? Int(report.replicas)
+        let remaining = report.futureOwners.count { !nodes.contains($0.node) }
+        guard remaining < replicas else { return }
+        throw GyreError(
+            .badRequest,
+            "only \(remaining == 1 ? "1 node" : "\(remaining) nodes") would remain, but N=\(replicas) requires at "
+                + "least \(replicas), so no node was removed. Start another node first. To proceed anyway, run: "
+                + "\(removals.command) --force")
+    }
+}
+
+extension StatusReport {
+    /// The owners that are not leaving, and the running nodes that will join without an operator's command.
+    fileprivate var futureOwners: [MemberRecord] {
+        let records = self.members.map(\.record)
+        let owners = records.filter { $0.state == .normal }
+        // A node with the name of an owner is waiting to replace it, and does not join.
+        return owners
+            + records.filter { record in
+                record.state == .joining && record.liveness == .alive && !record.isHeld
+                    && !owners.contains { $0.name == record.name }
+            }
+    }
+}

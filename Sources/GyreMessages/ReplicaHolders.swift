@@ -1,0 +1,57 @@
+package import GyreBase
+package import GyreMembership
+package import GyreRing
+
+/// The nodes whose disks hold each partition, according to the ring and the member records. Pure value.
+package struct ReplicaHolders: Sendable {
+    private let base: Ring
+    private let next: Ring?
+    private let state: RingState
+    private let removed: Set<NodeID>
+    /// By the ID of a lost disk: the node that has taken its place.
+    private let substitutes: [NodeID: NodeID]
+    /// The substitutes that are still rebuilding. A substitute is complete when the ID before it has been removed.
+    private let rebuilding: Set<NodeID>
+
+    /// - Parameters:
+    ///   - base: the current owners.
+    ///   - next: the owners after the change that `state` describes.
+    package init(base: Ring, next: Ring?, state: RingState, members: [MemberRecord]) {
+        let substitutes = Dictionary(members.compactMap { new in new.replaces.map { ($0, new.node) } }) { min($0, $1) }
+        self.base = base
+        self.next = next
+        self.state = state
+        self.removed = Set(members.filter { $0.state == .removed }.map(\.node))
+        self.substitutes = substitutes
+        self.rebuilding = Set(members.filter { $0.state != .removed }.compactMap { substitutes[$0.node] })
+    }
+
+    /// The node that acts for `node`: itself, or the last one in its chain of substitutes.
+    package func acting(for node: NodeID) -> NodeID {
+        var acting = node
+        // Forged records may form a cycle.
+        for _ in 0..<self.substitutes.count {
+            guard let new = self.substitutes[acting] else { break }
+            acting = new
+        }
+        return acting
+    }
+
+    /// The current owners of a partition.
+    func owners(of partition: PartitionID) -> [NodeID] {
+        self.base.owners(of: partition).map { self.acting(for: $0) }
+    }
+
+    /// The current owners, and the future owners that have fetched the partition, each once.
+    package func holders(of partition: PartitionID) -> [NodeID] {
+        let owners = self.owners(of: partition)
+        let future = (self.next?.owners(of: partition) ?? []).map { self.acting(for: $0) }
+        return owners + future.filter { !owners.contains($0) && self.state.stage(of: $0) ?? .knows >= .synced }
+    }
+
+    /// Whether `node` is rebuilding a lost disk.
+    func isRebuilding(_ node: NodeID) -> Bool { self.rebuilding.contains(node) }
+
+    /// Whether a holder has a complete copy that belongs to the cluster.
+    package func hasCopy(_ node: NodeID) -> Bool { !self.removed.contains(node) && !self.isRebuilding(node) }
+}

@@ -1,0 +1,58 @@
+package import GyreClient
+package import GyreMessages
+
+/// What `gyre status` and `gyre remove` say about missing replicas and their rebuild. Pure value.
+package struct RebuildSummary: Sendable {
+    /// The JSON fields for a cluster whose status could not be read.
+    package static let unknownFields: [(String, JSONText)] = [
+        (Self.partitionsField, .null), (Self.awaitedField, .null),
+    ]
+    private static let partitionsField = "partitions_lacking_replicas"
+    private static let awaitedField = "rebuild_waiting_for"
+
+    private let missing: MissingReplicas
+    /// The number of affected partitions as a clause to append; empty if it is unknown or zero.
+    private let extent: String
+
+    /// - Parameter ring: needed to count the partitions if `status.hasAbsentMembers`.
+    package init(_ status: ClusterStatus, _ ring: RingReport?) {
+        let missing = MissingReplicas(status, ring)
+        self.missing = missing
+        guard let partitions = missing.partitions, partitions > 0, let report = status.reports.first else {
+            self.extent = ""
+            return
+        }
+        self.extent =
+            " (\(partitions) of \(report.partitionCount) partitions \(partitions == 1 ? "has" : "have") fewer than "
+            + "\(countText(report.replicas, "replica")) on running nodes)"
+    }
+
+    /// The clause `n4 was removed` or `n4, n5 were removed`.
+    package static func removal(of names: [String]) -> String {
+        "\(names.joined(separator: ", ")) \(names.count == 1 ? "was" : "were") removed"
+    }
+
+    /// The clause that says which nodes block the rebuild; nil if none does.
+    package var obstacle: String? {
+        let names = self.missing.awaited
+        guard !names.isEmpty else { return nil }
+        return "nothing is rebuilt until \(names.joined(separator: ", ")) \(names.count == 1 ? "is" : "are") "
+            + "back or removed too\(self.extent)"
+    }
+
+    /// One sentence while the replicas of a removed node have not been rebuilt.
+    var problems: [String] {
+        let names = self.missing.removed
+        guard !names.isEmpty else { return [] }
+        let progress = "\(names.count == 1 ? "its" : "their") replicas have not been rebuilt yet\(self.extent)"
+        return ["\(Self.removal(of: names)), but \(self.obstacle ?? progress)"]
+    }
+
+    /// The JSON fields.
+    package var fields: [(String, JSONText)] {
+        [
+            (Self.partitionsField, self.missing.partitions.map { .integer(Int64($0)) } ?? .null),
+            (Self.awaitedField, .list(self.missing.awaited.map(JSONText.text))),
+        ]
+    }
+}

@@ -1,0 +1,102 @@
+"""`gyre remove` with more than one node down, as docs/operating/members.md describes it."""
+
+from harness import until
+
+KEYS = [f"key:{number}" for number in range(200)]
+PARTITIONS = 64
+
+
+def start(cluster, count, **options):
+    nodes = cluster(count, partitions=PARTITIONS, durability="none", **options)
+    assert set(nodes[0].client().pipeline([["SET", key, key] for key in KEYS])) == {"OK"}
+    return nodes
+
+
+def states(node):
+    return {member["name"]: member["state"] for member in node.json("status")["nodes"]}
+
+
+def stop(nodes, count):
+    """Stops the last nodes. Unlike a killed node, a stopped one is known to be down at once."""
+    for node in nodes[-count:]:
+        node.stop()
+    until(lambda: all(states(nodes[0])[node.name] == "down" for node in nodes[-count:]), "the nodes are down")
+
+
+def refusal(node, *words):
+    """The error of a removal that must leave every node in the cluster."""
+    error = node.gyre("remove", *words, code=64).stderr
+    assert "removed" not in states(node).values(), error
+    return error
+
+
+def assert_rebuilt(nodes):
+    nodes.wait_until_healthy()
+    status = nodes[0].json("status")
+    assert (status["partitions_lacking_replicas"], status["rebuild_waiting_for"]) == (0, [])
+    assert nodes[0].client().pipeline([["GET", key] for key in KEYS]) == KEYS
+
+
+def test_remove_and_status_name_the_node_that_blocks_the_rebuild(cluster):
+    nodes = start(cluster, 5)
+    owned = {member["name"]: member["partitions"] for member in nodes[0].json("ring")["nodes"]}
+    stop(nodes, 1)
+    assert nodes[0].json("status")["partitions_lacking_replicas"] == owned["n5"]
+    stop(nodes, 2)
+    assert nodes[0].json("plan", "remove", "n4")["waiting_for"] == ["n5"]
+    assert "does not start until n5 is back or removed" in nodes[0].gyre("plan", "remove", "n4").stdout
+    assert nodes[0].json("plan", "remove", "n4", "remove", "n5")["waiting_for"] == []
+
+    said = nodes[0].gyre("remove", "n4").stdout
+    status = nodes[0].json("status")
+    lacking = status["partitions_lacking_replicas"]
+    assert max(owned["n4"], owned["n5"]) < lacking <= PARTITIONS
+    sentence = (
+        "n4 was removed, but nothing is rebuilt until n5 is back or removed too "
+        f"({lacking} of {PARTITIONS} partitions have fewer than 3 replicas on running nodes)"
+    )
+    assert said == sentence + "\n"
+    assert sentence in status["problems"] and status["rebuild_waiting_for"] == ["n5"]
+
+    (node_id,) = [member["node"] for member in status["nodes"] if member["name"] == "n4"]
+    assert nodes[0].json("remove", node_id) == {
+        "node": node_id,
+        "nodes": [node_id],
+        "done": False,
+        "partitions_lost": 0,
+        "partitions_lacking_replicas": lacking,
+        "rebuild_waiting_for": ["n5"],
+    }
+    nodes[4].start()
+    assert_rebuilt(nodes)
+
+
+def test_several_nodes_are_checked_before_any_is_removed(cluster):
+    nodes = start(cluster, 5)
+    stop(nodes, 2)
+    assert "no node is named n9" in refusal(nodes[0], "n4", "n9")
+    assert "n4 is listed more than once" in refusal(nodes[0], "n4", "n4")
+    assert "n2 is still running" in refusal(nodes[0], "n4", "n2")
+    assert "n1 received this command" in refusal(nodes[0], "n4", "n1", "--force")
+    assert nodes[0].gyre("remove", "n4", "n5", "--wait").stdout == "n4, n5 were removed, and their replicas have been rebuilt\n"
+    assert_rebuilt(nodes)
+
+
+def test_the_nodes_that_remain_are_counted_for_the_whole_set(cluster):
+    nodes = start(cluster, 4)
+    stop(nodes, 2)
+    error = refusal(nodes[0], "n3", "n4")
+    assert "only 2 nodes would remain" in error and "gyre remove n3 n4 --force" in error
+
+
+def test_data_loss_is_judged_for_the_whole_set(cluster):
+    nodes = start(cluster, 3, replicas=1)
+    owned = {member["name"]: member["partitions"] for member in nodes[0].json("ring")["nodes"]}
+    lost = owned["n2"] + owned["n3"]
+    for node in nodes[1:]:
+        node.stop()
+    until(lambda: "last copies" in refusal(nodes[0], "n2", "n3"), "both nodes are known to be down")
+    error = refusal(nodes[0], "n2", "n3")
+    assert f"n2, n3 have the last copies of {lost} of {PARTITIONS} partitions" in error and "gyre remove n2 n3 --force" in error
+    result = nodes[0].json("remove", "n2", "n3", "--force", "--wait")
+    assert (result["nodes"], result["partitions_lost"], result["partitions_lacking_replicas"]) == (["n2", "n3"], lost, 0)
