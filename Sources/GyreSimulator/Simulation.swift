@@ -120,7 +120,7 @@ extension SimWorld {
         let changes = self.plan.faults.contains(.membership) || self.plan.faults.contains(.replicas)
         let most = changes ? Simulation.changesMost : Simulation.agreementMost
         let limit = self.queue.now.advanced(by: most)
-        try self.run(until: limit, isDone: { self.isAgreed })
+        try self.poll(until: limit, isDone: { self.isAgreed })
         if self.isAgreed { return }
         let rings = self.nodes.map { machine in
             "\(machine.index) \(machine.role): "
@@ -142,7 +142,7 @@ extension SimWorld {
             guard let id = self.witness?.clusterID else { return false }
             return self.members.allSatisfy { $0.clusterID == id && $0.life?.node.ringState.clusterID == id }
         }
-        try self.run(until: self.queue.now.advanced(by: Simulation.agreementMost), isDone: hasOneID)
+        try self.poll(until: self.queue.now.advanced(by: Simulation.agreementMost), isDone: hasOneID)
         guard hasOneID() else {
             let ids = self.members.map { "\($0.index): \($0.clusterID?.description ?? "none")" }
             throw Violation("INV 33", "the nodes do not agree on a cluster ID after the faults ended: \(ids)")
@@ -155,7 +155,7 @@ extension SimWorld {
     private func awaitHandoff() throws(Violation) {
         let limit = self.queue.now.advanced(by: Simulation.handoffMost)
         let isDone = { self.nodes.allSatisfy { $0.disk.engine.hintBacklogs.isEmpty } }
-        try self.run(until: limit, isDone: isDone)
+        try self.poll(until: limit, isDone: isDone)
         guard !isDone() else { return }
         let left = self.nodes.map { "\($0.index): \($0.disk.engine.hintBacklogs.map(\.count))" }
         throw Violation("INV 10", "hints remain 30 s after the faults ended: \(left)")
@@ -187,12 +187,12 @@ extension SimWorld {
         } && members.allSatisfy { $0.life?.node.isRingSettled ?? false }
     }
 
-    /// Reads every key from all its replicas through every node, so that read repair has its turn everywhere.
+    /// Reads every key from all its replicas through each of the `finalReaders`, which lets read repair run there.
     private func readEverything() throws(Violation) {
         let reads = UInt8(min(self.replicas, self.members.count))
         self.finalReads = (0, 0)
         for key in self.workload.names.indices {
-            for node in self.members.map(\.index) {
+            for node in self.finalReaders.map(\.index) {
                 let request = GetRequest(name: self.workload.names[key], reads: .count(reads))
                 var operation = ClientOperation(
                     client: nil, kind: .get, key: key, request: .get(request), node: node)
@@ -211,7 +211,7 @@ extension SimWorld {
         var owners = self.owners(of: name, at: index)
         guard let other = self.nodes[index].life?.node.otherRing else { return owners }
         for node in other.owners(of: other.partition(of: name.token)) {
-            if let place = self.nodes.firstIndex(where: { $0.id == node }), !owners.contains(place) {
+            if let place = self.indexByID[node], !owners.contains(place) {
                 owners.append(place)
             }
         }
@@ -222,9 +222,7 @@ extension SimWorld {
     func owners(of name: ObjectName, at index: Int? = nil) -> [Int] {
         let machine = index.map { self.nodes[$0] } ?? self.witness
         guard let ring = machine?.life?.node.ring, !ring.members.isEmpty else { return [] }
-        return ring.owners(of: ring.partition(of: name.token)).compactMap { owner in
-            self.nodes.firstIndex { $0.id == owner }
-        }
+        return ring.owners(of: ring.partition(of: name.token)).compactMap { self.indexByID[$0] }
     }
 
     /// INV 7: all owners are byte-equal. INV 9: nobody else holds anything.

@@ -21,6 +21,16 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     case upgrade
     /// Processes stop for up to seconds while their clocks run on. Only the strict workload has this family.
     case pause
+    /// Every sync of one disk is slow for a while.
+    case slowDisk = "slow-disk"
+    /// A disk completes no sync for a while, and sometimes no read.
+    case hungDisk = "hung-disk"
+    /// All messages to and from one node are delayed for a while.
+    case slowLink = "slow-link"
+    /// A process is paused again and again for a while.
+    case repeatedPause = "repeated-pause"
+    /// A node stays away for up to minutes.
+    case absence
     /// Two clusters swap addresses, are founded, wiped and upgraded. These runs have their own world and draw their own faults.
     case addresses
 
@@ -29,6 +39,9 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
 
     /// What goes wrong with links and machines while the cluster stays the same, in a fixed order.
     package static let ofMachines: [FaultClass] = [.network, .crash, .power, .clock, .disk]
+
+    /// The families that make one machine sick for a while, in a fixed order.
+    package static let ofSickness: [FaultClass] = [.slowDisk, .hungDisk, .slowLink, .repeatedPause, .absence]
 
     /// In the order of their names.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
@@ -53,7 +66,9 @@ package enum SimulationError: Error, Equatable, Sendable {
 /// What is fixed about a run; all else is drawn from the seed.
 package struct SimulationOptions: Hashable, Sendable {
     /// The smallest and the largest cluster.
-    package static let nodesRange = 1...7
+    package static let nodesRange = 1...100
+    /// The sizes that a seed draws, and that scenarios and regions may have.
+    package static let smallNodesRange = 1...7
     /// The shortest and the longest run.
     package static let virtualSecondsRange = 1...86_400
 
@@ -75,6 +90,12 @@ package struct SimulationOptions: Hashable, Sendable {
     package var workload = WorkloadKind.mixed
     /// The key whose messages and disk operations are traced.
     package var tracedKey: String?
+
+    /// Whether the seed chooses among all families, so that the disruptive ones occur in only some runs. The families
+    /// of sickness are ignored, so that a recorded list of all other families keeps its runs.
+    var hasAllFaults: Bool {
+        FaultClass.ofOneCluster.allSatisfy { self.faults.contains($0) || FaultClass.ofSickness.contains($0) }
+    }
 
     /// Checks every number.
     package init(
@@ -273,13 +294,25 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case diskStalled
     /// The monotonic clock of a node jumped.
     case leasesCutShort
+    /// A disk became slow.
+    case diskSlowed
+    /// A disk hung.
+    case diskHung
+    /// The links of a node became slow.
+    case linkSlowed
+    /// A process began to pause repeatedly.
+    case pausedRepeatedly
+    /// A node began a long absence.
+    case absent
+    /// A node reported a fault of its own health.
+    case healthFaultReported
     /// A key that was written with and without ballots ended with a value that no later acknowledged write followed.
     case lastWriteKept
 
     /// The marks that only runs of the strict workload can meet.
     package static let ofStrictKeys: [CoverageMark] = [
         .strictRead, .strictWrite, .strictTransaction, .strictRefused, .strictFenced, .strictUnknown, .becameStrict,
-        .paused, .diskStalled, .leasesCutShort, .lastWriteKept,
+        .diskStalled, .leasesCutShort, .lastWriteKept,
     ]
 
     /// The marks that only runs of the family `addresses` can meet.

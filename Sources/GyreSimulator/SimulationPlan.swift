@@ -100,6 +100,8 @@ struct SimulationPlan: Sendable {
     var comparesMissedWrites = true
     /// How many dots a node leases at once: few, so that leases are renewed within a run.
     var leaseBlock: UInt64 = 64
+    /// Whether the nodes ignore the limits and intervals of this plan, and use those of a server without options.
+    var usesServerDefaults = false
 
     /// All machines.
     var machineCount: Int { self.nodeCount + self.spareCount }
@@ -170,6 +172,8 @@ struct SimulationPlan: Sendable {
         }
         // Drawn last, so that runs without it are what they were.
         if options.faults.contains(.membership), random.chance(3, in: 4) { self.drawMembership(options, &random) }
+        self.scaleToNodeCount()
+        self.drawSicknesses(options)
     }
 
     /// Tombstones are collected, with so much time between rounds.

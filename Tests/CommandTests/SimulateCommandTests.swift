@@ -59,6 +59,10 @@ struct SimulateCommandTests {
             (["--workload", "strict", "--format", "19"], "with --faults upgrade"),
             (["--workload", "other"], "must be mixed or strict"),
             (["--trace-key", "a", "--seeds", "2"], "traces one run"),
+            (["--regions", "2", "--nodes", "8"], "between 1 and 7"),
+            (["--trial", "messages"], "requires --nodes"),
+            (["--trial", "hung-disk", "--nodes", "3"], "can be used only with"),
+            (["--trial", "other"], "must be one of"),
         ])
     func conflictingOptions(options: [String], message: String) async throws {
         let outcome = try await Command.run(["simulate"] + options)

@@ -43,8 +43,8 @@ private let everyFault = Set(FaultClass.ofMachines)
     }
 
     @Test func areRefusedWithAReasonWhenTheyCannotBeStarted() {
-        #expect(throws: SimulationError.nodes(8, least: 1, most: 7)) {
-            try SimulationOptions(seed: 0, nodes: 8, faults: [])
+        #expect(throws: SimulationError.nodes(101, least: 1, most: 100)) {
+            try SimulationOptions(seed: 0, nodes: 101, faults: [])
         }
         #expect(throws: SimulationError.virtualSeconds(0, least: 1, most: 86_400)) {
             try SimulationOptions(seed: 0, virtualSeconds: 0, faults: [])

@@ -42,6 +42,7 @@ extension SimWorld {
             guard self.plan.strict != nil, self.faultRandom.chance(1, in: 2) else { return try self.damageDisk() }
             self.stallDisk(of: Int(self.faultRandom.below(UInt64(self.nodes.count))))
         case .pause: self.pause(Int(self.faultRandom.below(UInt64(self.nodes.count))))
+        case .slowDisk, .hungDisk, .slowLink, .repeatedPause, .absence: try self.strikeWithSickness(fault)
         case .membership: try self.changeMembership()
         case .replicas: self.changeReplicas()
         case .upgrade: try self.continueUpgrade()
@@ -74,6 +75,7 @@ extension SimWorld {
             bug: self.options.plantedBug, syncMost: self.plan.syncMost, hintBytesMax: self.plan.hintBytesMax,
             random: self.faultRandom.split("disk", index: number))
         self.nodes[index].loseDisk(disk, newID: NodeID(rawValue: self.faultRandom.next() | 1))
+        self.indexNodes()
         self.mark(.diskLost)
     }
 
@@ -190,6 +192,7 @@ extension SimWorld {
             self.nodes[index].withheldWrites = [:]
             // A key with a TTL cannot be read while the clocks disagree, and the strict workload ends with reads.
             if self.plan.strict != nil, self.plan.faults.contains(.clock) { self.nodes[index].wallOffset = 0 }
+            try self.cure(index)
             try self.resume(index)
             try self.start(index)
         }

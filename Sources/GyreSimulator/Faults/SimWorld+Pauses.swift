@@ -2,7 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreMessages
 
-/// Paused processes, slow disks and faults that aim at a request. Only runs of the strict workload have them.
+/// Paused processes and stalled disks, and the faults that the strict workload aims at a request.
 extension SimWorld {
     /// Stops the process of a node as `SIGSTOP` does. Its clocks keep running and its connections stay open.
     func pause(_ index: Int, for span: TimeSpan? = nil) {
@@ -124,7 +124,7 @@ extension SimWorld {
             .diskSync(let index, _), .request(_, _, let index), .redis(let index, _, _):
             return self.keep(event, ifPaused: index)
         case .response, .clientWakes, .clientTimeout, .fault, .strike, .mend, .start, .resume, .race, .redisClient,
-            .strictClient, .operatorSpeaks, .modeSwitch, .heal:
+            .strictClient, .operatorSpeaks, .modeSwitch, .heal, .cure, .pauseAgain:
             return false
         }
     }
@@ -165,7 +165,7 @@ extension SimWorld {
             self.disturbLinks(from: index)
         case .clock:
             self.skipTime(at: index)
-        case .membership, .replicas, .upgrade, .addresses:
+        case .membership, .replicas, .upgrade, .addresses, .slowDisk, .hungDisk, .slowLink, .repeatedPause, .absence:
             preconditionFailure("the family \(fault) is not aimed at requests")
         }
     }

@@ -84,6 +84,6 @@ extension SimulationOptions {
     func drawsUpgrade(_ random: inout SeededRandom) -> Bool {
         guard self.faults.contains(.upgrade), self.format != .newest else { return false }
         guard self.plantedBug == nil || self.plantedBug == .overstateFormat else { return false }
-        return self.faults.count < FaultClass.ofOneCluster.count || random.chance(1, in: 4)
+        return !self.hasAllFaults || random.chance(1, in: 4)
     }
 }

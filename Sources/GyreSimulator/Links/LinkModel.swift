@@ -33,6 +33,8 @@ package struct LinkModel: Sendable {
     private var isCut: [Bool]
     /// By `from * nodeCount + to`: nothing arrives before this.
     private var cloggedUntil: [Instant]
+    /// By node: how much longer its messages take, in both directions.
+    private var delays: [TimeSpan]
 
     /// Perfect links between `nodeCount` nodes, until `rates` say otherwise.
     package init(nodeCount: Int, rates: LinkRates, random: SeededRandom) {
@@ -41,6 +43,7 @@ package struct LinkModel: Sendable {
         self.random = random
         self.isCut = Array(repeating: false, count: nodeCount * nodeCount)
         self.cloggedUntil = Array(repeating: .start, count: nodeCount * nodeCount)
+        self.delays = Array(repeating: .zero, count: nodeCount)
     }
 
     /// Whether messages pass from one node to the other.
@@ -52,6 +55,20 @@ package struct LinkModel: Sendable {
 
     /// Cuts or mends one direction.
     package mutating func setCut(_ cut: Bool, from: Int, to: Int) { self.isCut[from * self.nodeCount + to] = cut }
+
+    /// Cuts or mends all links of one node.
+    mutating func setIsolated(_ isIsolated: Bool, node: Int) {
+        for other in 0..<self.nodeCount where other != node {
+            self.setCut(isIsolated, from: node, to: other)
+            self.setCut(isIsolated, from: other, to: node)
+        }
+    }
+
+    /// Makes every message to or from a node take so much longer.
+    mutating func setDelay(_ delay: TimeSpan, of node: Int) { self.delays[node] = delay }
+
+    /// How much longer than usual a message takes because one of the two nodes has a slow link.
+    func delay(from: Int, to: Int) -> TimeSpan { max(self.delays[from], self.delays[to]) }
 
     /// Holds everything on one direction back until `time`.
     package mutating func clog(from: Int, to: Int, until time: Instant) {
@@ -81,7 +98,7 @@ package struct LinkModel: Sendable {
         if self.random.chance(self.rates.lossPerMille, in: 1_000) { return }
         let copies = self.random.chance(self.rates.duplicatePerMille, in: 1_000) ? 2 : 1
         for _ in 0..<copies {
-            var arrival = now.advanced(by: self.drawLatency())
+            var arrival = now.advanced(by: self.drawLatency()).advanced(by: self.delay(from: from, to: to))
             if self.random.chance(self.rates.reorderPerMille, in: 1_000) {
                 let most = UInt64(self.rates.reorderDelayMost.nanoseconds) + 1
                 arrival = arrival.advanced(by: TimeSpan(nanoseconds: Int64(self.random.below(most))))

@@ -10,7 +10,7 @@ import NIOCore
 extension SimWorld {
     /// Puts a message on its way, as the bytes that a socket would carry.
     func send(_ message: PeerMessage, from index: Int, to node: NodeID) throws(Violation) {
-        guard let intended = self.nodes.firstIndex(where: { $0.id == node }), intended != index else { return }
+        guard let intended = self.indexByID[node], intended != index else { return }
         if case .replicate(let tag, _, _, _, _) = message, tag == 0 { self.marks[.readRepaired, default: 0] += 1 }
         if case .exchange(_, _, _, let question) = message { self.noteExchange(question) }
         if case .forward = message { self.marks[.forwarded, default: 0] += 1 }
@@ -29,6 +29,7 @@ extension SimWorld {
             throw Violation("wire", "node \(index) created a message that cannot be encoded: \(error)")
         }
         self.trace?.onMessage(message, from: index, to: target, hasArrived: false)
+        self.tally?.add(message)
         if self.messageFilter?.intercepts(message, from: self.nodes[index], to: self.nodes[target]) ?? false { return }
         self.hash.record(UInt64(index) << 32 | UInt64(target))
         self.hash.record(bytes)

@@ -138,7 +138,7 @@ extension SimWorld {
         }
         for key in Bank.twins { try self.checkCount(of: key, self.latest(key)?.value, "INV 23") }
         let isClean = { self.members.allSatisfy { $0.disk.recovered.transactions.isEmpty } }
-        try self.run(until: self.queue.now.advanced(by: .seconds(10)), isDone: isClean)
+        try self.poll(until: self.queue.now.advanced(by: .seconds(10)), isDone: isClean)
         guard isClean() else {
             throw Violation("INV 24", "a transaction is still unresolved on disk long after the faults ended")
         }

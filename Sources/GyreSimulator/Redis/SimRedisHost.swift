@@ -28,7 +28,8 @@ final class SimRedisHost: RedisHost {
     let memory = Account(most: SimRedisHost.memoryBytes, of: nil)
     private(set) lazy var service = RedisService(
         self, memory: self.memory, requests: Account(most: Self.memoryBytes / 2, of: self.memory),
-        timeouts: Timeouts(plain: .seconds(3), locked: .seconds(3)), clientNumber: self.random.next())
+        timeouts: Timeouts(plain: .seconds(self.world.plan.usesServerDefaults ? 10 : 3), locked: .seconds(3)),
+        clientNumber: self.random.next())
 
     init(_ world: SimWorld, _ machine: SimNode) {
         (self.world, self.machine, self.life) = (world, machine, machine.lives)
@@ -173,7 +174,9 @@ final class SimRedisHost: RedisHost {
     var nodesNeeded: Int { self.machine.life?.node.quorum.reads ?? 1 }
 
     func hasLink(to node: NodeID, format: FormatVersion) -> Bool {
-        self.peers(reading: format).contains { $0.id == node }
+        guard let index = self.world.indexByID[node] else { return false }
+        return self.world.connections.number(at: self.machine.index, to: index) != 0
+            && min(self.world.nodes[index].format, self.machine.format) >= format
     }
 
     /// The peers whose links have agreed on `format` or a newer one.

@@ -20,6 +20,7 @@ extension LinkedRegions {
             machine.wallOffset = original.wallOffset
             machine.hasLinksOff = hasLinksOff
         }
+        world.indexNodes()
         let index = self.attach(world)
         for machine in world.members { try world.start(machine.index) }
         return index

@@ -86,7 +86,7 @@ private struct ScenarioHead {
                 try self.set(parts[0], parts[1], line)
             }
         }
-        let range = SimulationOptions.nodesRange
+        let range = SimulationOptions.smallNodesRange
         guard range.contains(self.nodes.count) else {
             throw ScenarioError(
                 line, "a scenario must have \(range.lowerBound) to \(range.upperBound) nodes, not \(self.nodes.count)")

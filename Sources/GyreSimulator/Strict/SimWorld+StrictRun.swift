@@ -38,7 +38,7 @@ extension SimWorld {
 
         try self.converge()
         try self.awaitReplies(clients)
-        try self.readAll(clients, through: self.members)
+        try self.readAll(clients, through: self.finalReaders)
         try self.checkHistory(clients)
         for key in clients.keys where key.kind == .mixedQuorums {
             try clients.history.checkLastWrite(of: key)
@@ -77,7 +77,7 @@ extension SimWorld {
         let isInForce = {
             self.members.contains { $0.life?.node.strictness(of: BucketName.redisDatabases[0]).guarantee == .inForce }
         }
-        try self.run(until: self.queue.now.advanced(by: Self.strictnessMax), isDone: isInForce)
+        try self.poll(until: self.queue.now.advanced(by: Self.strictnessMax), isDone: isInForce)
         guard isInForce() else { throw Violation("INV 35", "the strict guarantee does not come into force") }
     }
 

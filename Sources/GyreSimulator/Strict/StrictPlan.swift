@@ -33,8 +33,7 @@ extension SimulationPlan {
         self.init(options: options, random: &random)
         let replicas = [1, 2, 3, 3, 3, 3, 3, 5][Int(random.below(8))]
         self.replicas = min(replicas, self.nodeCount)
-        let namesFamilies = options.faults.count < FaultClass.ofOneCluster.count
-        if options.faults.contains(.replicas), namesFamilies || random.chance(1, in: 4) {
+        if options.faults.contains(.replicas), !options.hasAllFaults || random.chance(1, in: 4) {
             self.drawReplicas(options, &random)
         }
         if options.faults.contains(.pause), random.chance(3, in: 4) { self.faults.append(.pause) }

@@ -68,6 +68,12 @@ final class SimNode {
     var interruptedUntil = Instant.start
     /// The disk writes and syncs nothing before this moment.
     var diskResumesAt = Instant.start
+    /// What is wrong with the machine at present.
+    var sickness: Sickness?
+    /// Counts the cures, so that an event of an earlier sickness does not affect a later one.
+    var sicknessEpisode: UInt64 = 0
+    /// The work that its hung disk completes after the cure.
+    var hungDiskEvents: [WorldEvent] = []
 
     /// What a process holds in memory.
     final class Life {
@@ -112,6 +118,12 @@ final class SimNode {
 
     /// The machine has the place of an identity that is dead; nil for its own.
     func notePlace(of old: NodeID?) { self.replaces = old }
+
+    /// How long the next sync of its disk takes.
+    func drawSync() -> TimeSpan {
+        guard case .slowDisk(let sync) = self.sickness else { return self.disk.drawSync() }
+        return sync
+    }
 
     /// What a correct wall clock shows when the world's clock shows `time`.
     static func trueTime(at time: Instant) -> WallTime {

@@ -190,7 +190,7 @@ extension SimWorld {
 
     /// INV 18: all nodes know the same users, keep them on disk, and nobody has anywhere what was taken away.
     func convergeAccess() throws(Violation) {
-        try self.run(until: self.queue.now.advanced(by: Self.bucketAgreementMost), isDone: { self.accessIsEqual })
+        try self.poll(until: self.queue.now.advanced(by: Self.bucketAgreementMost), isDone: { self.accessIsEqual })
         try self.run(until: self.queue.now.advanced(by: .seconds(1)))
         guard self.accessIsEqual, let table = self.witness?.life?.node.accessTable else {
             throw Violation("INV 18", "the nodes do not agree on the users")

@@ -47,7 +47,7 @@ extension SimWorld {
 
     /// INV 12: all nodes know the same properties, keep them on disk, and no acknowledged change is lost to an older one.
     func convergeBuckets() throws(Violation) {
-        try self.run(until: self.queue.now.advanced(by: Self.bucketAgreementMost), isDone: { self.bucketsAreEqual })
+        try self.poll(until: self.queue.now.advanced(by: Self.bucketAgreementMost), isDone: { self.bucketsAreEqual })
         try self.run(until: self.queue.now.advanced(by: .seconds(1)))
         guard self.bucketsAreEqual, let table = self.witness?.life?.node.bucketTable else {
             throw Violation("INV 12", "the nodes do not agree on the bucket properties")

@@ -10,7 +10,7 @@ extension SimWorld {
         var replicaRandom = root.split("replicas")
         // Among all families it is one run in three, since it needs a cluster that is whole now and then.
         if options.faults.contains(.replicas), options.plantedBug?.isOfReplicas ?? true,
-            options.faults.count < FaultClass.ofOneCluster.count || replicaRandom.chance(1, in: 3)
+            !options.hasAllFaults || replicaRandom.chance(1, in: 3)
         {
             plan.drawReplicas(options, &replicaRandom)
         }

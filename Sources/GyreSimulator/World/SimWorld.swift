@@ -14,6 +14,9 @@ import NIOCore
 /// Everything random comes from streams split off the seed, one a concern, so that a new draw in one does not shift the
 /// others. A class only because its nodes cannot be copied; confined to the thread that runs it.
 final class SimWorld {
+    /// How often a node gets a tick.
+    static let tickInterval = TimeSpan.milliseconds(10)
+
     /// What was asked for.
     let options: SimulationOptions
     /// What the seed drew.
@@ -26,6 +29,9 @@ final class SimWorld {
     var connections: Connections
     /// The machines.
     var nodes: [SimNode] = []
+    /// The index of each machine in `nodes`.
+    var indexByID: [NodeID: Int] = [:]
+    private var indexByAddress: [PeerAddress: Int] = [:]
     /// What clients do.
     var workload: Workload
     /// Every client operation so far.
@@ -64,6 +70,8 @@ final class SimWorld {
     var ballotBugs = BallotBugState()
     /// Prints what happens to one key.
     var trace: KeyTrace?
+    /// Counts the messages between nodes during a trial.
+    var tally: MessageTally?
     /// What operators do with users.
     var users: SimUsers
     /// Keys that some client has tried to delete.
@@ -157,7 +165,9 @@ final class SimWorld {
                     wallOffset: offset,
                     isSpare: index >= plan.nodeCount, random: root.split("node", index: number)))
             self.nodes[index].format = plan.format
+            self.indexByAddress[self.nodes[index].address] = index
         }
+        self.indexNodes()
     }
 
     /// Takes events until none is due by `limit`, or `isDone` holds after one of them.
@@ -177,11 +187,11 @@ final class SimWorld {
 
     /// Makes an event happen, or keeps it for later.
     func take(_ event: WorldEvent) throws(Violation) {
-        if self.postpones(event) { return }
+        if self.hangs(event) || self.postpones(event) { return }
         switch event {
         case .tick(let node, let life):
             guard self.nodes[node].lives == life, self.nodes[node].life != nil else { return }
-            self.queue.schedule(event, after: .milliseconds(10))
+            self.queue.schedule(event, after: Self.tickInterval)
             try self.feed(node, .tick)
             self.nodes[node].life?.redis?.service.onTick()
         case .frame(let from, let to, let connection, let bytes):
@@ -212,6 +222,9 @@ final class SimWorld {
         case .fault(let fault): try self.onFault(fault)
         case .strike(let fault, let node): try self.strike(fault, at: node)
         case .resume(let node, let life): if self.nodes[node].lives == life { try self.resume(node) }
+        case .cure(let node, let episode): if self.nodes[node].sicknessEpisode == episode { try self.cure(node) }
+        case .pauseAgain(let node, let episode):
+            if self.nodes[node].sicknessEpisode == episode { self.pauseAgain(node) }
         case .mend(let number):
             guard number == self.partitionNumber else { return }
             self.links.mendAll()
@@ -245,7 +258,7 @@ final class SimWorld {
     /// Begins a life of a node from what its disk holds.
     func start(_ index: Int) throws(Violation) {
         let machine = self.nodes[index]
-        guard machine.life == nil, machine.role == .member else { return }
+        guard machine.life == nil, machine.role == .member, machine.sickness != .absence else { return }
         try self.checkCopy(of: machine)
         self.upgradeIfRefused(machine)
         machine.lives += 1
@@ -276,22 +289,7 @@ final class SimWorld {
             node: machine.id, name: "n\(index + 1)", address: machine.address, labels: labels)
         record.note(format: self.announcedFormat(of: machine), disk: machine.diskFormat)
         do {
-            var options = NodeOptions(quorum: try self.settings(of: machine), cluster: "simulated")
-            options.partitionCount = self.plan.partitionCount
-            options.leaseBlock = self.plan.leaseBlock
-            options.isSloppy = self.plan.isSloppy
-            if self.plan.isStrictRedis { options.isRedisStrict = true }
-            options.exchange.interval = self.plan.exchangeInterval
-            (options.regions, options.exchange.hasRounds) = (self.plan.regions, self.plan.comparesInRounds)
-            options.exchange.comparesMissedWrites = self.plan.comparesMissedWrites
-            options.wholeBytesMax = 128
-            options.exchange.batchMax = 4
-            options.trees.scanCountMax = 4
-            options.trees.scrubPeriod = .seconds(60)
-            options.ringChange = self.plan.ringChange
-            options.ringChange.removeMax = 3
-            options.deletion = self.plan.deletion
-            if !self.plan.collects { options.deletion.retryInterval = .seconds(1_000_000) }
+            var options = self.plan.nodeOptions(quorum: try self.settings(of: machine))
             // One that comes later could take itself for a cluster where it meets nobody; where nothing goes wrong it may try.
             options.membership.formsCluster = machine.isLate ? self.plan.isGentle && !machine.isHeld : !machine.isHeld
             let node = try Node(
@@ -307,7 +305,7 @@ final class SimWorld {
         self.effects.removeAll(keepingCapacity: true)
         machine.life?.node.start(at: machine.clocks(at: self.queue.now), into: &self.effects)
         try self.carryOut(self.effects, of: index)
-        self.queue.schedule(.tick(node: index, life: machine.lives), after: .milliseconds(10))
+        self.queue.schedule(.tick(node: index, life: machine.lives), after: Self.tickInterval)
     }
 
     /// Ends the life of a node at once, and with `losingPower` forgets what its disk had not synced.
@@ -359,7 +357,7 @@ final class SimWorld {
                 staged.append(StorageReply(tag: request.tag, outcome: outcome))
             }
         }
-        self.queue.schedule(.diskSync(node: index, life: life), after: machine.disk.drawSync())
+        self.queue.schedule(.diskSync(node: index, life: life), after: machine.drawSync())
         for reply in staged { try self.feed(index, .staged(reply)) }
         for reply in machine.disk.takeEarlyReplies() { try self.feed(index, .storage(reply)) }
     }
@@ -391,10 +389,10 @@ final class SimWorld {
                 guard (try? MemberRecord.encode(members, into: &writer)) != nil else { continue }
                 self.store(.keep(StorageTag(rawValue: 0), document: .members, writer.finish()), at: index)
             case .dial(let address):
-                guard let target = self.nodes.firstIndex(where: { $0.address == address }), target != index else {
-                    continue
-                }
-                let span = self.links.drawLatency() * 2
+                guard let target = self.indexByAddress[address], target != index else { continue }
+                let latency =
+                    self.links.drawLatency().nanoseconds + self.links.delay(from: index, to: target).nanoseconds
+                let span = TimeSpan(nanoseconds: latency) * 2
                 self.queue.schedule(
                     .connect(from: index, to: target, fromLife: self.nodes[index].lives), after: span)
             case .notePlace(let old): self.nodes[index].notePlace(of: old)
@@ -440,6 +438,7 @@ final class SimWorld {
         case .healed: self.mark(.corruptHealed)
         case .refilled: self.mark(.diskRefilled)
         case .clock(_, _, let ahead): if ahead != nil { self.mark(.clockNamed) }
+        case .health(let health): if health.fault != nil { self.mark(.healthFaultReported) }
         case .changed(let change): self.nodes[index].life?.redis?.service.onChange(change)
         case .collecting(let marks): self.nodes[index].life?.redis?.service.onCollecting(marks)
         case .expired(let names): self.nodes[index].life?.redis?.service.onExpired(names)

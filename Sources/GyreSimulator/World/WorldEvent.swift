@@ -37,6 +37,10 @@ enum WorldEvent {
     case strike(FaultClass, node: Int)
     /// A paused node continues.
     case resume(node: Int, life: UInt64)
+    /// The sickness of a machine ends.
+    case cure(node: Int, episode: UInt64)
+    /// The next of a node's repeated pauses begins.
+    case pauseAgain(node: Int, episode: UInt64)
     /// The partition with this number ends.
     case mend(number: UInt64)
     /// A node starts.

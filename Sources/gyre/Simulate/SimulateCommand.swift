@@ -22,7 +22,7 @@ struct SimulateCommand: AsyncParsableCommand {
     @Option(help: "Number of runs, with consecutive seeds starting at --seed.")
     var seeds: UInt64 = 1
 
-    @Option(help: "Number of nodes, 1 to 7. Default: chosen at random for each run.")
+    @Option(help: "Number of nodes, 1 to 100. Default: 1 to 7, chosen at random for each run.")
     var nodes: Int?
 
     @Option(help: "Number of linked regions, 1 to 3. The round-trip time between regions is 100 ms.")
@@ -34,8 +34,9 @@ struct SimulateCommand: AsyncParsableCommand {
     @Option(
         help: """
             Faults to inject: all, none, or a comma-separated list of network, crash, power, clock, disk, membership, \
-            replicas, upgrade and, with --workload strict, pause. The value 'addresses', which must be used alone, \
-            simulates two clusters that reuse each other's addresses.
+            replicas, upgrade, slow-disk, hung-disk, slow-link, repeated-pause, absence and, with --workload strict, \
+            pause. The value 'addresses', which must be used alone, simulates two clusters that reuse each other's \
+            addresses.
             """)
     var faults = "all"
 
@@ -80,6 +81,9 @@ struct SimulateCommand: AsyncParsableCommand {
     @Option(help: .hidden)
     var schedule: String?
 
+    @Option(help: .hidden)
+    var trial: String?
+
     @Flag(help: "Print the result as one JSON document.")
     var json = false
 
@@ -94,7 +98,12 @@ struct SimulateCommand: AsyncParsableCommand {
             throw ValidationError("--seeds must be at least 1, and --seed plus --seeds must be less than 2^64")
         }
         guard (1...3).contains(self.regions) else { throw ValidationError("--regions must be between 1 and 3") }
+        if let trial = self.trial { return try self.validateTrial(trial) }
         let options = try self.options(for: self.seed)
+        let small = SimulationOptions.smallNodesRange
+        guard options.regions == 1 || self.nodes.map(small.contains) ?? true else {
+            throw ValidationError("with --regions, --nodes must be between \(small.lowerBound) and \(small.upperBound)")
+        }
         guard self.schedule == nil else { return try self.validateSchedule(options) }
         try self.validateWorkload(options)
         guard options.faults.contains(.addresses) else {
@@ -149,9 +158,10 @@ struct SimulateCommand: AsyncParsableCommand {
 
     func run() async throws {
         Invariants.enable { failure in
-            let run = Self.currentSeed.map { "seed \($0)" } ?? "the scenario"
+            let run = Self.currentSeed.map { "seed \($0)" } ?? self.trial.map { "the trial \($0)" } ?? "the scenario"
             StandardStreams.writeError("\(run) violated an invariant at \(failure)")
         }
+        if let trial = self.trial { return try self.runTrial(trial) }
         if let path = self.scenario {
             return try await reportingFailures(json: self.json) {
                 guard let node = self.crash else { return try self.play(path) }

@@ -1,0 +1,50 @@
+import GyreBase
+
+/// A fault that lasts on one machine until it is cured. A machine has at most one at a time.
+enum Sickness: Hashable, Sendable {
+    /// Every sync takes this long.
+    case slowDisk(sync: TimeSpan)
+    /// No sync completes, so all later writes wait too.
+    case hungDisk(holdsReads: Bool)
+    /// Every message to or from the machine takes this much longer.
+    case slowLink(delay: TimeSpan)
+    /// The process stops for `length` at the beginning of every `period`.
+    case pauses(length: TimeSpan, period: TimeSpan)
+    /// No message passes to or from the machine, and its connections stay open.
+    case isolation
+    /// The machine is switched off.
+    case absence
+
+    /// Draws a sickness of the given family, which must be one of `FaultClass.ofSickness`.
+    init(_ family: FaultClass, random: inout SeededRandom) {
+        switch family {
+        case .slowDisk:
+            self = .slowDisk(sync: .milliseconds(random.within(30...600)))
+        case .hungDisk:
+            self = .hungDisk(holdsReads: random.chance(1, in: 3))
+        case .slowLink:
+            self = .slowLink(delay: .milliseconds(random.within(20...600)))
+        case .repeatedPause:
+            let period = random.within(200...2_000)
+            self = .pauses(length: .milliseconds(period * random.within(2...8) / 10), period: .milliseconds(period))
+        case .absence:
+            self = .absence
+        case .network, .crash, .power, .disk, .clock, .membership, .replicas, .upgrade, .pause, .addresses:
+            preconditionFailure("the family \(family) is not a sickness")
+        }
+    }
+
+    /// How long it lasts in a random run. Some last long enough for the node to report a fault.
+    var millisecondsRange: ClosedRange<Int64> { self == .absence ? 10_000...600_000 : 500...25_000 }
+}
+
+extension SimulationPlan {
+    /// Adds families of sickness. They have their own random stream, so they do not change the rest of the plan.
+    mutating func drawSicknesses(_ options: SimulationOptions) {
+        var random = SeededRandom(seed: options.seed).split("sickness")
+        let quarters: UInt64 = self.isLarge ? 3 : 1
+        for family in FaultClass.ofSickness where options.faults.contains(family) {
+            if !options.hasAllFaults || random.chance(quarters, in: 4) { self.faults.append(family) }
+        }
+    }
+}

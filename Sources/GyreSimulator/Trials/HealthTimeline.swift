@@ -1,0 +1,52 @@
+import GyreBase
+import GyreMembership
+import GyreNode
+
+/// How the health of the nodes of a trial has changed.
+struct HealthTimeline {
+    /// What one node reports.
+    struct State: Equatable, CustomStringConvertible {
+        var fault: HealthFault?
+        var shedsClients = false
+        /// The nodes that it asks last.
+        var slowPeers: [Int] = []
+        /// The fault in its copy of the last node's member record, which `gyre status` would show.
+        var faultOfLastNode: HealthFault?
+
+        var description: String {
+            (self.fault?.rawValue ?? "healthy") + (self.shedsClients ? ", sheds clients" : "")
+                + ", slow peers \(self.slowPeers), last node \(self.faultOfLastNode?.rawValue ?? "healthy")"
+        }
+    }
+
+    struct Change {
+        let time: Instant
+        let node: Int
+        let state: State
+    }
+
+    /// By node.
+    private(set) var states: [State]
+    private(set) var changes: [Change] = []
+
+    init(nodeCount: Int) { self.states = Array(repeating: State(), count: nodeCount) }
+
+    /// Whether no node has or sees a fault.
+    var isHealthy: Bool { self.states.allSatisfy { $0 == State() } }
+
+    /// Records what has changed since the last call.
+    mutating func observe(_ world: SimWorld) {
+        let lastID = world.nodes[world.nodes.count - 1].id
+        for machine in world.nodes {
+            guard let life = machine.life else { continue }
+            let health = life.node.health
+            let state = State(
+                fault: health.fault, shedsClients: health.shedsClients,
+                slowPeers: life.node.slowPeers.compactMap { world.indexByID[$0] }.sorted(),
+                faultOfLastNode: life.node.membership.record(of: lastID)?.healthFault)
+            guard state != self.states[machine.index] else { continue }
+            self.states[machine.index] = state
+            self.changes.append(Change(time: world.queue.now, node: machine.index, state: state))
+        }
+    }
+}

@@ -1,0 +1,67 @@
+import GyreMessages
+
+/// The numbers of messages that nodes have sent each other, by purpose.
+struct MessageTally: Sendable {
+    enum Purpose: String, CaseIterable, Sendable {
+        case forward
+        case read
+        case write
+        case lock
+        case transaction
+        case listing
+        case publish
+        case tombstones
+        case membership
+        case clocks
+        case antiEntropy = "anti-entropy"
+        case administration
+
+        /// The purposes of the messages that a command causes directly. Timers cause the others.
+        static let ofCommands: [Purpose] = [.forward, .read, .write, .lock, .transaction, .listing, .publish]
+
+        init(_ message: PeerMessage) {
+            switch message {
+            case .forward, .forwarded: self = .forward
+            case .fetch, .fetchTail, .fetchHint, .fetched: self = .read
+            case .replicate, .replicated, .behind, .hint: self = .write
+            case .lock: self = .lock
+            case .transaction: self = .transaction
+            case .list, .listed: self = .listing
+            case .published: self = .publish
+            case .tombstones: self = .tombstones
+            case .membership, .ring: self = .membership
+            case .clocks: self = .clocks
+            case .exchange, .exchanged, .repair: self = .antiEntropy
+            case .buckets, .strictness, .access, .region, .inspect, .inspected: self = .administration
+            case .traced(_, let question): self.init(question)
+            }
+        }
+    }
+
+    private var counts: [Purpose: Double] = [:]
+
+    mutating func add(_ message: PeerMessage) { self.counts[Purpose(message), default: 0] += 1 }
+
+    mutating func subtract(_ other: MessageTally, times factor: Double) {
+        for purpose in Purpose.allCases {
+            self.counts[purpose] = max(0, self.counts[purpose, default: 0] - other.counts[purpose, default: 0] * factor)
+        }
+    }
+
+    /// The messages of these purposes, each count divided by `divisor`.
+    func share(of purposes: [Purpose], per divisor: Int) -> MessageTally {
+        var share = MessageTally()
+        for purpose in purposes { share.counts[purpose] = self.counts[purpose, default: 0] / Double(divisor) }
+        return share
+    }
+
+    var total: Double { Purpose.allCases.reduce(0) { $0 + self.counts[$1, default: 0] } }
+
+    /// The counts that are not zero.
+    var details: String {
+        Purpose.allCases.compactMap { purpose -> String? in
+            guard let count = self.counts[purpose], count > 0 else { return nil }
+            return "\(purpose.rawValue) \(TrialReport.text(count))"
+        }.joined(separator: ", ")
+    }
+}

@@ -1,0 +1,56 @@
+import GyreBase
+import GyreMembership
+
+/// A cluster under load in which the last node, or every node, has a fault for a while.
+package struct SickNodeTrial: Sendable {
+    /// The name for `gyre simulate --trial`.
+    package let name: String
+    let sickness: Sickness
+    /// What the last node must report. It is nil if all nodes are sick, and none of them may then shed its clients.
+    let expectedFault: HealthFault?
+    var nodeCount = 5
+    var isStrict = false
+    var commands: [TrialCommand] = [.get, .set, .increment, .transaction]
+
+    /// Every trial.
+    package static var all: [SickNodeTrial] {
+        let hungDisk = Sickness.hungDisk(holdsReads: false)
+        let slowDisk = Sickness.slowDisk(sync: .milliseconds(100))
+        let slowLink = Sickness.slowLink(delay: .milliseconds(300))
+        let pauses = Sickness.pauses(length: .milliseconds(500), period: .seconds(1))
+        let available = [
+            Self(name: "hung-disk", sickness: hungDisk, expectedFault: .stalledDisk),
+            Self(name: "slow-disk", sickness: slowDisk, expectedFault: .slowDisk),
+            Self(name: "slow-link", sickness: slowLink, expectedFault: .slowNetwork),
+            Self(name: "pauses", sickness: pauses, expectedFault: .pauses),
+        ]
+        let strict = available.map {
+            Self(name: "\($0.name)-strict", sickness: $0.sickness, expectedFault: $0.expectedFault, isStrict: true)
+        }
+        let others = [
+            Self(
+                name: "slow-link-of-three", sickness: slowLink, expectedFault: .slowNetwork, nodeCount: 3,
+                commands: [.multipleSet]),
+            Self(name: "cut-off", sickness: .isolation, expectedFault: .isolated),
+            Self(name: "all-hung-disks", sickness: hungDisk, expectedFault: nil),
+            Self(name: "all-slow-disks", sickness: slowDisk, expectedFault: nil),
+            Self(name: "all-slow-links", sickness: slowLink, expectedFault: nil),
+        ]
+        return available + strict + others
+    }
+
+    /// The nodes that get the fault.
+    var sickNodes: Range<Int> { (self.expectedFault == nil ? 0 : self.nodeCount - 1)..<self.nodeCount }
+
+    /// Whether the targets for errors and latency apply.
+    var protectsClients: Bool { self.expectedFault != nil && self.sickness != .isolation }
+
+    /// Runs the trial. A violated invariant is one of the failures in the report.
+    package func run(seed: UInt64) -> TrialReport {
+        do {
+            return try SickNodeRun(self, seed: seed).run()
+        } catch {
+            return TrialReport(failures: ["\(error)"])
+        }
+    }
+}

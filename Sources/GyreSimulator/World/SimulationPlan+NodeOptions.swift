@@ -1,0 +1,28 @@
+import GyreBase
+import GyreMessages
+import GyreNode
+
+extension SimulationPlan {
+    /// The settings of a node. Random runs use small limits and short intervals, so that a short run reaches them.
+    func nodeOptions(quorum: Quorum) -> NodeOptions {
+        var options = NodeOptions(quorum: quorum, cluster: "simulated")
+        if self.isStrictRedis { options.isRedisStrict = true }
+        guard !self.usesServerDefaults else { return options }
+        options.partitionCount = self.partitionCount
+        options.leaseBlock = self.leaseBlock
+        options.isSloppy = self.isSloppy
+        options.regions = self.regions
+        options.wholeBytesMax = 128
+        options.exchange.interval = self.exchangeInterval
+        options.exchange.hasRounds = self.comparesInRounds
+        options.exchange.comparesMissedWrites = self.comparesMissedWrites
+        options.exchange.batchMax = 4
+        options.trees.scanCountMax = 4
+        options.trees.scrubPeriod = .seconds(60)
+        options.ringChange = self.ringChange
+        options.ringChange.removeMax = 3
+        options.deletion = self.deletion
+        if !self.collects { options.deletion.retryInterval = .seconds(1_000_000) }
+        return options
+    }
+}
