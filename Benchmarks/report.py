@@ -9,16 +9,10 @@ import textwrap
 from pathlib import Path
 
 from paired import Schedule
-from rig import HERE
-from sections import SECTIONS, Setup, Table
+from rig import HERE, markdown
+from sections import SECTIONS, Setup
 
 PAGE = HERE.parent / "docs/reference/benchmarks.md"
-
-
-def markdown(table: Table) -> str:
-    lines = ["| " + " | ".join(row) + " |" for row in table]
-    lines.insert(1, "|---" + "|--:" * (len(table[0]) - 1) + "|")
-    return "\n".join(lines)
 
 
 def version(program: str) -> str:
@@ -26,15 +20,29 @@ def version(program: str) -> str:
     return str(re.findall(r"\d+\.\d+\.\d+", output)[0])
 
 
-def describe_run(setup: Setup) -> str:
+def describe_machine() -> str:
     models = re.findall(r"^model name\s*: (.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
     memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
+    model = models[0] if models else os.uname().machine
+    return f"The machine had {len(os.sched_getaffinity(0))} cores ({model}) and {memory_gib:.0f} GiB of memory."
+
+
+def today() -> str:
+    return f"{datetime.datetime.now(datetime.UTC):%Y-%m-%d}"
+
+
+def describe_run(setup: Setup) -> str:
     return textwrap.fill(
-        f"All figures come from one run of Gyre {version(setup.gyre)} and Valkey {version(setup.valkey)} on "
-        f"{datetime.datetime.now(datetime.UTC):%Y-%m-%d}. The machine had {len(os.sched_getaffinity(0))} cores "
-        f"({models[0] if models else os.uname().machine}) and {memory_gib:.0f} GiB of memory. Each rate and latency is the median of "
-        f"{setup.schedule.rounds} rounds of {setup.schedule.seconds:g} s.",
+        f"Unless stated otherwise, the figures come from one run of Gyre {version(setup.gyre)} and Valkey {version(setup.valkey)} on "
+        f"{today()}, and each rate and latency is the median of {setup.schedule.rounds} rounds of {setup.schedule.seconds:g} s. "
+        f"{describe_machine()}",
         width=120,
+    )
+
+
+def describe_separate_run(setup: Setup) -> str:
+    return textwrap.fill(
+        f"This table comes from a separate run of Gyre {version(setup.gyre)} on {today()}. {describe_machine()}", width=120
     )
 
 
@@ -51,23 +59,28 @@ def replace_block(page: str, name: str, text: str) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("valkey", help="path of valkey-server")
+    parser.add_argument("valkey", help="path of valkey-server, or - if no selected table needs it")
     parser.add_argument("gyre", nargs="?", default=str(HERE.parent / ".build/release/gyre"), help="path of a release build of gyre")
     parser.add_argument("--rounds", type=int, default=5, help="rounds of each workload (default: 5)")
     parser.add_argument("--seconds", type=float, default=2, help="duration of one round (default: 2)")
     parser.add_argument("--only", choices=SECTIONS, action="append", help="print only this table, and leave the page unchanged")
+    parser.add_argument("--update", action="store_true", help="with --only, also replace the selected tables in the page")
     options = parser.parse_args()
     setup = Setup(options.gyre, options.valkey, Schedule(options.rounds, options.seconds))
-    blocks = {"run": describe_run(setup)}
+    blocks = {} if options.only else {"run": describe_run(setup)}
     for name in options.only or SECTIONS:
         blocks[name] = markdown(SECTIONS[name](setup))
         print(f"{name}\n\n{blocks[name]}\n", flush=True)
-    if not options.only:
+        if options.only:
+            blocks[name] += f"\n\n{describe_separate_run(setup)}"
+    if options.update or not options.only:
         page = PAGE.read_text()
         for name, text in blocks.items():
             page = replace_block(page, name, text)
         PAGE.write_text(page)
-        print(f"Updated {PAGE}. README.md quotes the table three-nodes; update it too.")
+        print(f"Updated {PAGE}.")
+        if "three-nodes" in blocks:
+            print("README.md quotes the table three-nodes; update it too.")
 
 
 if __name__ == "__main__":

@@ -11,29 +11,47 @@ HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "Tests"))
 
 from harness import Client, Cluster, Launcher, Node, encoded, is_error, until
+from harness.faults import Faults
+from harness.open_loop import OpenLoop, Request
 from harness.process import Process
+from harness.resp import Command
 
 __all__ = [
     "HERE",
     "Client",
     "Cluster",
+    "Command",
+    "Faults",
     "Launcher",
     "Node",
+    "OpenLoop",
     "Process",
+    "Request",
     "Result",
     "Rig",
+    "Table",
     "encoded",
     "flag_options",
     "is_error",
+    "markdown",
     "resp_ports",
     "until",
 ]
+
+# The first row is the header.
+Table = list[list[str]]
 
 
 class Result(NamedTuple):
     rate: float
     p99: float
     longest: float
+
+
+def markdown(table: Table) -> str:
+    lines = ["| " + " | ".join(row) + " |" for row in table]
+    lines.insert(1, "|---" + "|--:" * (len(table[0]) - 1) + "|")
+    return "\n".join(lines)
 
 
 def resp_ports(nodes: list[Node]) -> list[int]:

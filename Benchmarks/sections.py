@@ -3,15 +3,14 @@
 import shutil
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from statistics import median
 
 from paired import KEY_COUNT, Schedule, System, Workload, alternate, fill
 from regions import lag_under_load, linked_regions
-from rig import Rig, until
+from rig import Rig, Table, until
+from sick import latency_table
 from twin import ROWS, WAIT_FOR_REPLICA, twin
-
-Table = list[list[str]]
 
 SET = Workload("`SET`", ROWS["SET"])
 GET = Workload("`GET`", ROWS["GET"])
@@ -82,6 +81,23 @@ def six_nodes(setup: Setup) -> Table:
     with Rig() as rig:
         systems = {f"{count} nodes": System.of(rig.cluster(setup.gyre, count)) for count in (3, 6)}
         return compare(rig, systems, [SET, GET, INCR, EXEC], setup.schedule)
+
+
+def cluster_size(setup: Setup) -> Table:
+    sizes = (3, 6, 12)
+    # Fewer rounds and keys than elsewhere, because twelve nodes on one machine are slow.
+    schedule = Schedule(min(setup.schedule.rounds, 3), setup.schedule.seconds / 2)
+    keys = 10_000
+    table = [["Command", *(f"{size} nodes (µs)" for size in sizes), f"Ratio of {sizes[-1]} to {sizes[-2]} nodes"]]
+    with Rig() as rig:
+        systems = [System.of(rig.cluster(setup.gyre, size)) for size in sizes]
+        for system in systems:
+            fill(rig, system, SET.commands, keys)
+        for workload in (GET, SET, INCR, EXEC):
+            results = alternate(rig, [(system, replace(workload, keys=keys)) for system in systems], schedule)
+            times = [result.cpu_microseconds for result in results]
+            table.append([workload.title, *map(rounded, times), f"{times[-1] / times[-2]:.2f}"])
+    return table
 
 
 def native_protocol(setup: Setup) -> Table:
@@ -175,6 +191,8 @@ SECTIONS: dict[str, Callable[[Setup], Table]] = {
     "three-nodes": three_nodes,
     "one-node": one_node,
     "six-nodes": six_nodes,
+    "cluster-size": cluster_size,
+    "tail-latency": lambda setup: latency_table(setup.gyre),
     "native-protocol": native_protocol,
     "collections": collections,
     "maintenance": maintenance,
