@@ -34,6 +34,7 @@ struct HealingCommandTests {
         let node = try await ServedNode.start()
         #expect(try await node.gyre(["put", "k", "v"]).code == 0)
         let text = try await node.gyre(["explain", "k"])
+        #expect(text.out.hasPrefix("bucket     default\n"), "\(text)")
         #expect(text.code == 0)
         #expect(text.out.hasSuffix("\nin sync\n"))
         #expect(text.out.contains("n1") && text.out.contains("record"))

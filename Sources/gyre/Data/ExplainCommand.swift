@@ -50,6 +50,7 @@ struct ExplainCommand: AsyncParsableCommand {
             ])
         }
         return [
+            "bucket     \(self.target.bucket)",
             "token      \(explanation.token)",
             "partition  \(explanation.partition)",
             "leaf       \(explanation.leaf)",
