@@ -64,8 +64,13 @@ extension ClusterStatus.Silence {
 
 extension GyreClient {
     /// What every member says about itself, asked directly and all at once.
-    package func gatherStatus(timeout: Duration = .milliseconds(500)) async throws(GyreError) -> ClusterStatus {
+    ///
+    /// A member that answers without its disk figures counts as silent, unless the caller `acceptsMissingFigures`.
+    package func gatherStatus(
+        timeout: Duration = .milliseconds(500), acceptsMissingFigures: Bool = false
+    ) async throws(GyreError) -> ClusterStatus {
         guard case .status(let first) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
+        guard first.hasDiskFigures || acceptsMissingFigures else { throw GyreError(Failure.timeout) }
         let others = first.members.map(\.record).filter { $0.state != .removed && $0.node != first.me }
         let span = timeout.span
         return await withCheckedContinuation { (continuation: CheckedContinuation<ClusterStatus, Never>) in
@@ -80,6 +85,8 @@ extension GyreClient {
                 for member in others {
                     client.askStatus(of: member.node, timeout: span) { result in
                         switch result {
+                        case .success(let report) where !report.hasDiskFigures && !acceptsMissingFigures:
+                            silences[member.node] = ClusterStatus.Silence(reason: "its disk does not respond")
                         // Another node may listen at the address now; its report is not this member's.
                         case .success(let report): if report.me == member.node { reports.append(report) }
                         case .failure(let silence): silences[member.node] = silence

@@ -48,6 +48,9 @@ package struct StatusReport: Hashable, Sendable {
             .flatMap { ClusterID(hexadecimal: $0.name.dropFirst(Self.clusterIDPrefix.count)) }
     }
 
+    /// Whether `keys`, `diskBytes` and `hints` are known.
+    package var hasDiskFigures: Bool { !self.counters.contains { $0.name == Self.figuresMissing } }
+
     /// Followed by the cluster ID, a counter that is 1. The ID is in the name because counters become JSON numbers, which many
     /// readers cannot hold at 64 bits.
     package static let clusterIDPrefix = "cluster_id_"
@@ -81,6 +84,14 @@ package struct StatusReport: Hashable, Sendable {
     package static let certificateFailures = "certificate_renewals_failed"
     /// With a NodeID behind it, the counter that says for how many milliseconds the node has held that member dead.
     package static let deadMilliseconds = "dead_milliseconds_"
+    /// The counter that is 1 if a degraded node answered without its disk. `keys`, `diskBytes` and `hints` are then unknown.
+    package static let figuresMissing = "disk_figures_missing"
+    /// The counter that is 1 while the node is degraded and directs its clients to other nodes.
+    package static let shedsClients = "sheds_clients"
+    /// The counter of the nodes that the default read and write quorums require.
+    package static let quorumNodes = "quorum_nodes"
+    /// The counter of partitions in which the node reaches no majority of the owners. It is absent without strict buckets.
+    package static let partitionsWithoutMajority = "partitions_without_majority"
     /// The counter that is 1 while the answering node knows of a change of the ring that is not over.
     package static let ringChanging = "ring_changing"
     /// The counter of transactions that are prepared at the answering node and not decided.

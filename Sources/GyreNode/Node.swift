@@ -369,6 +369,7 @@ package struct Node: ~Copyable {
         // A node that has stood still may not have read yet what peers have said.
         if self.now.instant.since(self.clocks.lastTick) >= QuietPeers.most / 2 { self.peers.quiet = QuietPeers() }
         self.continueHealth()
+        self.answerStatusWithoutDisk()
         self.expireOperations()
         if !self.traces.isEmpty { self.traces.retain(self.traces.tags.filter { self.keepsTrace($0) }) }
         self.requestLog.expire(at: self.now.instant)

@@ -8,7 +8,7 @@ extension StatusSummary {
     /// Asks all members, and then what their reports leave open; `timeout` is for each of the two rounds.
     /// - Throws: when no node answers.
     package static func gather(_ client: GyreClient, timeout: Duration) async throws(GyreError) -> StatusSummary {
-        let status = try await client.gatherStatus(timeout: timeout)
+        let status = try await client.gatherStatus(timeout: timeout, acceptsMissingFigures: true)
         // When nobody answers these, the rest is worth showing all the same.
         async let links = client.answers(
             to: LinksQuestion(), of: status.members(with: LinksQuestion.counter), timeout: timeout)

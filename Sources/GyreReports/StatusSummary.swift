@@ -153,8 +153,9 @@ package struct StatusSummary: Sendable {
     }
 
     private static func problems(_ rows: [Row], _ status: ClusterStatus) -> [String] {
-        var problems = Self.foundingWaits(rows) + LinkProblems(rows).texts
+        var problems = Self.degradedNodes(rows) + Self.foundingWaits(rows) + LinkProblems(rows).texts
         problems += MemberProblems(rows, replicas: status.reports.first.map { Int($0.replicas) } ?? 0).texts
+        problems += Self.missingQuorums(rows)
         let down = rows.filter { $0.state == "down" }.map(\.record.name)
         if rows.contains(where: \.isLost), rows.allSatisfy({ $0.isLost || ["joining", "removed"].contains($0.state) }) {
             let advice =
@@ -243,8 +244,8 @@ package struct StatusSummary: Sendable {
             ("name", .text(row.record.name)), ("node", .text(row.record.node.description)),
             ("state", .text(row.state)), ("address", .text(row.record.address.description)),
             ("zone", .text(row.record.zone)), ("weight", .integer(Int64(row.record.weight))),
-            ("share", .number(row.share)), ("keys", row.report.map { .unsigned($0.keys) } ?? .null),
-            ("disk_bytes", row.report.map { .unsigned($0.diskBytes) } ?? .null),
+            ("share", .number(row.share)), ("keys", row.keys.map { .unsigned($0) } ?? .null),
+            ("disk_bytes", row.diskBytes.map { .unsigned($0) } ?? .null),
             ("disk_free_bytes", row.room.map { .unsigned($0.freeBytes) } ?? .null),
             ("hints_pending", .unsigned(row.backlog.count)),
             ("hint_bytes", .unsigned(row.backlog.bytes)), ("lag_s", .unsigned(row.backlog.lagSeconds)),
@@ -253,6 +254,8 @@ package struct StatusSummary: Sendable {
             ("transfer_bytes_per_s", .unsigned(row.transfer?.bytesPerSecond ?? 0)),
             ("transfer_estimate_s", row.transfer?.estimateSeconds.map { .unsigned($0) } ?? .null),
             ("version", .text(row.record.softwareVersion)), ("format", .unsigned(UInt64(row.record.format.rawValue))),
+            ("health_fault", row.healthFault.map { .text($0.rawValue) } ?? .null),
+            ("sheds_clients", row.shedsClients.map { .bool($0) } ?? .null),
             ("cannot_reach", .list(row.faults.map(self.link))),
             (
                 "counters",

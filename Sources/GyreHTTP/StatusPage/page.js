@@ -140,9 +140,9 @@ async function pollStats(wanted) {
   setTimeout(pollStats, 1000, isWhole ? 4 : shown);
 }
 // "down" is what its peers have concluded; "silent" gave no report, and may well run.
-const fate = (node) => node.state === "down" ? "down" : node.keys === null ? "silent" : node.state;
+const fate = (node) => node.state === "down" ? "down" : node.health_fault ? "degraded" : node.keys === null ? "silent" : node.state;
 const isOut = (node) => ["down", "silent"].includes(fate(node));
-const fateText = (node) => fate(node) === "silent" ? "not responding" : node.state;
+const fateText = (node) => ({ silent: "not responding", degraded: "degraded: " + node.health_fault })[fate(node)] || node.state;
 function showNodes() {
   const list = $("nodes");
   list.replaceChildren();

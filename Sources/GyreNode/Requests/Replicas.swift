@@ -100,28 +100,58 @@ extension Node {
         }
         self.status.askers.append(target)
         self.lookAtFigures()
+        self.answerStatusWithoutDisk()
     }
 
     /// Asks the disk for its figures on behalf of all who wait, one look at a time: each walks a directory, and many clients may ask.
     /// Nobody is answered with figures from before they asked.
     private mutating func lookAtFigures() {
-        guard !self.status.isLooking, !self.status.askers.isEmpty else { return }
-        self.status.isLooking = true
-        let tag = self.diskTag(.figures(self.status.askers))
+        guard self.status.lookingSince == nil, !self.status.askers.isEmpty else { return }
+        self.status.lookingSince = self.now.instant
+        self.status.served = self.status.askers
         self.status.askers.removeAll(keepingCapacity: true)
+        let tag = self.diskTag(.figures)
         self.store(.figures(tag))
     }
 
     /// The disk has its figures.
-    mutating func onFigures(_ askers: [ReplyTarget], _ outcome: StorageOutcome) {
-        self.status.isLooking = false
+    mutating func onFigures(_ outcome: StorageOutcome) {
+        let served = self.status.served
+        self.status.served = []
+        self.status.lookingSince = nil
         self.lookAtFigures()
         guard case .figures(let figures) = outcome else { return }
         let report = self.report(figures)
+        for asker in served { self.answer(asker, .status(report)) }
+    }
+
+    /// How long a degraded node waits for the figures of its disk: briefly if the disk is known to be stalled.
+    private var figuresWaitMax: TimeSpan { self.health.fault == .stalledDisk ? .milliseconds(100) : .seconds(2) }
+
+    /// Lets a degraded node say what is wrong although its disk does not answer. Called with every tick.
+    mutating func answerStatusWithoutDisk() {
+        guard self.health.fault != nil, let since = self.status.lookingSince,
+            self.now.instant.since(since) >= self.figuresWaitMax
+        else { return }
+        let askers = self.status.served + self.status.askers
+        guard !askers.isEmpty else { return }
+        self.status.served = []
+        self.status.askers = []
+        let report = self.report(nil)
         for asker in askers { self.answer(asker, .status(report)) }
     }
 
-    private mutating func report(_ figures: StorageFigures) -> StatusReport {
+    /// The partitions in which this node reaches no majority of the owners.
+    private var partitionsWithoutMajority: Int {
+        (0..<self.options.partitionCount).count { index in
+            let owners = self.ring.owners(of: PartitionID(index: index))
+            let reachable = owners.count { self.isReachable($0) }
+            return !owners.isEmpty && 2 * reachable <= owners.count
+        }
+    }
+
+    private mutating func report(_ diskFigures: StorageFigures?) -> StatusReport {
+        let figures = diskFigures ?? StorageFigures()
         var counters = self.counters.named.map { StatusReport.Counter(name: $0.name, value: $0.value) }
         counters.append(StatusReport.Counter(name: "storage_commits", value: figures.commits))
         counters.append(StatusReport.Counter(name: "storage_committed_writes", value: figures.committedWrites))
@@ -142,7 +172,15 @@ extension Node {
         }
         counters += self.transactionFigures + self.transferPace.counters
         counters += self.timeCounters + self.healing.missedWrites.counters
-        counters += self.strictnessFigures().counters
+        if diskFigures == nil { counters.append(StatusReport.Counter(name: StatusReport.figuresMissing, value: 1)) }
+        let quorumNodes = max(self.quorum.reads, self.quorum.writes)
+        counters.append(StatusReport.Counter(name: StatusReport.quorumNodes, value: UInt64(quorumNodes)))
+        let strictness = self.strictnessFigures()
+        counters += strictness.counters
+        if strictness.inForce.total > 0 || strictness.waiting.total > 0 {
+            let count = UInt64(self.partitionsWithoutMajority)
+            counters.append(StatusReport.Counter(name: StatusReport.partitionsWithoutMajority, value: count))
+        }
         counters.sort { $0.name < $1.name }
         let members = self.membership.members.map { record in
             MemberView(record: self.shown(record), ownedSlots: UInt64(self.ring.share(of: record.node).owned))

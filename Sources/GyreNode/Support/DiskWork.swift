@@ -29,7 +29,7 @@ enum DiskWork {
     /// Finding out whether the disk answers at all.
     case check
     /// The disk's figures, for all who asked for the node's status before the look began.
-    case figures([ReplyTarget])
+    case figures
     /// Part of an `InspectOperation`: the object, or the hint for a target.
     case inspect(UInt64, target: NodeID?)
     /// A page of objects for the coordinator of a listing; behind `rest` there are leaves that this look left out.
@@ -156,7 +156,7 @@ extension Node {
             self.withMembership { membership, _, out in membership.noteLease(ceiling, into: &out) }
         case .note: break
         case .check: self.onDiskChecked()
-        case .figures(let askers): self.onFigures(askers, outcome)
+        case .figures: self.onFigures(outcome)
         case .inspect(let work, let target): self.onInspectRead(work, target: target, outcome)
         case .list(let node, let tag, let question, let countMax, let rest):
             self.onListedOwn(question, for: node, tag, countMax: countMax, rest: rest, outcome)

@@ -42,10 +42,14 @@ struct Clocks {
     }
 }
 
-/// Who asked for the status since the disk was last asked for its figures, and whether it has not answered that.
+/// Requests for the status, which wait for the figures of the disk.
 struct StatusQueue {
+    /// Those that arrived after the disk was asked, and wait for the next look.
     var askers: [ReplyTarget] = []
-    var isLooking = false
+    /// Those that wait for the look in progress.
+    var served: [ReplyTarget] = []
+    /// When the look in progress began.
+    var lookingSince: Instant?
 }
 
 /// What is left on the disk, once that is known, and whether puts are refused for it.

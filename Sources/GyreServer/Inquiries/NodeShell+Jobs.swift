@@ -12,6 +12,7 @@ extension NodeShell {
     func jobs(timeout: TimeSpan, then: @escaping (Result<JobsQuestion.Answer, Failure>) -> Void) {
         self.calls.ask(.admin(.status), timeout: timeout) { response in
             switch response {
+            case .status(let report) where !report.hasDiskFigures: then(.failure(.timeout))
             case .status(let report): then(.success(self.jobs(hints: report.hints)))
             case .failed(let failure): then(.failure(failure))
             default: then(.failure(.badRequest("the node sent an unexpected response")))

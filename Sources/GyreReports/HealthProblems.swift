@@ -1,0 +1,52 @@
+import GyreBase
+package import GyreMembership
+import GyreMessages
+
+extension StatusSummary {
+    /// Degraded nodes with their causes. Nodes that are only recovering come last.
+    static func degradedNodes(_ rows: [Row]) -> [String] {
+        let ordered = rows.filter { $0.healthFault != .recovering } + rows.filter { $0.healthFault == .recovering }
+        return ordered.compactMap { row in
+            row.healthFault.map { "\($0.sentence(about: row.record.name)). \($0.advice)" }
+        }
+    }
+
+    /// Says which requests fail because too few nodes are available.
+    static func missingQuorums(_ rows: [Row]) -> [String] {
+        let owners = rows.filter { $0.record.state.ownsRanges }
+        let available = owners.filter { !$0.isLost && $0.healthFault != .stalledDisk }
+        let needed = Int(clamping: rows.compactMap { $0.counter(StatusReport.quorumNodes) }.min() ?? 0)
+        // A cluster that has too few members has a sentence of its own.
+        guard owners.count >= needed else { return [] }
+        if available.count < needed {
+            return [
+                "too few nodes are available for a quorum (\(needed) required, \(available.count) available), "
+                    + "so requests with the default quorums fail"
+            ]
+        }
+        // Each node counts the owners that it reaches, so the lowest count is that of the best-connected node.
+        let reporting = available.filter { $0.report != nil }
+        let partitions = reporting.map { $0.counter(StatusReport.partitionsWithoutMajority) ?? 0 }.min() ?? 0
+        guard partitions > 0, let total = reporting.first?.report?.partitionCount else { return [] }
+        return [
+            "some keys of strict buckets are unavailable, because a majority of the owners cannot be reached in "
+                + "\(partitions) of \(total) partitions"
+        ]
+    }
+}
+
+extension StatusSummary.Row {
+    /// Why the member is degraded. The last label of a member that is lost or removed no longer describes it.
+    package var healthFault: HealthFault? { self.isLost || self.state == "removed" ? nil : self.record.healthFault }
+
+    /// Whether it directs its clients to other nodes; nil when it does not say.
+    var shedsClients: Bool? { self.counter(StatusReport.shedsClients).map { $0 > 0 } }
+
+    /// The keys that it stores; nil when it or its disk did not answer.
+    package var keys: UInt64? { self.report.flatMap { $0.hasDiskFigures ? $0.keys : nil } }
+
+    /// The size of its store; nil when it or its disk did not answer.
+    package var diskBytes: UInt64? { self.report.flatMap { $0.hasDiskFigures ? $0.diskBytes : nil } }
+
+    fileprivate func counter(_ name: String) -> UInt64? { self.report?.counters.first { $0.name == name }?.value }
+}
