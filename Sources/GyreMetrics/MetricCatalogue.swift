@@ -21,6 +21,7 @@ package enum MetricCatalogue {
         ("Requests", requests),
         ("Storage", storage),
         ("Peers and ring", peers),
+        ("Node health", health),
         ("Hints, lag and anti-entropy", healing),
         ("Regions", regions),
         ("Connections", connections),
@@ -181,6 +182,18 @@ package enum MetricCatalogue {
             "members", "nodes", by: "state",
             "Cluster members by state (joining, normal, leaving, down, removed), as seen by this node."),
         gauge("ring_epoch", "changes", "Number of ring changes that this node has seen."),
+    ]
+
+    private static let health: [MetricFamily] = [
+        gauge(
+            "health_fault", "0 or 1", by: "fault",
+            "1 for the fault for which this node is degraded, and 0 for all other faults."),
+        gauge("sheds_clients", "0 or 1", "1 while this node is degraded and directs its clients to other nodes."),
+        gauge("slow_peers", "nodes", "Peers that this node currently asks last because they are slow."),
+        counter("slow_peers_found", "nodes", "Times that this node found a peer to be slow."),
+        counter(
+            "forward_hedges", "reads",
+            "Forwarded reads that were also sent to a second owner because the first was slow."),
     ]
 
     private static let healing: [MetricFamily] = [

@@ -13,6 +13,8 @@ package protocol RedisHost: Store {
     var isRingChanging: Bool { get }
     /// Whether it takes reads and writes.
     var servesClients: Bool { get }
+    /// Whether it is degraded, so that its clients should use other nodes.
+    var shedsClients: Bool { get }
     /// Whether it neither joins nor leaves.
     var isNormalMember: Bool { get }
     /// How many nodes it takes to read a key of database 0.

@@ -84,6 +84,9 @@ package final class RedisService {
     /// The node stops or leaves; wanted before the connections of its clients are closed, so that they learn where to go.
     package func onStopping() { self.sentinel.review() }
 
+    /// Withdraws or renews the node's Sentinel offer at once.
+    package func onHealthChange() { self.sentinel.review() }
+
     /// Wanted with every tick of the node.
     package func onTick() {
         self.executor.onTick()

@@ -182,10 +182,10 @@ package final class GyreServer: Sendable {
         } catch { throw (error as? ServerError) ?? .storage(plainText(of: error)) }
     }
 
-    /// Sets the gauges of LevelDB's levels; takes the database's own lock for a moment. From any thread.
-    package func setStorageGauges() {
+    /// Sets the gauges of LevelDB's levels; a stalled disk leaves them as they are. From any thread.
+    package func setStorageGauges() async {
         let engine = self.disk.withLock { $0?.directory.engine }
-        if let engine { self.levels.set(LevelFigures.read(engine.levelStatistics)) }
+        if let engine { await self.levels.refresh(from: engine) }
     }
 
     /// Whether a stop was asked for; new requests are refused from then on.
@@ -196,6 +196,16 @@ package final class GyreServer: Sendable {
         get async {
             let shell = self.shell
             return (try? await self.loop.submit { shell.value?.servesClients ?? false }.get()) ?? false
+        }
+    }
+
+    /// The fault for which the node directs its clients to other nodes; nil if it does not.
+    package var sheddingFault: HealthFault? {
+        get async {
+            let shell = self.shell
+            // The call fails only after the loop has ended, and `servesClients` is false then.
+            let health = try? await self.loop.submit { shell.value?.node.health }.get()
+            return health?.shedsClients == true ? health?.fault : nil
         }
     }
 

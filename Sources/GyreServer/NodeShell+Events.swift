@@ -26,7 +26,7 @@ extension NodeShell {
             self.logStrictnessAfterJoin()
         case .corruptRecord(let token):
             self.log.warning("found a corrupt record; fetching it from other replicas", metadata: ["token": "\(token)"])
-        case .health: break
+        case .health(let health): self.onHealthChange(health)
         case .diskFull(let isFull):
             if isFull {
                 self.log.error(

@@ -27,6 +27,7 @@ extension NodeShell {
         report.counters.append(StatusReport.Counter(name: Presence.counterName, value: since?.milliseconds ?? 0))
         report.counters.append(
             StatusReport.Counter(name: StatusReport.clusterClock, value: self.clusterTime.milliseconds))
+        report.counters.append(StatusReport.Counter(name: StatusReport.shedsClients, value: self.shedsClients ? 1 : 0))
         report.counters += self.securityCounters + self.scriptCounters + self.usageCounters
         report.counters.sort { $0.name < $1.name }
         return report

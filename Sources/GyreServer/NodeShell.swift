@@ -105,6 +105,8 @@ final class NodeShell {
     var stop: StopState?
     /// Since when Redis connections are closed because the node leaves its cluster.
     var departingSince: Instant?
+    /// The health that was logged last.
+    var loggedHealth: NodeHealth?
     private var metrics = ServerMetrics()
     let startedAt: WallTime
     let processNumber: UInt64
@@ -280,7 +282,6 @@ final class NodeShell {
     func commitsAtomically(_ names: [ObjectName]) -> Bool { self.node.commitsAtomically(names) }
     func usesBallots(in bucket: ByteBuffer) -> Bool { self.node.usesBallots(in: bucket) }
     func strictnessFigures() -> StrictnessFigures { self.node.strictnessFigures() }
-    var majority: Int { self.node.quorum.majority }
     func mergesByRules(_ name: ObjectName) -> Bool { self.node.mergesByRules(in: name.bucket) }
 
     /// Lets the node take one input in and carries its effects out. Safe to call from within an effect: the input waits.
@@ -359,6 +360,8 @@ final class NodeShell {
         var sample = ServerSample(
             node: self.node.counters, connections: self.connections.count, requestBytes: self.requests.bytes,
             loopDelay: self.longestDelay)
+        sample.health = self.node.health
+        sample.slowPeers = self.node.slowPeers.count
         sample.keptBytes = self.memory.held
         sample.keptBytesMax = self.memory.most
         sample.storage = self.storageFigures?()

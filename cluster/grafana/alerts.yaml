@@ -40,6 +40,14 @@ groups:
           summary: "Nodes are down in {{ $labels.job }} (count: {{ $value }})"
           description: Writes continue, and other nodes store hints for the nodes that are down. Run 'gyre status' to see which nodes are down and what to do.
 
+      - alert: GyreNodeDegraded
+        expr: gyre_health_fault{fault!="recovering"} > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is degraded ({{ $labels.fault }})"
+          description: The node is stalled, much slower than the other nodes, or isolated from them. Run 'gyre status' to see the cause and what to do.
+
       - alert: GyreNodeLags
         expr: max by (job, target) (gyre_replication_lag_seconds) > 60
         for: 5m

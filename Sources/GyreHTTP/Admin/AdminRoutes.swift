@@ -155,6 +155,9 @@ struct AdminRoutes: Sendable {
     private var ready: Answer {
         get async {
             if self.server.isStopping { return Answer(.serviceUnavailable, "text/plain", "draining\n") }
+            if let fault = await self.server.sheddingFault {
+                return Answer(.serviceUnavailable, "text/plain", "degraded (\(fault.rawValue)): \(fault.symptom)\n")
+            }
             return await self.server.servesClients
                 ? Answer(.ok, "text/plain", "ready\n")
                 : Answer(.serviceUnavailable, "text/plain", "not a member yet\n")
@@ -165,7 +168,7 @@ struct AdminRoutes: Sendable {
         guard let exporter = self.exporter else { throw .noRoute }
         // A node that answers no more still has figures worth a look.
         if let report = try? await self.report() { self.gauges.set(report, httpConnections: self.gate.count) }
-        self.server.setStorageGauges()
+        await self.server.setStorageGauges()
         var text = exporter.text
         // Any user may scrape, but the names of buckets are for those who may list them.
         if case .denied = self.server.access.decision(for: requester, .everywhere(.list), key: nil, isDelete: false) {

@@ -20,12 +20,11 @@ final class ScrapeGauges: Sendable {
         var names: [NodeID: String] = [:]
         for member in report.members { names[member.record.node] = member.record.name }
         self.state.withLock { state in
-            Self.set(&state, "gyre_keys", Double(report.keys))
-            Self.set(&state, "gyre_disk_bytes", Double(report.diskBytes))
             Self.set(&state, "gyre_ring_epoch", Double(report.ringEpoch))
             for counter in report.counters {
                 switch counter.name {
-                case "storage_tombstones": Self.set(&state, "gyre_tombstones", Double(counter.value))
+                case "storage_tombstones" where report.hasDiskFigures:
+                    Self.set(&state, "gyre_tombstones", Double(counter.value))
                 case "tombstones_wait_for": Self.set(&state, "gyre_tombstones_wait_for", Double(counter.value))
                 case StatusReport.transactionsOpen: Self.set(&state, "gyre_transactions_open", Double(counter.value))
                 default: break
@@ -36,6 +35,10 @@ final class ScrapeGauges: Sendable {
                 let count = report.members.count { StatusSummary.word($0.record) == word }
                 Self.set(&state, "gyre_members", Double(count), by: ("state", word))
             }
+            // Without an answer from the disk, these gauges keep their last values.
+            guard report.hasDiskFigures else { return }
+            Self.set(&state, "gyre_keys", Double(report.keys))
+            Self.set(&state, "gyre_disk_bytes", Double(report.diskBytes))
             let backlogs = report.hints.map { (names[$0.target] ?? $0.target.description, $0) }
             // A node for which nothing is kept any more has to fall to zero instead of standing still.
             for target in state.targets.subtracting(backlogs.map(\.0)) { Self.setBacklog(&state, target, nil) }

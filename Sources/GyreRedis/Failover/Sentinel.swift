@@ -94,7 +94,8 @@ final class Sentinel {
         let host = self.service.host
         let heard = 1 + host.peerCount - self.peers.values.count { $0.silentBeats >= Self.beatsUntilDoubt }
         let isInTouch = heard >= host.nodesNeeded
-        let serves = isInTouch && settings.address != nil && host.servesClients && !host.isStopping
+        let canServe = isInTouch && settings.address != nil && host.servesClients && !host.isStopping
+        let serves = canServe && !host.shedsClients
         if !serves { self.servedBeats = 0 }
         let isOpen = self.servedBeats >= Self.beatsUntilOpen && host.isNormalMember
         let own = Offer(
@@ -106,6 +107,8 @@ final class Sentinel {
         }
         let all = self.peers.values.filter { $0.silentBeats < Self.beatsUntilDown }.map(\.offer) + [own]
         self.offers = all.filter { isInTouch && $0.standing != .closed }.sorted { $0.node.rawValue < $1.node.rawValue }
+        // A degraded node still serves some requests, whereas a client without any address can send none.
+        if canServe, self.offers.isEmpty { self.offers = [own] }
         // One that is out of touch still knows that its own clients are better off anywhere else.
         self.announce(isInTouch ? self.offers : self.announced.filter { $0.node != own.node })
     }

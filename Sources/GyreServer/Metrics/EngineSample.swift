@@ -1,7 +1,9 @@
 import CoreMetrics
+import Dispatch
 import Glibc
 import GyreBase
 import GyreLevelDB
+import Synchronization
 
 /// What a store has counted since it was opened. Pure value.
 struct EngineSample: Sendable {
@@ -50,7 +52,11 @@ enum ProcessFigures {
 }
 
 /// Gauges of LevelDB's levels, which are set when somebody scrapes.
-struct LevelGauges: Sendable {
+final class LevelGauges: Sendable {
+    /// How long a scrape waits for LevelDB.
+    private static let waitMillisecondsMax = 500
+
+    private let isRefreshing = Atomic<Bool>(false)
     private let gauges: [(files: Gauge, bytes: Gauge, seconds: Gauge, read: Gauge, written: Gauge)]
 
     init() {
@@ -65,8 +71,21 @@ struct LevelGauges: Sendable {
         }
     }
 
+    /// Reads the levels on another thread, because a thread that waits for a stalled disk may hold LevelDB's lock.
+    func refresh(from engine: LevelDBEngine) async {
+        guard !self.isRefreshing.exchange(true, ordering: .acquiring) else { return }
+        let (ended, end) = AsyncStream<Void>.makeStream()
+        DispatchQueue.global().async {
+            self.set(LevelFigures.read(engine.levelStatistics))
+            self.isRefreshing.store(false, ordering: .releasing)
+            end.finish()
+        }
+        DispatchQueue.global().asyncAfter(deadline: .now() + .milliseconds(Self.waitMillisecondsMax)) { end.finish() }
+        for await _ in ended {}
+    }
+
     /// Takes in the rows that LevelDB prints; it prints none for a level that was never used.
-    func set(_ levels: [LevelFigures]) {
+    private func set(_ levels: [LevelFigures]) {
         for level in levels where self.gauges.indices.contains(level.level) {
             let gauge = self.gauges[level.level]
             gauge.files.record(level.files)

@@ -1,6 +1,7 @@
 import CoreMetrics
 import GyreBase
 import GyreLevelDB
+import GyreMembership
 import GyreMessages
 import GyreMetrics
 import GyreNode
@@ -23,6 +24,9 @@ struct ServerSample {
     /// What clients make the node keep, and the most that they may.
     var keptBytes = 0
     var keptBytesMax = 0
+    var health: NodeHealth?
+    /// How many peers the node asks last.
+    var slowPeers = 0
 
     init(node: NodeCounters, connections: Int, requestBytes: Int, loopDelay: TimeSpan) {
         self.node = node
@@ -61,6 +65,11 @@ struct ServerMetrics {
     private let certificateFailures = Gauge(label: "gyre_certificate_renewals_failed")
     private let auditDropped = Counter(label: "gyre_audit_dropped_total")
     private let diskSize = Gauge(label: "gyre_disk_size_bytes")
+    private let faults = HealthFault.allCases.map { fault in
+        (fault: fault, gauge: Gauge(label: "gyre_health_fault", dimensions: [("fault", fault.rawValue)]))
+    }
+    private let shedsClients = Gauge(label: "gyre_sheds_clients")
+    private let slowPeers = Gauge(label: "gyre_slow_peers")
     private var last = Totals()
 
     /// What was handed over already.
@@ -164,6 +173,9 @@ struct ServerMetrics {
             self.certificateFailures.record(Int64(clamping: certificate.failures))
         }
         Self.hand(sample.auditDropped, &self.last.auditDropped, to: self.auditDropped)
+        for (fault, gauge) in self.faults { gauge.record(sample.health?.fault == fault ? 1 : 0) }
+        self.shedsClients.record(sample.health?.shedsClients == true ? 1 : 0)
+        self.slowPeers.record(sample.slowPeers)
         self.connections.record(sample.connections)
         self.requestBytes.record(sample.requestBytes)
         self.keptBytes.record(sample.keptBytes)

@@ -12,7 +12,9 @@ extension NodeShell: RedisHost {
     var instant: Instant { self.now.instant }
     var nodeID: NodeID { self.identity.node }
     var peerCount: Int { self.links.count }
+    var shedsClients: Bool { self.node.health.shedsClients }
     var isNormalMember: Bool { self.node.membership.me.state == .normal }
+    var majority: Int { self.node.quorum.majority }
     var nodesNeeded: Int { self.withNode { $0.readsOne(in: Database.buckets[0]) ? 1 : $0.quorum.reads } }
 
     func hasLink(to node: NodeID, format: FormatVersion) -> Bool {

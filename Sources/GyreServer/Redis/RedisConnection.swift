@@ -155,6 +155,14 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         self.client.hurry()
     }
 
+    /// Answers what has arrived and closes, because the node is degraded. A blocked command ends without a reply, so
+    /// that its client repeats it on another node.
+    func dismiss() {
+        guard !self.isClosing, let context = self.context else { return }
+        self.client.leave()
+        self.onInputClosed(context)
+    }
+
     /// Closes after what is already to be written.
     func close() {
         self.isClosing = true

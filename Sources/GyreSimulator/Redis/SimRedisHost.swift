@@ -170,6 +170,7 @@ final class SimRedisHost: RedisHost {
     var isStopping = false
     var isRingChanging: Bool { self.machine.life?.node.isRingChanging ?? false }
     var servesClients: Bool { self.machine.life?.node.servesClients ?? false }
+    var shedsClients: Bool { self.machine.life?.node.health.shedsClients ?? false }
     var isNormalMember: Bool { self.machine.life?.node.membership.me.state == .normal }
     var nodesNeeded: Int { self.machine.life?.node.quorum.reads ?? 1 }
 

@@ -65,6 +65,19 @@ tests:
         eval_time: 150m
         exp_samples: []
 
+  - name: one disk stalls, and another node is isolated for a moment and recovers
+    interval: 1m
+    input_series:
+      - { series: 'gyre_health_fault{instance="n1",fault="stalled-disk"}', values: 0 1x5 }
+      - { series: 'gyre_health_fault{instance="n1",fault="slow-disk"}', values: 0x6 }
+      - { series: 'gyre_health_fault{instance="n2",fault="isolated"}', values: 0 1 0x4 }
+      - { series: 'gyre_health_fault{instance="n2",fault="recovering"}', values: 0 0 1 1 0x2 }
+    promql_expr_test:
+      - expr: count by (alertname, instance, fault) (max_over_time(ALERTS{alertname="GyreNodeDegraded", alertstate="firing"}[5m]))
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="GyreNodeDegraded", instance="n1", fault="stalled-disk"}', value: 1 }
+
   - name: a transaction stays undecided
     interval: 1m
     input_series:
