@@ -2,6 +2,7 @@ import GyreBase
 import GyreMembership
 package import GyreMessages
 import GyreRing
+import NIOCore
 
 /// A node to be removed, with the name or node ID that the operator gave for it.
 private struct Removal {
@@ -36,10 +37,32 @@ extension GyreClient {
         if let lost, !isForced, !pending.isEmpty, pending.allSatisfy({ $0.record.liveness == .dead }) {
             throw GyreError(.badRequest, lost.refusal(of: removals.command))
         }
-        if removals.count > 1 { try await self.check(together: pending, isForced: isForced) }
+        if removals.count == 1 {
+            try await self.asked(.remove(removals[0].record.node, isForced: isForced))
+            return lost
+        }
+        let report = try await self.freshReport(until: .now() + self.amount(nil))
+        if !isForced { try await self.check(together: pending, report) }
+        // A node cannot remove itself, and its peers ignore it once it has been removed.
+        let remaining = report.members.map(\.record).filter { record in
+            record.state != .removed && record.liveness == .alive
+                && !removals.contains { $0.record.node == record.node }
+        }
+        guard let remover = remaining.first(where: { $0.node == report.me }) ?? remaining.first else {
+            throw GyreError(
+                .badRequest, "no running node would remain, so no node was removed", try: "start another node first")
+        }
+        try await self.remove(removals, through: remover.node, isForced: isForced)
+        return lost
+    }
+
+    private func remove(_ removals: [Removal], through node: NodeID, isForced: Bool) async throws(GyreError) {
         for (index, removal) in removals.enumerated() {
+            let request = ClientRequest.admin(.ring(.remove(removal.record.node, isForced: isForced)))
             do throws(GyreError) {
-                try await self.asked(.remove(removal.record.node, isForced: isForced))
+                guard case .ring = try await self.ask(node, request, until: .now() + self.amount(nil)) else {
+                    throw Self.unexpectedResponse
+                }
             } catch {
                 guard index > 0 else { throw error }
                 let done = removals[..<index].map(\.argument).joined(separator: ", ")
@@ -50,13 +73,11 @@ extension GyreClient {
                     try: error.hint, command: error.commandHint, mayHaveHappened: true)
             }
         }
-        return lost
     }
 
-    /// Refuses a set of removals that the node would refuse partway through.
-    private func check(together removals: [Removal], isForced: Bool) async throws(GyreError) {
-        guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
-        if !isForced, let running = removals.first(where: { $0.record.liveness != .dead }) {
+    /// Refuses a set of removals that a node would refuse partway through.
+    private func check(together removals: [Removal], _ report: StatusReport) async throws(GyreError) {
+        if let running = removals.first(where: { $0.record.liveness != .dead }) {
             let isAlive = running.record.liveness == .alive
             throw GyreError(
                 .badRequest,
@@ -64,14 +85,9 @@ extension GyreClient {
                     + "so no node was removed",
                 try: "list only nodes that 'gyre status' shows as down")
         }
-        if let asked = removals.first(where: { $0.record.node == report.me }) {
-            throw GyreError(
-                .badRequest, "\(asked.argument) received this command and cannot remove itself, so no node was removed",
-                try: "use --node with the address of a node that remains")
-        }
         let nodes = Set(removals.map(\.record.node))
         let removesOwner = report.members.contains { nodes.contains($0.record.node) && $0.ownedSlots > 0 }
-        guard !isForced, removesOwner else { return }
+        guard removesOwner else { return }
         let replicas = try await self.ringReport().state.nextReplicas ?? Int(report.replicas)
         let remaining = report.futureOwners.count { !nodes.contains($0.node) }
         guard remaining < replicas else { return }

@@ -34,7 +34,8 @@ package struct MissingReplicas: Sendable {
         let replicas = Int(report.replicas)
         guard status.hasAbsentMembers else { return status.owners.count < replicas ? partitionCount : 0 }
         // A ring that cannot be computed leaves the count unknown, and the rest of the status is still useful.
-        guard let state, let options = try? state.options(partitionCount: partitionCount, setting: replicas),
+        guard let state, state.version > 0,
+            let options = try? state.options(partitionCount: partitionCount, setting: replicas),
             let base = try? Ring(members: state.base, options: options.base)
         else { return nil }
         let members = status.members

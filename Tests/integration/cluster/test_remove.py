@@ -77,7 +77,7 @@ def test_several_nodes_are_checked_before_any_is_removed(cluster):
     assert "no node is named n9" in refusal(nodes[0], "n4", "n9")
     assert "n4 is listed more than once" in refusal(nodes[0], "n4", "n4")
     assert "n2 is still running" in refusal(nodes[0], "n4", "n2")
-    assert "n1 received this command" in refusal(nodes[0], "n4", "n1", "--force")
+    assert "no running node would remain" in refusal(nodes[0], "n4", "n1", "n2", "n3", "--force")
     assert nodes[0].gyre("remove", "n4", "n5", "--wait").stdout == "n4, n5 were removed, and their replicas have been rebuilt\n"
     assert_rebuilt(nodes)
 
