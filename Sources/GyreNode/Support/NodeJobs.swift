@@ -43,7 +43,8 @@ extension Node {
         var isFound = false
         self.clears.visit { operation in
             switch operation.phase {
-            case .listing(let request, _, _), .deleting(let request, _): if clear.has(request) { isFound = true }
+            case .listing(let request, _, _), .counting(let request, _, _), .deleting(let request, _):
+                if clear.has(request) { isFound = true }
             case .fixing: break
             }
         }
