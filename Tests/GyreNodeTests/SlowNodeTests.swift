@@ -1,7 +1,9 @@
 import GyreBase
+import GyreCausality
 import GyreMembership
 import GyreMessages
 import GyreNode
+import GyreRing
 import NIOCore
 import Testing
 
