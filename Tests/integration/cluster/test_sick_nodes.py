@@ -69,7 +69,7 @@ def wait_until_status_names(observer, sick, cause, fault_began):
         result = observer.gyre("status", "--check", code=None)
         elapsed = time.monotonic() - fault_began
         assert elapsed < NAMED_WITHIN_SECONDS, f"{elapsed:.1f} s after the fault began, the status is: {result.output}"
-        if result.stdout.startswith(f"{sick.name} is degraded ({cause})"):
+        if result.stdout.startswith(f"not healthy: {sick.name} is degraded ({cause})"):
             assert result.code != 0
             print(f"the status named {cause} after {elapsed:.1f} s")
             return
