@@ -193,9 +193,12 @@ def test_http_and_cli_follow_the_rules_of_redis_commands(nodes):
 
 
 def test_isolated_node_does_not_answer_from_its_own_copy(nodes):
-    client = nodes[2].client()
     keys = [f"absent:{number}" for number in range(12)]
     with nodes[0].paused(), nodes[1].paused(), nodes[3].paused():
+        # An isolated node closes the connections that it has at that moment.
+        until(lambda: nodes[2].http("GET", "/readyz").status == 503, "the node is isolated")
+        client = nodes[2].client()
+
         # Once the node considers its peers dead, it refuses requests without waiting for a timeout. That is what the bound detects.
         def is_alone():
             began = time.monotonic()
