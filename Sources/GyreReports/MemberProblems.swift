@@ -48,7 +48,9 @@ struct MemberProblems {
             let late = self.rows.filter { $0.isLost && $0.record.state.ownsRanges }.map(\.record.name)
             return late.isEmpty
                 ? "\(name) is joining" : "\(name) is joining and is waiting for \(late.joined(separator: ", "))"
-        default: return row.report == nil ? self.silent(row) : nil
+        default:
+            // Peers relay no requests to a node with a stalled disk, and that node has a sentence of its own.
+            return row.report == nil && row.healthFault != .stalledDisk ? self.silent(row) : nil
         }
     }
 

@@ -37,6 +37,8 @@ import Testing
         let summary = self.summary(faults: [5: fault], dead: [1], counters: self.answers(2...(doesAnswer ? 5 : 4)))
         #expect(summary.problems.first == "n5 is degraded (\(fault.rawValue)): \(fault.symptom). \(fault.advice)")
         #expect(summary.problems.contains { $0.hasPrefix("n1 is down") })
+        let isSilent = summary.problems.contains { $0.hasPrefix("n5 does not respond") }
+        #expect(isSilent == (!doesAnswer && fault != .stalledDisk))
         #expect(summary.rows.map(\.state) == ["down", "normal", "normal", "normal", "normal"])
         #expect(summary.json.line.contains(#""health_fault":"\#(fault.rawValue)""#))
     }
