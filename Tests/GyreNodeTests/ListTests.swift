@@ -184,10 +184,11 @@ struct ListTests {
         let cluster = try TestCluster(count: 3)
         cluster.advance(.seconds(2))
         let all = ClientRequest.list(ListRequest(bucket: ByteBuffer(string: "default")))
-        func askedPeers() -> [NodeID] {
+        func askedPeers() -> Set<NodeID> {
             cluster.sent = []
             cluster.ask(0, all)
-            return cluster.sent.compactMap { if case .list = $0.message { $0.to } else { nil } }
+            return Set(
+                cluster.sent.compactMap { sent -> NodeID? in if case .list = sent.message { sent.to } else { nil } })
         }
         let usual = try #require(askedPeers().first)
         let other = try #require(cluster.ids[1...].first { $0 != usual })

@@ -56,11 +56,11 @@ import Testing
         }
     }
 
-    /// In seven seconds, six members have a round at the start and then one every three seconds.
+    /// In eight seconds, six members have a round after their start and then one every three seconds.
     @Test(arguments: [(3, 10...200), (6, 3...3)])
     func roundsAreSpacedInLargerClusters(nodes: Int, expected: ClosedRange<Int>) throws {
         let cluster = try TestCluster(count: nodes)
-        for number in 0..<175 {
+        for number in 0..<200 {
             try self.writeAndDelete(key: number, in: cluster)
             cluster.advance(.milliseconds(40))
         }

@@ -170,8 +170,8 @@ def test_list_grows_while_two_of_five_nodes_are_down(cluster):
         if node.name not in owners:
             node.kill()
     writer, reader, _ = (node.client() for node in nodes if node.name in owners)
-    jobs = Jobs(48, 1 << 20)
-    for start in range(0, jobs.count, 4):
-        assert done(writer, "RPUSH", "q", *map(jobs.text, range(start, start + 4))) == start + 4
-    for start in range(0, jobs.count, 4):
-        assert jobs.numbers(done(reader, "LPOP", "q", 4)) == list(range(start, start + 4))
+    jobs = Jobs(2_000, 20_000)
+    for start in range(0, jobs.count, 20):
+        assert done(writer, "RPUSH", "q", *map(jobs.text, range(start, start + 20))) == start + 20
+    for start in range(0, jobs.count, 200):
+        assert jobs.numbers(done(reader, "LRANGE", "q", start, start + 199)) == list(range(start, start + 200))
