@@ -7,16 +7,18 @@ import Testing
 
 /// The rate at which partitions are copied.
 @Suite struct TransferPaceTests {
-    /// A cluster with that many keys. A low `pace` makes a few keys take a measurable time.
-    private func loaded(nodes: Int, replicas: Int, keys: Int, pace: Int) throws -> TestCluster {
-        let cluster = try TestCluster(count: nodes, replicas: replicas, reads: 1, writes: 1)
-        cluster.advance(.seconds(1))
-        for key in 0..<keys {
-            cluster.ask(0, try cluster.put("v", "k\(key)", seen: .blind))
-            cluster.nodes[0].answers = []
+    private static let value = String(repeating: "v", count: 2_000)
+
+    /// A cluster with that many keys, whose nodes fetch `rate` keys per second. One key fills a page.
+    private func loaded(nodes: Int, replicas: Int, keys: Int, rate: Int) throws -> TestCluster {
+        let cluster = try TestCluster(count: nodes, replicas: replicas, reads: 1, writes: 1) { options in
+            options.ringChange.fetchRate = rate
+            options.ringChange.fetchRateOfSeveral = rate
+            options.exchange.batchBytesMax = Self.value.count
+            options.exchange.hasRounds = false
         }
-        let tuning = Tuning(slowThreshold: nil, pace: pace, antiEntropyInterval: nil, scrubPeriod: .seconds(86_400))
-        for index in cluster.nodes.indices { cluster.deliver(index, .tune(tuning)) }
+        cluster.advance(.seconds(1))
+        for key in 0..<keys { cluster.ask(0, try cluster.put(Self.value, "k\(key)", seen: .blind)) }
         return cluster
     }
 
@@ -34,26 +36,30 @@ import Testing
         cluster.flush(0)
     }
 
-    @Test func eachRebuildingNodeHasItsOwnRate() throws {
-        // Each of the 16 partitions has about 100 keys, and a node fetches 200 keys per second.
-        let cluster = try self.loaded(nodes: 6, replicas: 3, keys: 1_600, pace: 1)
+    @Test func eachRebuildingNodeFetchesItsKeysOnceAtItsOwnRate() throws {
+        // A rate of 100 keys per second is one key per tick.
+        let cluster = try self.loaded(nodes: 6, replicas: 3, keys: 320, rate: 100)
         cluster.silent = [cluster.ids[5]]
         cluster.ask(0, .admin(.ring(.remove(cluster.ids[5], isForced: true))))
-        var gainedMost: UInt64 = 0
-        var fetchingTicks: UInt64 = 0
+        var keys = [Int](repeating: 0, count: cluster.nodes.count)
+        var ticks = keys
         for _ in 0..<1_000 where cluster.nodes[0].node.ringEpoch == 1 {
             cluster.advance(.milliseconds(10))
-            let transfers = cluster.nodes.map { $0.node.transfers }
-            gainedMost = max(gainedMost, transfers.map(\.partitionsGained).max() ?? 0)
-            if transfers.contains(where: { $0.partitionsMissing > 0 }) { fetchingTicks += 1 }
+            for index in cluster.nodes.indices {
+                let transfers = cluster.nodes[index].node.transfers
+                keys[index] = max(keys[index], Int(transfers.keysFetched))
+                if transfers.partitionsMissing > 0 { ticks[index] += 1 }
+            }
         }
-        try #require(cluster.nodes[0].node.ringEpoch == 2 && gainedMost >= 2)
-        #expect((30...50 * gainedMost).contains(fetchingTicks), "\(fetchingTicks) ticks for \(gainedMost) partitions")
+        try #require(cluster.nodes[0].node.ringEpoch == 2 && keys.count { $0 > 0 } >= 3)
+        for (keys, ticks) in zip(keys, ticks) {
+            #expect(abs(ticks - keys) <= 10, "\(ticks) ticks for \(keys) keys")
+        }
     }
 
     /// The ticks that the first of two nodes needs to take over the partitions of the second.
     private func ticksOfTakeover(isSlow: Bool) throws -> Int {
-        let cluster = try self.loaded(nodes: 2, replicas: 1, keys: 2_400, pace: 1)
+        let cluster = try self.loaded(nodes: 2, replicas: 1, keys: 500, rate: 100)
         let key = try (0..<100).map { "k\($0)" }.first { key in
             let ring = cluster.nodes[0].node.ring
             return ring.owners(of: ring.partition(of: try cluster.name(key).token)).contains(cluster.ids[0])
@@ -79,8 +85,7 @@ import Testing
 
     @Test(arguments: [true, false])
     func aNodeServesPagesMoreSlowlyUntilTheHigherLatencyProvesToBeUsual(isWrite: Bool) throws {
-        let cluster = try self.loaded(nodes: 2, replicas: 2, keys: 256, pace: 100)
-        // The range covers all keys, so every page is full.
+        let cluster = try self.loaded(nodes: 2, replicas: 2, keys: 1, rate: 100)
         let question = ExchangeQuestion.objects(first: Token(rawValue: 0), last: Token(rawValue: .max), after: nil)
         var isAsking = false
         func pages(inSeconds seconds: Int, isSlow: Bool, asks: Bool = true) throws -> Int {
@@ -92,7 +97,8 @@ import Testing
                     cluster.deliver(0, .peer(cluster.ids[1], .exchange(tag: 1, step: 1, partition: 0, question)))
                 }
                 let get = ClientRequest.get(GetRequest(name: try cluster.name("k0")))
-                self.tick(cluster, isWrite ? try cluster.put("v", "k0", seen: .overwrite) : get, isSlow: isSlow)
+                let request = isWrite ? try cluster.put(Self.value, "k0", seen: .overwrite) : get
+                self.tick(cluster, request, isSlow: isSlow)
                 for case .exchanged(1, 1, .objects) in cluster.sent.map(\.message) {
                     isAsking = false
                     pages += 1

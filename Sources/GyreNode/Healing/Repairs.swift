@@ -217,7 +217,7 @@ extension Node {
         let purpose = self.healing.plans[index].purpose
         let activeMax = purpose.isRingChange ? self.options.ringChange.fetchMax : self.options.exchange.repairMax
         while self.healing.plans[index].active < activeMax, !self.mustYield,
-            let pair = self.healing.plans[index].pairs.popLast()
+            let pair = self.takePair(of: index)
         {
             if purpose == .rebuild, self.isRebuildPairStale(pair) {
                 self.healing.plans[index].counts.planned &-= min(1, self.healing.plans[index].counts.planned)
@@ -234,6 +234,18 @@ extension Node {
                 return self.postpone(index, pair)
             }
         }
+    }
+
+    /// The next comparison to begin. A ring change compares a partition with one owner at a time, because concurrent
+    /// comparisons would each copy all of it.
+    private mutating func takePair(of index: Int) -> (partition: Int, peer: NodeID)? {
+        let purpose = self.healing.plans[index].purpose
+        guard purpose.isRingChange else { return self.healing.plans[index].pairs.popLast() }
+        var busy: [Int] = []
+        self.healing.exchanges.visit { if $0.purpose == purpose { busy.append($0.partition) } }
+        let place = self.healing.plans[index].pairs.lastIndex { !busy.contains($0.partition) }
+        guard let place else { return nil }
+        return self.healing.plans[index].pairs.remove(at: place)
     }
 
     /// A tree is not built yet: the comparison is tried again later, as long as patience lasts.
