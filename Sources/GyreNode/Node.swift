@@ -121,8 +121,7 @@ package struct Node: ~Copyable {
             ringChange.discardRing()
             known.removeAll { $0.node != me.node }
         }
-        guard let open = try? recovered.transactions.map({ try TransactionRecord.read(key: $0.key, value: $0.value) })
-        else { throw TransactionRecordError() }
+        let open = try Self.openTransactions(of: recovered)
         let regionDocument = try RegionDocument(recovered.regions, region: options.regions.name)
         var me = me
         me.note(leased: recovered.counterFloor)
@@ -172,6 +171,14 @@ package struct Node: ~Copyable {
         self.transactions = TransactionState(life: ownLife, format: me.format, at: now.instant)
         self.ballots = BallotState(counter: BallotCounter(document: recovered.ballots, life: ownLife, at: now.instant))
         self.recover(recovered, transactions: open)
+    }
+
+    private static func openTransactions(of recovered: RecoveredState) throws -> [(
+        id: TransactionID, record: TransactionRecord
+    )] {
+        guard let open = try? recovered.transactions.map({ try TransactionRecord.read(key: $0.key, value: $0.value) })
+        else { throw TransactionRecordError() }
+        return open
     }
 
     /// Takes up the work that the disk records.

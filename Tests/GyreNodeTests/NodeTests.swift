@@ -134,7 +134,10 @@ import Testing
         cluster.nodes[owner].diskStuck = true
         let get = ClientRequest.get(GetRequest(name: try cluster.name("k"), reads: .all))
         #expect(cluster.ask(stranger, get, timeout: .milliseconds(1_600)) == nil)
-        func count() -> Int { cluster.sent.count { if case .forward = $0.message { true } else { false } } }
+        // The read is also hedged to another owner, which is not counted here.
+        func count() -> Int {
+            cluster.sent.count { if case .forward = $0.message { $0.to == cluster.ids[owner] } else { false } }
+        }
         func speak() { cluster.deliver(stranger, .peer(cluster.ids[owner], .lock(.waits(tag: 1)))) }
         for _ in 0..<7 {
             cluster.advance(.milliseconds(110))

@@ -126,6 +126,8 @@ struct HealthMonitor {
         if self.pausedTime >= Self.window / 5 { return .pauses }
         // A node that is slow because it has much work is not faulty.
         if self.busyTime >= Self.window / 8 { return nil }
+        // When such a fault ends, the reports about reads end before those about writes.
+        if self.health.fault == .slowNetwork || self.health.fault == .pauses { return self.health.fault }
         return report.contains(.reads) ? .slowNetwork : .slowDisk
     }
 }
