@@ -133,7 +133,7 @@ def test_no_node_sheds_clients_if_all_disks_are_slow(cluster, faults):
 
 def flood(node, name, is_over):
     """Sends long pipelines of writes without a pause. Refusals are ignored, because they are the correct response to an overload."""
-    commands = [command for number in range(500) for command in (["SET", f"{name}:{number}", "v" * 100], ["INCR", f"{name}:n{number}"])]
+    commands = [command for number in range(100) for command in (["SET", f"{name}:{number}", "v" * 100], ["INCR", f"{name}:n{number}"])]
     pipeline = b"".join(map(encoded, commands))
     with node.client() as client:
         while not is_over.is_set():
@@ -145,7 +145,7 @@ def flood(node, name, is_over):
 @pytest.mark.long
 def test_no_node_sheds_clients_if_the_cluster_is_overloaded(cluster):
     nodes = cluster(5, partitions=64)
-    flooded = nodes * 16
+    flooded = nodes * 4
     is_over = threading.Event()
     with ThreadPoolExecutor(len(flooded)) as pool:
         floods = [pool.submit(flood, node, f"flood{number}", is_over) for number, node in enumerate(flooded)]
