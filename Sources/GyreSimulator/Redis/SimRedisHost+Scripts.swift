@@ -5,6 +5,7 @@ import GyreRedis
 import NIOCore
 
 /// There is no Lua here. A script is commands with `;` between them, and replies with all their replies. `SLEEP n` takes so many milliseconds.
+/// `KEYS[n]` stands for the script's nth key.
 /// A library begins with `FUNCTIONS` and their names, and each of them runs the rest.
 extension SimRedisHost {
     /// Nothing can wait here, so a key that is not named is read before the command that uses it.
@@ -34,6 +35,12 @@ extension SimRedisHost {
         String(buffer: source.code).split(separator: ";").map { $0.split(separator: " ") }
     }
 
+    private static func argument(_ word: Substring, keys: [ByteBuffer]) -> ByteBuffer {
+        guard word.hasPrefix("KEYS["), let number = Int(word.dropFirst(5).dropLast()), keys.indices.contains(number - 1)
+        else { return ByteBuffer(substring: word) }
+        return keys[number - 1]
+    }
+
     func killScripts(where isMeant: (UserName?) -> Bool) -> Bool { false }
 
     func run(_ session: ScriptSession, in execution: Execution, then: @escaping (Result<Reply, ReplyError>) -> Void) {
@@ -41,7 +48,7 @@ extension SimRedisHost {
         var lines = Self.lines(of: session.source).dropFirst(session.source.function == nil ? 0 : 1)
         func runOn(mayRead: Bool) {
             while let words = lines.first {
-                let arguments = Arguments(words.map { ByteBuffer(substring: $0) })
+                let arguments = Arguments(words.map { Self.argument($0, keys: session.script.keys) })
                 let missing = mayRead ? session.missingKeys(of: arguments) : []
                 guard missing.isEmpty else {
                     return execution.read(missing) { result in

@@ -59,8 +59,12 @@ package final class MessageTrial {
             try self.ask(["INCR counter:\($0)"], at: $0, expecting: ":1")
         }
         let transaction = Budget(small: 48, medium: 58, large: 60)
+        // Each node stores a script when it first runs it.
+        for node in 0..<self.nodeCount {
+            try self.ask(["\(TrialCommand.script) first:\(node) second:\(node)"], at: node, expecting: "*2 :1 :1")
+        }
         try self.count("script, two keys", transaction) {
-            try self.ask(["EVAL \"INCR a:\($0);INCR b:\($0)\" 2 a:\($0) b:\($0)"], at: $0, expecting: "*2 :1 :1")
+            try self.ask(["\(TrialCommand.script) a:\($0) b:\($0)"], at: $0, expecting: "*2 :1 :1")
         }
         try self.count("MULTI, two keys", transaction) {
             try self.ask(["MULTI", "INCR c:\($0)", "INCR d:\($0)", "EXEC"], at: $0, expecting: "*2 :1 :1")

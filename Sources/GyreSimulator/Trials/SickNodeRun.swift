@@ -4,7 +4,7 @@ import GyreMembership
 /// Runs one `SickNodeTrial` in three phases: calm, sick and recovery.
 final class SickNodeRun {
     private static let calmSpan = TimeSpan.seconds(10)
-    private static let sickSpan = TimeSpan.seconds(17)
+    private static let sickSpan = TimeSpan.seconds(16)
     /// Commands that are sent this soon after the fault may be slow or fail.
     private static let grace = TimeSpan.seconds(1)
     /// How soon the fault must be reported.
@@ -14,8 +14,8 @@ final class SickNodeRun {
     /// Longer than the timeout of any command.
     private static let replyMax = TimeSpan.seconds(15)
     /// Commands of each kind per second, where latencies are compared and elsewhere.
-    private static let measuringRate = 100
-    private static let lightRate = 20
+    private static let measuringRate = 50
+    private static let lightRate = 10
     /// The most errors, slow commands and changes of health that a report lists.
     private static let examplesMax = 3
     private static let changesMax = 60

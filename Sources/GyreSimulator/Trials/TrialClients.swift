@@ -10,6 +10,8 @@ enum TrialCommand: String, Sendable {
     case transaction = "transaction"
     case multipleSet = "MSET"
 
+    /// The command of a `transaction` without its two keys. The cluster stores each new script, so the text is constant.
+    static let script = "EVAL \"INCR KEYS[1];INCR KEYS[2]\" 2"
     /// How many keys of each kind the clients use.
     private static let keyCount: UInt64 = 1_000
 
@@ -20,7 +22,7 @@ enum TrialCommand: String, Sendable {
         case .get: "GET string:\(first)"
         case .set: "SET string:\(first) \(second)"
         case .increment: "INCR counter:\(first)"
-        case .transaction: "EVAL \"INCR left:\(first);INCR right:\(second)\" 2 left:\(first) right:\(second)"
+        case .transaction: "\(Self.script) left:\(first) right:\(second)"
         case .multipleSet: "MSET left:\(first) 1 right:\(second) 1"
         }
     }

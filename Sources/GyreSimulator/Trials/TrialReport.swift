@@ -22,6 +22,7 @@ extension RedisCluster {
     static func withServerDefaults(nodes: Int, isStrict: Bool, seed: UInt64) throws -> RedisCluster {
         var plan = Self.plan(nodes: nodes, collects: false)
         plan.usesServerDefaults = true
+        plan.syncMost = .milliseconds(1)
         plan.isStrictRedis = isStrict
         let world = try Self.world(plan, seed: seed)
         // A trial sends too many requests to keep a record of them.

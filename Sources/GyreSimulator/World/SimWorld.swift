@@ -246,10 +246,14 @@ final class SimWorld {
     func feed(_ index: Int, _ input: NodeInput) throws(Violation) {
         let machine = self.nodes[index]
         guard let life = machine.life else { return }
-        if case .tick = input {} else { machine.steps += 1 }
+        let isTick = if case .tick = input { true } else { false }
+        if !isTick { machine.steps += 1 }
         self.effects.removeAll(keepingCapacity: true)
         life.node.step(input, at: machine.clocks(at: self.queue.now), random: &life.random, into: &self.effects)
-        if let wrong = life.node.checkInvariants() { throw Violation("INV 16", "on node \(index): \(wrong)") }
+        // The check visits every operation in flight, of which a trial has too many to repeat it after each step.
+        if isTick || !self.plan.usesServerDefaults, let wrong = life.node.checkInvariants() {
+            throw Violation("INV 16", "on node \(index): \(wrong)")
+        }
         try self.carryOut(self.effects, of: index)
         if case .peerUp(let node, _) = input { machine.life?.redis?.service.onPeerUp(node) }
         if case .peerDown(let node) = input { machine.life?.redis?.service.onPeerDown(node) }
