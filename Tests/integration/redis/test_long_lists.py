@@ -171,7 +171,8 @@ def test_list_grows_while_two_of_five_nodes_are_down(cluster):
             node.kill()
     writer, reader, _ = (node.client() for node in nodes if node.name in owners)
     jobs = Jobs(2_000, 20_000)
-    for start in range(0, jobs.count, 20):
-        assert done(writer, "RPUSH", "q", *map(jobs.text, range(start, start + 20))) == start + 20
+    # The first push alone exceeds 32 MiB, and each of the others fills another segment.
+    for start, end in itertools.pairwise([0, 1_700, 1_800, 1_900, jobs.count]):
+        assert done(writer, "RPUSH", "q", *map(jobs.text, range(start, end))) == end
     for start in range(0, jobs.count, 200):
         assert jobs.numbers(done(reader, "LRANGE", "q", start, start + 199)) == list(range(start, start + 200))
