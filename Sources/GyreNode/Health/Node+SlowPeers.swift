@@ -30,7 +30,7 @@ extension Node {
     /// Notes a request that is about to be sent, and that the peer answers under `tag`.
     mutating func time(_ kind: RequestClass, _ tag: UInt64, of name: ObjectName, at node: NodeID) {
         guard let index = self.peers.watch.index(of: node),
-            self.peers.watch.peers[index].timers[kind.rawValue].onSent(tag, at: self.now.instant),
+            self.peers.watch.peers[index].onSent(kind, tag, at: self.now.instant),
             self.now.instant >= self.peers.watch.peers[index].nextProbeAt
         else { return }
         self.peers.watch.peers[index].probeName = name.copied
@@ -72,7 +72,8 @@ extension Node {
     mutating func reviewPeers(elapsed: TimeSpan) {
         let now = self.now.instant
         self.counters.slowPeersFound += UInt64(self.peers.watch.review(elapsed: elapsed, at: now))
-        for index in self.peers.watch.peers.indices where self.peers.watch.peers[index].debt > 0 {
+        for index in self.peers.watch.peers.indices where self.peers.watch.peers[index].isActive {
+            guard self.peers.watch.peers[index].debt > 0 else { continue }
             let peer = self.peers.watch.peers[index]
             // The answer also shows whether a late read was only lost.
             let isReadLate = peer.timers[RequestClass.read.rawValue].delay(at: now) > PeerWatch.lateLeast

@@ -27,6 +27,8 @@ struct WatchedPeer {
     /// By class, when the peer was last late while other peers were known to be fast.
     var lateAt: InlineArray<2, Instant?> = InlineArray(repeating: nil)
     private(set) var isSlow = false
+    /// False if the timers are at rest. Ticks skip such peers, which in a large cluster are most of them.
+    private(set) var isActive = false
     /// A key that the peer owns, for probes.
     var probeName: ObjectName?
     var nextProbeAt = Instant.start
@@ -42,10 +44,17 @@ struct WatchedPeer {
 
     var debt: Int64 { max(self.timers[0].debt, self.timers[1].debt) }
 
+    /// Times a request unless enough others are being timed, and returns whether it does.
+    mutating func onSent(_ kind: RequestClass, _ tag: UInt64, at now: Instant) -> Bool {
+        self.isActive = true
+        return self.timers[kind.rawValue].onSent(tag, at: now)
+    }
+
     /// Applies the present debt, and returns whether the peer has become slow or fast.
     mutating func judge() -> Bool {
         let wasSlow = self.isSlow
         self.isSlow = self.debt >= Self.slowDebt || wasSlow && self.debt > 0
+        self.isActive = !self.timers[0].isAtRest || !self.timers[1].isAtRest
         return self.isSlow != wasSlow
     }
 
@@ -102,7 +111,7 @@ struct PeerWatch {
         self.review(.read, elapsed: elapsed.nanoseconds, at: now)
         self.review(.write, elapsed: elapsed.nanoseconds, at: now)
         var found = 0
-        for index in self.peers.indices where self.peers[index].judge() {
+        for index in self.peers.indices where self.peers[index].isActive && self.peers[index].judge() {
             let isSlow = self.peers[index].isSlow
             self.slowCount += isSlow ? 1 : -1
             if isSlow { found += 1 }
@@ -114,7 +123,7 @@ struct PeerWatch {
         let slot = kind.rawValue
         // Sorted, and computed only if a peer may be late.
         var references: [Int64] = []
-        for index in self.peers.indices where !self.peers[index].timers[slot].isAtRest {
+        for index in self.peers.indices where self.peers[index].isActive {
             self.peers[index].timers[slot].expire(at: now)
             let delay = self.peers[index].timers[slot].delay(at: now)
             guard delay > Self.lateLeast else {

@@ -36,7 +36,7 @@ struct RequestTimer {
     private(set) var debt: Int64 = 0
 
     /// Whether time alone cannot change anything.
-    var isAtRest: Bool { self.samples.isEmpty && self.debt == 0 && self.previousRound == 0 }
+    var isAtRest: Bool { self.samples.isEmpty && self.debt == 0 && self.latestRound == 0 && self.previousRound == 0 }
 
     var isWaiting: Bool { !self.samples.isEmpty }
 
