@@ -8,7 +8,8 @@ from harness import until
 
 ZONES = ["a", "b", "c"]
 NODE_COUNT = 24
-COMMANDS_PER_SECOND = 100
+# All nodes share the processors of one machine, which an open loop must not saturate.
+COMMANDS_PER_SECOND = 24
 # How long the load continues in each state of the cluster.
 PHASE_SECONDS = 5
 # The other nodes need up to 8 s to declare a node dead, and its locks must expire.
@@ -18,9 +19,10 @@ DETECTION_SECONDS = 10
 @pytest.mark.long
 @pytest.mark.timeout(1200)
 def test_writes_survive_a_join_a_removal_and_the_loss_of_a_zone(cluster):
-    nodes = cluster(0, strict_redis="on")
+    nodes = cluster(0, partitions=256, strict_redis="on")
     for number in range(NODE_COUNT):
-        nodes.add(zone=ZONES[number % len(ZONES)], wait=False)
+        nodes.add(zone=ZONES[number % len(ZONES)], start=False)
+    nodes.start(wait=False)
     wait_until_healthy(nodes, "the cluster has formed")
     lost_zone = [node for node in nodes if node.settings["zone"] == "c"]
     removed = next(node for node in reversed(nodes) if node.settings["zone"] == "b")
@@ -57,7 +59,7 @@ def test_writes_survive_a_join_a_removal_and_the_loss_of_a_zone(cluster):
 def wait_until_healthy(nodes, what):
     """Asks only one node until it reports success, because each `gyre status` involves all nodes."""
     began = time.monotonic()
-    until(lambda: nodes[0].is_healthy(len(nodes)), what, seconds=300, interval=1)
+    until(lambda: nodes[0].is_healthy(len(nodes)), what, seconds=300, interval=2)
     nodes.wait_until_healthy()
     print(f"{what} after {time.monotonic() - began:.0f} s")
 
@@ -67,4 +69,4 @@ def wait_until_down(observer, nodes):
         states = {node["name"]: node["state"] for node in observer.json("status", code=None)["nodes"]}
         return all(states[node.name] in ("down", "unreachable") for node in nodes)
 
-    until(are_down, f"{nodes} are down", interval=1)
+    until(are_down, f"{nodes} are down", interval=2)
