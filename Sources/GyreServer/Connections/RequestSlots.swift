@@ -2,6 +2,8 @@
 struct RequestSlots<Entry> {
     private var entries: [Entry?] = []
     private var free: [Int] = []
+    /// The numbers below this were ended by `takeAll`. The node may still answer them.
+    private var abandonedCount = 0
 
     /// Keeps `entry` and returns its number.
     mutating func insert(_ entry: Entry) -> UInt64 {
@@ -16,7 +18,7 @@ struct RequestSlots<Entry> {
     /// Ends the request with that number; nil when there is none.
     mutating func take(_ number: UInt64) -> Entry? {
         guard let slot = Int(exactly: number), slot < self.entries.count, let entry = self.entries[slot] else {
-            assertionFailure("answer to request \(number), which is not in flight")
+            assert(number < self.abandonedCount, "answer to request \(number), which is not in flight")
             return nil
         }
         self.entries[slot] = nil
@@ -24,9 +26,12 @@ struct RequestSlots<Entry> {
         return entry
     }
 
-    /// Ends all requests and returns them.
+    /// Ends all requests and returns them. Their numbers are not used again, so a late answer reaches nobody.
     mutating func takeAll() -> [Entry] {
-        defer { self = RequestSlots() }
-        return self.entries.compactMap(\.self)
+        let taken = self.entries.compactMap(\.self)
+        self.entries = self.entries.map { _ in nil }
+        self.free = []
+        self.abandonedCount = self.entries.count
+        return taken
     }
 }
