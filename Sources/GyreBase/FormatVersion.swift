@@ -71,8 +71,10 @@ extension FormatVersion {
     package static let clusterIdentity = Self(rawValue: 19)
     /// Records of strict buckets carry ballots. An older program would treat them as corrupt.
     package static let ballots = Self(rawValue: 20)
+    /// Pub/sub messages and notifications for blocked clients go only to the nodes that need them.
+    package static let directMessages = Self(rawValue: 21)
     /// The format that this program reads, and writes once all members read it.
-    package static let newest = Self.ballots
+    package static let newest = Self.directMessages
 
     /// Every format, oldest first. `FormatTableTests` compares it with docs/operating/upgrade.md.
     package static let table = [
@@ -96,6 +98,7 @@ extension FormatVersion {
         Row(.keyOperations, firstRelease: "0.12.0", diskUpgrade: .never),
         Row(.clusterIdentity, firstRelease: "0.13.0", diskUpgrade: .automatic),
         Row(.ballots, firstRelease: "0.15.0", diskUpgrade: .automatic),
+        Row(.directMessages, firstRelease: "0.17.0", diskUpgrade: .never),
     ]
 }
 

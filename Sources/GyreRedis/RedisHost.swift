@@ -23,6 +23,16 @@ package protocol RedisHost: Store {
     func hasLink(to node: NodeID, format: FormatVersion) -> Bool
     /// False for a node that was removed.
     func isMember(_ node: NodeID) -> Bool
+    /// How many members the ring has.
+    var memberCount: Int { get }
+    /// Whether a peer is connected and alive, and its disk has not stalled.
+    func canReach(_ node: NodeID) -> Bool
+    /// Whether a peer can be reached and is not slow.
+    func isPrompt(_ node: NodeID) -> Bool
+    /// The owners of a key that can be reached, in both rings while the ring changes.
+    func reachableOwners(of name: ObjectName) -> [NodeID]
+    /// Changes whenever `reachableOwners(of:)` may have changed for some key.
+    var routingStamp: UInt64 { get }
     /// Nil unless that bucket has its home in another region.
     func refusal(ofWritesTo bucket: ByteBuffer) -> Failure?
 

@@ -18,6 +18,18 @@ package final class RedisService {
         case subscribers = "\0subscribers"
         /// Whether a node takes clients, and where.
         case offers = "\0offers"
+        /// Blocked clients register at the owners of their keys, which wake them.
+        case waiters = "\0waiters"
+
+        /// The first format whose nodes understand the channel.
+        var format: FormatVersion {
+            switch self {
+            case .filled, .scripts, .notifications: .messages
+            case .subscribers: .subscriptionCounts
+            case .offers: .streams
+            case .waiters: .directMessages
+            }
+        }
 
         init?(_ channel: ByteBuffer) {
             guard channel.readableBytesView.first == 0, channel.readableBytes <= 16 else { return nil }
@@ -44,6 +56,9 @@ package final class RedisService {
     private(set) lazy var functions = FunctionStore(self)
     private(set) lazy var blocked = BlockedClients(self)
     private(set) lazy var subscriptions = Subscriptions(self)
+    private(set) lazy var subscriptionExchange = SubscriptionExchange(self)
+    private(set) lazy var waiterRegistry = WaiterRegistry(self)
+    private(set) var links = PeerLinks()
     private(set) lazy var notifications = Notifications(self)
     private(set) lazy var sentinel = Sentinel(self)
     private(set) lazy var monitors = Monitors(self)
@@ -76,6 +91,9 @@ package final class RedisService {
     /// How many clients of the cluster get a message on this channel.
     package func subscribers(of channel: ByteBuffer) -> Int { self.subscriptions.receivers(of: channel) }
 
+    /// Whether the cluster is too large for frequent messages to every node.
+    var isLargeCluster: Bool { self.host.memberCount > PeerLinks.smallClusterMax }
+
     // MARK: - Inputs
 
     /// From now on the node answers as a Sentinel, and tells the others where it takes clients.
@@ -92,11 +110,15 @@ package final class RedisService {
         self.executor.onTick()
         self.sentinel.onTick()
         let now = self.host.instant
+        self.subscriptionExchange.onTick(at: now)
+        self.blocked.reviewRouting()
+        self.waiterRegistry.onTick(at: now)
         guard now >= self.secondAt else { return }
         self.secondAt = now.advanced(by: .seconds(1))
         self.traffic.beginSecond(at: now)
         self.blocked.sweep(at: now)
-        self.subscriptions.onSecond(at: now)
+        self.waiterRegistry.sweep(at: now)
+        self.subscriptionExchange.onSecond(at: now)
         self.notifications.onSecond(at: now)
     }
 
@@ -123,13 +145,19 @@ package final class RedisService {
 
     /// A link to another node has opened, which may just have started.
     package func onPeerUp(_ node: NodeID) {
-        self.subscriptions.sendDigest(to: node)
+        self.links.add(node, isCurrent: self.host.hasLink(to: node, format: .directMessages))
         self.notifications.onPeerUp(node)
+        self.subscriptionExchange.onPeerUp(node)
+        self.blocked.reviewRouting(relinked: node)
         self.sentinel.onPeerUp(node)
     }
 
     /// The link to another node has closed.
-    package func onPeerDown(_ node: NodeID) { self.sentinel.onPeerDown(node) }
+    package func onPeerDown(_ node: NodeID) {
+        self.links.remove(node)
+        self.subscriptionExchange.onPeerDown(node)
+        self.sentinel.onPeerDown(node)
+    }
 
     /// Another node has handed on a message.
     package func receive(_ message: ByteBuffer, on channel: ByteBuffer, from node: NodeID) {
@@ -137,10 +165,25 @@ package final class RedisService {
         case .filled: self.blocked.receive(message)
         case .scripts: self.scripts.forget()
         case .notifications: self.notifications.onWanted()
-        case .subscribers: self.subscriptions.receive(message)
+        case .subscribers: self.subscriptionExchange.receive(message)
+        case .waiters:
+            // An older node forwards whatever a client publishes on this channel.
+            guard !self.links.older.contains(node), let message = WaiterMessage(decoding: message) else { return }
+            self.receive(message, from: node)
         case .offers: self.sentinel.receive(message, from: node)
         // Older nodes let clients publish there.
         case nil: if !SentinelChannels.contains(channel) { self.subscriptions.deliver(message, on: channel) }
+        }
+    }
+
+    private func receive(_ message: WaiterMessage, from node: NodeID) {
+        switch message {
+        case .register(let name, let request): self.waiterRegistry.register(node, for: name, request)
+        case .filled(let name): self.waiterRegistry.onFilled(name)
+        case .wake(let name, let nextSince): self.blocked.onWake(name, nextSince: nextSince)
+        case .filledRecently(let name, let lookedAt, let age):
+            // The time that this answer took to arrive can only cause a needless read.
+            if self.host.instant.since(lookedAt) >= age { self.blocked.onWake(name, nextSince: nil) }
         }
     }
 
@@ -185,20 +228,28 @@ package final class RedisService {
         // Older nodes of other regions let clients publish there.
         guard !SentinelChannels.contains(channel) else { return }
         let format: FormatVersion = Channel.isShard(channel) ? .streams : .messages
-        if NodeChannel(channel) == nil { self.host.send(message, on: channel, to: nil, format: format) }
+        if NodeChannel(channel) == nil {
+            for node in self.subscriptionExchange.recipients(of: channel) {
+                self.host.send(message, on: channel, to: node, format: format)
+            }
+        }
         self.subscriptions.deliver(message, on: channel)
     }
 
     func send(_ message: ByteBuffer, on channel: NodeChannel, to node: NodeID? = nil) {
-        let format: FormatVersion =
-            channel == .subscribers ? .subscriptionCounts : channel == .offers ? .streams : .messages
-        self.host.send(message, on: ByteBuffer(string: channel.rawValue), to: node, format: format)
+        self.host.send(message, on: ByteBuffer(string: channel.rawValue), to: node, format: channel.format)
+    }
+
+    /// Sends a message to a peer, or to this node. It never arrives within the call.
+    func send(_ message: WaiterMessage, to node: NodeID) {
+        guard node == self.host.nodeID else { return self.send(message.encoded, on: .waiters, to: node) }
+        self.host.schedule(after: .zero) { self.receive(message, from: node) }
     }
 
     /// `CONFIG SET notify-keyspace-events`, for the whole cluster.
     func configureNotifications(_ text: ByteBuffer) throws(ReplyError) {
         let setAt = max(self.host.clusterTime.milliseconds, self.notifications.setting.setAt + 1)
         self.notifications.setting = try NotificationSetting(text, setAt: setAt)
-        self.subscriptions.sendDigest()
+        self.subscriptionExchange.sendDigest(to: nil)
     }
 }

@@ -52,7 +52,8 @@ import Testing
         #expect(self.date(&clock, 0) == 0)
         #expect(self.date(&clock, -40, after: 11) == 0)
         #expect(clock.wasSet)
-        _ = clock.told(at: clock.read(self.now(-40, after: 12)))
+        _ = clock.takeWasSet()
+        _ = clock.read(self.now(-40, after: 12))
         #expect(!clock.wasSet)
     }
 

@@ -6,8 +6,11 @@ import NIOCore
 
 /// What nodes tell each other of their clocks, so that all go by one time (docs/internals/causality.md).
 extension Node {
-    /// How often peers are told. A clock that was set is told of at once.
+    /// How often peers are told, unless there are too many for that. A clock that was set is told of at once.
     static let clocksInterval = TimeSpan.seconds(5)
+
+    /// Whether the node has so many peers that it reports its clocks to a few of them each second, in turn.
+    private var rotatesClocks: Bool { Rotation.duration(peers: self.peers.connected.count) > Self.clocksInterval }
 
     /// Tells a peer that has come first of all what the clocks here show, and waits for what it says: until then no write may count on it,
     /// since its date could be earlier than that of one which the peer has acknowledged meanwhile.
@@ -28,7 +31,27 @@ extension Node {
 
     /// A peer has said what its clocks show.
     mutating func onClocks(of node: NodeID, wall: WallTime, hybrid: HybridTime, others: [ClockReading]) {
-        self.clocks.cluster.hear(of: node, wall: wall, hybrid: hybrid, others: others, at: self.now)
+        let jump = self.clocks.cluster.hear(of: node, wall: wall, hybrid: hybrid, others: others, at: self.now)
+        // If the peer's machine was suspended, all its readings of other clocks are behind until they are renewed.
+        if jump >= ClusterClock.differenceMax, self.rotatesClocks { self.sendClocks(to: [node]) }
+    }
+
+    /// Renews the readings of peers that were cut off or paused. The last report that they got may have waited in a
+    /// socket, and their next turn can be far away.
+    mutating func renewClocks(atPeersMissingFrom earlier: [NodeID]) {
+        guard self.rotatesClocks else { return }
+        let known = Set(earlier)
+        self.sendClocks(to: self.peers.reachable.filter { !known.contains($0) })
+    }
+
+    private mutating func sendClocks(to nodes: [NodeID]) {
+        guard !nodes.isEmpty else { return }
+        let (wall, hybrid) = self.clocks.cluster.told(at: self.now)
+        let others = self.clocks.cluster.readings(onlyDisconnected: true, at: self.now)
+        for node in nodes where node != self.me {
+            self.send(node, .clocks(wall: wall, hybrid: hybrid, others: others))
+            self.shareBallotCounter(with: node)
+        }
     }
 
     /// A record came from another node: what is written here from now on is dated later.
@@ -38,14 +61,16 @@ extension Node {
 
     /// Tells all peers now and then what the clocks here show, and the operator whose clock is wrong.
     mutating func tellClocks() {
-        guard self.now.instant >= self.clocks.tellAt || self.clocks.cluster.wasSet else { return }
-        let (wall, hybrid) = self.clocks.cluster.told(at: self.now)
-        let others = self.clocks.cluster.readings(onlyDisconnected: true, at: self.now)
-        for node in self.peers.connected where node != self.me {
-            self.send(node, .clocks(wall: wall, hybrid: hybrid, others: others))
-            self.shareBallotCounter(with: node)
+        let isDue = self.now.instant >= self.clocks.tellAt
+        if self.clocks.cluster.takeWasSet() || isDue && !self.rotatesClocks {
+            self.sendClocks(to: self.peers.connected)
+        } else if self.rotatesClocks, self.now.instant >= self.clocks.rotateAt {
+            self.clocks.rotateAt = self.now.instant.advanced(by: .seconds(1))
+            var rotation = self.clocks.rotation ?? Rotation(after: self.me)
+            self.sendClocks(to: rotation.next(among: self.peers.connected))
+            self.clocks.rotation = rotation
         }
-        guard self.now.instant >= self.clocks.tellAt else { return }
+        guard isDue else { return }
         // The first round comes when peers have had the time to speak.
         let isFirst = self.clocks.tellAt == .start
         self.clocks.tellAt = self.now.instant.advanced(by: Self.clocksInterval)

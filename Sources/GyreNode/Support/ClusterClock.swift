@@ -32,6 +32,8 @@ package struct ClusterClock: Sendable {
         var isConnected = true
         /// Whether it differs from the others by so much that the operator was told.
         var isOff = false
+        /// Whether the last report put the clock back by a second or more. A report that was delayed looks the same.
+        var isInDoubt = false
     }
 
     /// What this clock says of another one.
@@ -130,9 +132,14 @@ package struct ClusterClock: Sendable {
     // MARK: - Other nodes
 
     /// What this node's own wall clock shows, and the latest date it knows: what its peers are told.
-    package mutating func told(at now: Now) -> (wall: WallTime, hybrid: HybridTime) {
-        self.wasSet = false
-        return (Self.wall(self.readings[0].origin, at: now), self.hybrid.last)
+    package func told(at now: Now) -> (wall: WallTime, hybrid: HybridTime) {
+        (Self.wall(self.readings[0].origin, at: now), self.hybrid.last)
+    }
+
+    /// Whether this node's clock was set since the last call. All peers must then be told.
+    package mutating func takeWasSet() -> Bool {
+        defer { self.wasSet = false }
+        return self.wasSet
     }
 
     /// The readings of other voters, to be passed on to a peer. With `onlyDisconnected`, those that report to this node
@@ -148,13 +155,18 @@ package struct ClusterClock: Sendable {
     }
 
     /// A peer has said what its wall clock shows, the latest date it knows, and what it knows of `others`.
+    /// Returns how many milliseconds its clock has moved forward since its last report.
+    @discardableResult
     package mutating func hear(
         of node: NodeID, wall: WallTime, hybrid: HybridTime, others: [ClockReading] = [], at now: Now
-    ) {
+    ) -> Int64 {
+        var jump: Int64 = 0
         let origin = Self.origin(of: wall, at: now)
         if let index = self.readings.firstIndex(where: { $0.node == node }) {
-            guard index > 0 else { return }
+            guard index > 0 else { return 0 }
             let known = self.readings[index].origin
+            jump = origin - known
+            self.readings[index].isInDoubt = -jump >= Self.differenceMax
             // What seems a little earlier was longer on its way. It counts for a millisecond, as clocks do not go quite alike.
             self.readings[index].origin = (1..<Self.differenceMax).contains(known - origin) ? known - 1 : origin
             self.readings[index].reportedAt = Self.uptime(at: now)
@@ -165,6 +177,7 @@ package struct ClusterClock: Sendable {
         for other in others where self.voters.contains(other.node) { self.adopt(other, at: now) }
         self.settle()
         self.observe(hybrid, at: now)
+        return jump
     }
 
     /// Takes over a reading that a peer has passed on, unless this node has one that is about as recent. Without that margin,
@@ -239,7 +252,7 @@ package struct ClusterClock: Sendable {
             let ahead = self.readings[index].origin - self.dating
             // Half of it ends the matter, so that a clock at the limit is not told of again and again.
             let isOff = abs(ahead) > (self.readings[index].isOff ? Self.differenceMax / 2 : Self.differenceMax)
-            guard isOff != self.readings[index].isOff else { continue }
+            guard isOff != self.readings[index].isOff, !(isOff && self.readings[index].isInDoubt) else { continue }
             self.readings[index].isOff = isOff
             news.append(Difference(node: self.readings[index].node, milliseconds: isOff ? ahead : nil))
         }

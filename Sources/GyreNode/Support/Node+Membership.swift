@@ -46,12 +46,14 @@ extension Node {
 
     /// Finds out anew who can be asked.
     mutating func noteReachable() {
+        let earlier = self.peers.reachable
         self.peers.reachable =
             self.peers.connected.filter {
                 $0 != self.me && self.membership.isAlive($0) && !self.peers.unheard.contains($0)
                     && !self.peers.stalled.contains($0)
             } + [self.me]
         self.peers.reachable.sort()
+        self.renewClocks(atPeersMissingFrom: earlier)
     }
 
     /// The identity whose place this node has taken is no longer needed by anybody.

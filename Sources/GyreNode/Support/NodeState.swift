@@ -28,6 +28,9 @@ struct Clocks {
     var cluster: ClusterClock
     /// When peers are told next what the own one shows.
     var tellAt = Instant.start
+    /// In a large cluster, which peers get the next report, and when.
+    var rotation: Rotation?
+    var rotateAt = Instant.start
     var watch: ClockWatch
     var lastTick = Instant.start
     /// Until then, requests that depend on the time wait for the clocks of peers.

@@ -10,7 +10,7 @@ final class BlockedClient: Work {
     /// How often it looks though nobody has reported anything.
     static let interval = TimeSpan.seconds(10)
     /// How long it leaves what has come to a client of another node that has waited longer.
-    private static let courtesy = TimeSpan.milliseconds(200)
+    static let courtesy = TimeSpan.milliseconds(200)
     /// How long it waits for the memory that its reply needs, and how often it asks for that.
     private static let memoryWaitMost = TimeSpan.seconds(10)
     private static let memoryWaitStep = TimeSpan.milliseconds(20)
@@ -23,6 +23,8 @@ final class BlockedClient: Work {
     let since: UInt64
     /// Whether it has looked and found nothing.
     private(set) var hasWaited = false
+    /// When its latest look began.
+    private(set) var lookedAt = Instant.start
 
     private let service: RedisService
     private let call: Call
@@ -94,7 +96,7 @@ final class BlockedClient: Work {
     }
 
     /// There may be something to take.
-    func wake() { if self.isLooking { self.isWoken = true } else { self.look() } }
+    func wake() { if self.isLooking { self.isWoken = true } else if self.done != nil { self.look() } }
 
     // MARK: - Looking
 
@@ -102,6 +104,8 @@ final class BlockedClient: Work {
         self.cancelTimer.take()?()
         (self.isLooking, self.isWoken) = (true, false)
         self.replyBytes = 0
+        self.lookedAt = self.service.host.instant
+        self.service.blocked.beginLook(of: self)
         if self.read == nil { self.look(from: 0) } else { self.readStreams() }
     }
 

@@ -6,8 +6,10 @@ import NIOCore
 
 /// The clients of a node that wait for something to take, each key's in their order, and what is known of those keys.
 ///
-/// Whoever fills an empty list or sorted set reports that to all nodes, each of which wakes its first client; who leaves something wakes the next
-/// ones. Nodes also tell each other since when their first client waits. A message may be lost, so each client looks from time to time.
+/// In a small cluster, a node that fills an empty list or sorted set reports that to all nodes, each of which wakes its
+/// first client. Nodes also tell each other since when their first client waits. In a large cluster, both reports go
+/// to the key's owners, which choose the node to wake (`WaiterRegistry`). A client that leaves something wakes the next
+/// ones. A message may be lost, so each client also reads its keys from time to time.
 final class BlockedClients {
     /// For so long a key counts as empty, or as filled, without another read. A client with many keys would otherwise read all for each job.
     static let trustSpan = TimeSpan.seconds(1)
@@ -30,12 +32,19 @@ final class BlockedClients {
     /// How many members a key had at least when it was last looked at, and when that look began.
     private var lengths: [ObjectName: (length: Int, lookedAt: Instant, until: Instant)] = [:]
     /// Who waits for the read of a key that is under way.
-    private var reads: [ObjectName: [(Result<Bool, Failure>) -> Void]] = [:]
+    private var reads: [ObjectName: (beganAt: Instant, waiters: [(Result<Bool, Failure>) -> Void])] = [:]
     private var rivals: [ObjectName: [Rival]] = [:]
     /// How many wait.
     private(set) var count = 0
+    private let registrations: WaiterRegistrations
+    /// Whether reports go to the owners of a key instead of to all nodes.
+    private var usesOwners = false
+    private var routingStamp: UInt64 = 0
 
-    init(_ service: RedisService) { self.service = service }
+    init(_ service: RedisService) {
+        self.service = service
+        self.registrations = WaiterRegistrations(service)
+    }
 
     func add(_ client: BlockedClient) {
         self.count += 1
@@ -56,16 +65,18 @@ final class BlockedClients {
             }
             if self.readers[name]?.isEmpty ?? false { self.readers[name] = nil }
         }
-        var filled: [ObjectName] = []
+        var filled: [(name: ObjectName, sinceMax: UInt64)] = []
         for name in client.sources {
             let wasAnnounced = client.sources.count <= Self.announcedKeysMax && self.announced(on: name) === client
             self.waiting[name]?.removeAll { $0 === client }
             if self.waiting[name]?.isEmpty ?? false { self.waiting[name] = nil }
             let isFilled = self.lengths[name]?.length ?? 0 > 0
             if wasAnnounced { self.report(name, isFilled: isFilled) }
-            if isFilled { filled.append(name) }
+            // The owner that has just got the report wakes the other clients when it is their turn.
+            let sinceMax = wasAnnounced && self.usesOwners ? self.registrations.nextSince(for: name) : .max
+            if isFilled { filled.append((name, sinceMax)) }
         }
-        for name in filled { self.wake(name) }
+        for (name, sinceMax) in filled { self.wake(name, sinceMax: sinceMax) }
     }
 
     /// How many clients have waited longer for a key than this one, here and on other nodes.
@@ -78,9 +89,9 @@ final class BlockedClients {
     }
 
     /// Wakes as many clients as the key is known to have members.
-    func wake(_ name: ObjectName, before client: BlockedClient? = nil) {
-        let clients = (self.waiting[name] ?? []).lazy.prefix { $0 !== client }.prefix(self.lengths[name]?.length ?? 0)
-        for client in Array(clients) { client.wake() }
+    func wake(_ name: ObjectName, before client: BlockedClient? = nil, sinceMax: UInt64 = .max) {
+        let clients = (self.waiting[name] ?? []).lazy.prefix { $0 !== client && $0.since <= sinceMax }
+        for client in Array(clients.prefix(self.lengths[name]?.length ?? 0)) { client.wake() }
     }
 
     // MARK: - Which keys have something
@@ -109,7 +120,9 @@ final class BlockedClients {
         let now = self.service.host.instant
         var (unknown, first, failure) = ([Int](), Int?.none, Failure?.none)
         for place in names.indices where first == nil {
-            guard let (length, _, until) = self.lengths[names[place]], now < until else {
+            guard let (length, _, until) = self.lengths[names[place]], now < until,
+                length > 0 || self.hearsOfEveryFill(of: names[place], at: now)
+            else {
                 unknown.append(place)
                 continue
             }
@@ -130,17 +143,17 @@ final class BlockedClients {
     }
 
     private func read(_ name: ObjectName, then: @escaping (Result<Bool, Failure>) -> Void) {
-        self.reads[name, default: []].append(then)
-        guard self.reads[name]?.count == 1 else { return }
-        self.lengths[name] = nil
         let lookedAt = self.service.host.instant
+        self.reads[name, default: (lookedAt, [])].waiters.append(then)
+        guard self.reads[name]?.waiters.count == 1 else { return }
+        self.lengths[name] = nil
         self.service.executor.read(name, headOnly: true) { result in
             // What was reported meanwhile is newer.
             if self.lengths[name] == nil, case .success(let key) = result {
                 self.note(name, length: key.exists ? 1 : 0, lookedAt: lookedAt)
             }
             let isFilled = result.map { $0.exists || self.lengths[name]?.length ?? 0 > 0 }
-            for then in self.reads.removeValue(forKey: name) ?? [] { then(isFilled) }
+            for then in self.reads.removeValue(forKey: name)?.waiters ?? [] { then(isFilled) }
         }
     }
 
@@ -149,15 +162,23 @@ final class BlockedClients {
         // Who is woken for one of them must not pass another that it has named first.
         for name in names where self.lengths[name]?.length == 0 { self.note(name, length: 1) }
         for name in names {
-            self.report(name, isFilled: true)
-            self.noteFilled(name)
+            if self.usesOwners, self.registrations.reportFill(of: name) {
+                self.noteFilled(name)
+            } else {
+                self.broadcast(name, isFilled: true)
+                self.wakeAfterFill(name)
+            }
         }
     }
 
     private func noteFilled(_ name: ObjectName) {
-        for client in self.readers[name] ?? [] { client.wake() }
         guard self.waiting[name] != nil || self.lengths[name] != nil || self.reads[name] != nil else { return }
         self.note(name, length: max(1, self.lengths[name]?.length ?? 0))
+    }
+
+    private func wakeAfterFill(_ name: ObjectName) {
+        for client in self.readers[name] ?? [] { client.wake() }
+        self.noteFilled(name)
         self.wake(name)
     }
 
@@ -170,11 +191,21 @@ final class BlockedClients {
     /// A client has found nothing.
     func announce(_ client: BlockedClient) {
         guard client.sources.count <= Self.announcedKeysMax else { return }
-        for name in client.sources where self.announced(on: name) === client { self.report(name, isFilled: false) }
+        for name in client.sources where self.announced(on: name) === client {
+            // The client may have used the result of a read that began before its own.
+            let lookedAt = min(client.lookedAt, self.lengths[name]?.lookedAt ?? client.lookedAt)
+            self.report(name, isFilled: false, lookedAt: lookedAt)
+        }
     }
 
-    /// Says to all nodes who waits here for a key, and whether there may be something to take.
-    private func report(_ name: ObjectName, isFilled: Bool) {
+    /// Reports who waits here for a key, and whether there may be something to take.
+    private func report(_ name: ObjectName, isFilled: Bool, lookedAt: Instant? = nil) {
+        guard self.usesOwners else { return self.broadcast(name, isFilled: isFilled) }
+        self.register(name, watches: false, lookedAt: lookedAt ?? self.service.host.instant)
+        if isFilled, !self.registrations.reportFill(of: name) { self.broadcast(name, isFilled: true) }
+    }
+
+    private func broadcast(_ name: ObjectName, isFilled: Bool) {
         guard self.service.host.peerCount > 0 else { return }
         var writer = ByteWriter()
         name.encode(into: &writer)
@@ -199,7 +230,7 @@ final class BlockedClients {
             if !rivals.isEmpty, self.rivals.count < Self.keysMax { self.rivals[name.copied] = rivals }
         }
         if (try? reader.readFixed(as: UInt8.self)) != 0 {
-            self.noteFilled(name)
+            self.wakeAfterFill(name)
         } else if hasRivalGone {
             self.wake(name)
         }
@@ -208,8 +239,61 @@ final class BlockedClients {
     /// Their clients have not come for what was left to them.
     func forgetOtherNodes(on name: ObjectName) { self.rivals[name] = nil }
 
+    // MARK: - Owners
+
+    private func hearsOfEveryFill(of name: ObjectName, at now: Instant) -> Bool {
+        !self.usesOwners || self.registrations.watches(name, at: now)
+    }
+
+    private func register(_ name: ObjectName, watches: Bool, lookedAt: Instant) {
+        let since = self.announced(on: name)?.since ?? 0
+        self.registrations.send(.init(since: since, watches: watches, lookedAt: lookedAt), for: name)
+    }
+
+    /// A client is about to read its keys. If it takes no place in the owners' waiting line, it watches them instead.
+    func beginLook(of client: BlockedClient) {
+        guard self.usesOwners else { return }
+        let now = self.service.host.instant
+        let names = client.sources.count > Self.announcedKeysMax ? client.sources : client.streams
+        for name in names where self.registrations.needsRenewal(ofWatch: name, at: now) {
+            if !self.registrations.watches(name, at: now), self.lengths[name]?.length == 0 { self.lengths[name] = nil }
+            self.register(name, watches: true, lookedAt: self.reads[name]?.beganAt ?? now)
+        }
+    }
+
+    /// An owner reports a fill. See `WaiterMessage.wake`.
+    func onWake(_ name: ObjectName, nextSince: UInt64?) {
+        if let nextSince {
+            self.registrations.noteWake(for: name, nextSince: nextSince)
+            if self.announced(on: name) == nil { self.report(name, isFilled: true) }
+        }
+        self.wakeAfterFill(name)
+    }
+
+    /// Lets clients read and register again if a report for them may have been lost or sent elsewhere. `node` is a
+    /// peer to which a link has just opened.
+    func reviewRouting(relinked node: NodeID? = nil) {
+        let usesOwners = self.service.isLargeCluster && self.service.links.older.isEmpty
+        if usesOwners != self.usesOwners {
+            self.usesOwners = usesOwners
+            self.registrations.removeAll()
+            self.rivals = [:]
+        } else if usesOwners, node != nil || self.routingStamp != self.service.host.routingStamp {
+            self.registrations.removeOutdated(relinked: node)
+        } else {
+            return
+        }
+        self.routingStamp = self.service.host.routingStamp
+        let names = Set(self.waiting.keys).union(self.readers.keys).filter { !self.registrations.contains($0) }.sorted()
+        for name in names where self.lengths[name]?.length == 0 { self.lengths[name] = nil }
+        var seen: Set<ObjectIdentifier> = []
+        let clients = names.flatMap { (self.waiting[$0] ?? []) + (self.readers[$0] ?? []) }
+        for client in clients where seen.insert(ObjectIdentifier(client)).inserted { client.wake() }
+    }
+
     /// Forgets what is out of date.
     func sweep(at now: Instant) {
+        self.registrations.sweep(at: now)
         self.lengths = self.lengths.filter {
             now < $0.value.until || $0.value.length > 0 && self.waiting[$0.key] != nil
         }

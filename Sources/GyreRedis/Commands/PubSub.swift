@@ -61,10 +61,11 @@ final class Subscriber {
     fileprivate var shards = 0
     fileprivate var isMonitor = false
     fileprivate var reservation: Reservation
-    /// How many replies are under way that a message must not come before or into.
-    fileprivate var holds = 0
-    /// The messages that wait for those replies.
-    fileprivate var held: [Reply] = []
+    /// How many replies that a message must not come before or into have begun, and how many of those are sent.
+    fileprivate var holdsBegun = 0
+    fileprivate var holdsEnded = 0
+    /// The messages that wait, each with the value that `holdsEnded` must reach.
+    fileprivate var held: [(message: Reply, hold: Int)] = []
     fileprivate var heldBytes: Reservation
 
     fileprivate init(_ memory: any Memory) {
@@ -89,7 +90,7 @@ extension Client {
     func beginMonitoring() {
         let subscriber = self.subscriber ?? Subscriber(self.service.memory)
         (self.subscriber, subscriber.isMonitor) = (subscriber, true)
-        subscriber.holds += 1
+        subscriber.holdsBegun += 1
         self.reply(.ok)
         self.releaseMessagesBehindReplies()
     }
@@ -107,20 +108,38 @@ extension Client {
             return .error("ERR a connection can subscribe to at most \(Subscriber.countMax) channels and patterns")
         }
         guard subscriber.reservation.grow(by: new.reduce(0) { $0 + $1.bytes }) else { return .overloaded }
-        subscriber.holds += 1
-        defer {
-            self.service.subscriptions.sendChanges()
-            self.releaseMessagesBehindReplies()
-        }
+        subscriber.holdsBegun += 1
+        var serial: UInt64 = 0
+        var confirmations: [Reply] = []
         for name in arguments.copied.from(1) {
             let subscription = Subscription(name, kind)
             if subscriber.subscriptions.insert(subscription).inserted {
                 if kind == .shard { subscriber.shards += 1 }
                 self.service.subscriptions.set(self, subscription, isSubscribed: true)
             }
-            self.confirm(arguments, name, kind)
+            // The messages of Sentinel's channels never come from another node.
+            if !SentinelChannels.contains(name) {
+                serial = max(serial, self.service.subscriptions.serial(of: subscription))
+            }
+            confirmations.append(self.confirmation(arguments, name, kind))
         }
+        self.service.subscriptionExchange.sendChanges()
+        self.awaitAcknowledgements(of: serial)
+        for confirmation in confirmations { self.confirm(confirmation) }
+        self.releaseMessagesBehindReplies()
         return nil
+    }
+
+    /// Delays the following replies and commands until the other nodes know of a subscription. A command behind the
+    /// `SUBSCRIBE` may cause a client of another node to publish.
+    private func awaitAcknowledgements(of serial: UInt64) {
+        guard self.service.subscriptionExchange.isAwaited(serial: serial) else { return }
+        let barrier = PendingCommand(KeyAccess(.update, []), .other, bytes: 0, of: self)
+        barrier.isSilent = true
+        self.pipeline.append(barrier)
+        self.service.subscriptionExchange.whenAcknowledged(serial: serial) { [weak self] in
+            self?.complete(barrier, .ok)
+        }
     }
 
     /// Without names it ends all subscriptions of that kind.
@@ -132,10 +151,10 @@ extension Client {
             ? arguments.from(1) : own.sorted { Collection.order($0, $1) < 0 }
         for name in names {
             self.end(Subscription(name, kind))
-            self.confirm(arguments, name, kind)
+            self.confirm(self.confirmation(arguments, name, kind))
         }
-        if names.isEmpty { self.confirm(arguments, nil, kind) }
-        self.service.subscriptions.sendChanges()
+        if names.isEmpty { self.confirm(self.confirmation(arguments, nil, kind)) }
+        self.service.subscriptionExchange.sendChanges()
         return nil
     }
 
@@ -147,7 +166,7 @@ extension Client {
         }
         self.service.monitors.remove(self)
         (subscriber.held, subscriber.heldBytes.bytes, subscriber.isMonitor) = ([], 0, false)
-        self.service.subscriptions.sendChanges()
+        self.service.subscriptionExchange.sendChanges()
     }
 
     private func end(_ subscription: Subscription) {
@@ -157,13 +176,19 @@ extension Client {
         self.service.subscriptions.set(self, subscription, isSubscribed: false)
     }
 
-    private func confirm(_ arguments: Arguments, _ name: ByteBuffer?, _ kind: Subscription.Kind) {
-        let (all, shards) = (self.subscriber?.subscriptions.count ?? 0, self.subscriber?.shards ?? 0)
+    private func confirmation(_ arguments: Arguments, _ name: ByteBuffer?, _ kind: Subscription.Kind) -> Reply {
+        let all = self.subscriber?.subscriptions.count ?? 0
+        let shards = self.subscriber?.shards ?? 0
+        return .push([.text(arguments.name), .value(name), .count(kind == .shard ? shards : all - shards)])
+    }
+
+    private func confirm(_ confirmation: Reply) {
         // `CLIENT REPLY` silences no push.
         let wasSilent = self.state.isSilent
         self.state.isSilent = false
         defer { self.state.isSilent = wasSilent }
-        self.reply(.push([.text(arguments.name), .value(name), .count(kind == .shard ? shards : all - shards)]))
+        // The subscription has taken effect, so the reply must not be replaced for lack of memory.
+        if self.pipeline.isEmpty { self.reply(confirmation) } else { self.append(confirmation, charged: true) }
     }
 
     /// What a subscriber gets that speaks RESP2, and so could not tell replies from messages; nil for a command that runs as always.
@@ -185,15 +210,17 @@ extension Client {
         guard let subscriber = self.subscriber,
             self.connection?.admits(message, behind: subscriber.heldBytes.bytes) ?? false
         else { return }
-        guard subscriber.holds > 0 else { return self.connection?.write(message, self.state.version) ?? () }
-        subscriber.held.append(message)
+        guard subscriber.holdsEnded < subscriber.holdsBegun else {
+            return self.connection?.write(message, self.state.version) ?? ()
+        }
+        subscriber.held.append((message, subscriber.holdsBegun))
         subscriber.heldBytes.bytes += message.bytesExpected
     }
 
     /// Keeps messages back until a reply has gone out, if the client can get any; `releaseMessages` follows where this is true.
     func holdMessages() -> Bool {
         guard self.isSubscribed || self.isMonitor else { return false }
-        self.subscriber?.holds += 1
+        self.subscriber?.holdsBegun += 1
         return true
     }
 
@@ -207,8 +234,10 @@ extension Client {
     /// Called between two replies.
     func releaseMessages() {
         guard let subscriber = self.subscriber else { return }
-        subscriber.holds -= 1
-        subscriber.heldBytes.bytes = 0
-        for message in subscriber.held.takeAll() { self.connection?.write(message, self.state.version) }
+        subscriber.holdsEnded += 1
+        let released = subscriber.held.prefix { $0.hold <= subscriber.holdsEnded }.map(\.message)
+        subscriber.held.removeFirst(released.count)
+        subscriber.heldBytes.bytes -= released.reduce(0) { $0 + $1.bytesExpected }
+        for message in released { self.connection?.write(message, self.state.version) }
     }
 }

@@ -28,11 +28,29 @@ struct Offer: Equatable {
     let syncs: Bool
     /// Whether it knows that some client has sent `SENTINEL`.
     let isAsked: Bool
+    /// Whether it sends its offer with every beat. If not, its silence means nothing.
+    var beats = true
 
-    var encoded: ByteBuffer {
+    /// The flags on the wire.
+    private struct Flags: OptionSet {
+        let rawValue: UInt8
+
+        static let syncs = Flags(rawValue: 1)
+        static let isAsked = Flags(rawValue: 2)
+        static let skipsBeats = Flags(rawValue: 4)
+        static let wantsReply = Flags(rawValue: 8)
+    }
+
+    /// With `wantsReply`, the receiver answers with its own offer.
+    func encoded(wantsReply: Bool) -> ByteBuffer {
+        var flags: Flags = []
+        if self.syncs { flags.insert(.syncs) }
+        if self.isAsked { flags.insert(.isAsked) }
+        if !self.beats { flags.insert(.skipsBeats) }
+        if wantsReply { flags.insert(.wantsReply) }
         var writer = ByteWriter()
         writer.writeInteger(self.standing.rawValue)
-        writer.writeInteger(UInt8((self.syncs ? 1 : 0) | (self.isAsked ? 2 : 0)))
+        writer.writeInteger(flags.rawValue)
         writer.writeCounted(self.address.host)
         writer.writeInteger(self.address.port)
         return writer.finish()
@@ -40,15 +58,16 @@ struct Offer: Equatable {
 }
 
 extension Offer {
-    init?(decoding message: ByteBuffer, from node: NodeID) {
+    static func decode(_ message: ByteBuffer, from node: NodeID) -> (offer: Offer, wantsReply: Bool)? {
         var reader = ByteReader(message)
         guard let standing = (try? reader.readFixed(as: UInt8.self)).flatMap(Standing.init),
-            let flags = try? reader.readFixed(as: UInt8.self), let host = try? reader.readCountedString(bytesMax: 255),
-            let port = try? reader.readFixed(as: UInt16.self)
+            let flags = (try? reader.readFixed(as: UInt8.self)).map(Flags.init(rawValue:)),
+            let host = try? reader.readCountedString(bytesMax: 255), let port = try? reader.readFixed(as: UInt16.self)
         else { return nil }
-        self.init(
-            node: node, standing: standing, address: RedisAddress(host: host, port: port), syncs: flags & 1 != 0,
-            isAsked: flags & 2 != 0)
+        let offer = Offer(
+            node: node, standing: standing, address: RedisAddress(host: host, port: port),
+            syncs: flags.contains(.syncs), isAsked: flags.contains(.isAsked), beats: !flags.contains(.skipsBeats))
+        return (offer, flags.contains(.wantsReply))
     }
 }
 

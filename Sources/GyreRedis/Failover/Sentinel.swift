@@ -17,7 +17,8 @@ package struct SentinelSettings: Sendable {
 /// Knows which nodes take Redis clients, and tells subscribers when theirs changes. It does nothing until it has settings.
 ///
 /// Each node sends its `Offer` when that changes, and with every beat. Silence is counted in the node's own beats, not in time, so that one that was
-/// paused does not take all others for dead.
+/// paused does not take all others for dead. In a large cluster, a node repeats its offer only to a few peers in turn, and
+/// membership decides whether it is silent.
 final class Sentinel {
     /// How long a silent node is still named, at most.
     static var downAfter: TimeSpan { Self.beat * Int64(Self.beatsUntilDown) }
@@ -41,8 +42,13 @@ final class Sentinel {
     private var unsynced: Set<NodeID> = []
     private var servedBeats = 0
     private var beatAt = Instant.start
+    private var rotation: Rotation
+    private var rotateAt = Instant.start
 
-    init(_ service: RedisService) { self.service = service }
+    init(_ service: RedisService) {
+        self.service = service
+        self.rotation = Rotation(after: service.host.nodeID)
+    }
 
     /// The names of the one master.
     var names: [String] { (self.settings.map { [$0.cluster] } ?? []).filter { $0 != "mymaster" } + ["mymaster"] }
@@ -55,18 +61,33 @@ final class Sentinel {
         let host = self.service.host
         guard self.settings != nil, host.instant >= self.beatAt else { return }
         self.beatAt = host.instant.advanced(by: Self.beat)
-        self.peers = self.peers.mapValues { ($0.offer, $0.silentBeats + 1) }
+        self.peers = self.peers.mapValues { peer in
+            guard !peer.offer.beats else { return (peer.offer, peer.silentBeats + 1) }
+            return (peer.offer, host.canReach(peer.offer.node) ? 0 : Self.beatsUntilDown)
+        }
         self.unsynced = self.unsynced.filter(host.isMember)
         self.servedBeats += 1
-        self.own = nil
+        let previous = self.own
         self.review()
+        // A changed offer has just been sent to all.
+        if self.own == previous { self.repeatOffer() }
+    }
+
+    private func repeatOffer() {
+        guard self.own?.beats == false else { return self.send(to: nil) }
+        for node in self.service.links.older { self.send(to: node) }
+        let now = self.service.host.instant
+        guard now >= self.rotateAt else { return }
+        self.rotateAt = now.advanced(by: .seconds(1))
+        for node in self.rotation.next(among: self.service.links.current) { self.send(to: node) }
     }
 
     func onPeerUp(_ node: NodeID) {
         guard self.settings != nil else { return }
         if self.peers[node] == nil { self.unsynced.insert(node) }
         self.review()
-        self.send(to: node)
+        // The peer's offer was dropped if it came while the link was closed, and no beat may follow it.
+        self.send(to: node, wantsReply: self.service.isLargeCluster)
     }
 
     func onPeerDown(_ node: NodeID) {
@@ -76,14 +97,15 @@ final class Sentinel {
 
     func receive(_ message: ByteBuffer, from node: NodeID) {
         // An older node hands on whatever a client publishes on this channel. And one that was killed may be heard after its link has closed.
-        guard self.service.host.hasLink(to: node, format: .streams), let offer = Offer(decoding: message, from: node)
+        guard self.service.host.hasLink(to: node, format: .streams),
+            let (offer, wantsReply) = Offer.decode(message, from: node)
         else { return }
         let old = self.peers.updateValue((offer, 0), forKey: node)
         if offer.syncs { self.unsynced.remove(node) } else { self.unsynced.insert(node) }
         if offer.isAsked { self.isAsked = true }
         if old?.offer != offer || old?.silentBeats ?? 0 >= Self.beatsUntilDoubt { self.review() }
         // It has dropped what came before its own link was open.
-        if old == nil { self.send(to: node) }
+        if old == nil || wantsReply { self.send(to: node) }
     }
 
     // MARK: - Decisions
@@ -100,7 +122,8 @@ final class Sentinel {
         let isOpen = self.servedBeats >= Self.beatsUntilOpen && host.isNormalMember
         let own = Offer(
             node: host.nodeID, standing: isOpen ? .open : serves ? .reserve : .closed,
-            address: settings.address ?? RedisAddress(host: "", port: 0), syncs: settings.syncs, isAsked: self.isAsked)
+            address: settings.address ?? RedisAddress(host: "", port: 0), syncs: settings.syncs, isAsked: self.isAsked,
+            beats: !self.service.isLargeCluster)
         if own != self.own {
             self.own = own
             self.send(to: nil)
@@ -113,8 +136,8 @@ final class Sentinel {
         self.announce(isInTouch ? self.offers : self.announced.filter { $0.node != own.node })
     }
 
-    private func send(to node: NodeID?) {
-        if let own = self.own { self.service.send(own.encoded, on: .offers, to: node) }
+    private func send(to node: NodeID?, wantsReply: Bool = false) {
+        if let own = self.own { self.service.send(own.encoded(wantsReply: wantsReply), on: .offers, to: node) }
     }
 
     private func announce(_ offers: [Offer]) {

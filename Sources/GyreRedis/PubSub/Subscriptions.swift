@@ -32,55 +32,33 @@ extension Sequence<Subscription> {
 
 /// Who has subscribed to what: the clients of this node, and how many there are on others. A message is kept for nobody.
 ///
-/// Nodes send each other every change of a count, and each second a digest of all. One that comes to another digest asks for all counts, and one that
-/// hears nothing forgets them (docs/internals/wire.md). So `PUBLISH` counts the cluster's subscribers without a round trip.
+/// `SubscriptionExchange` keeps the counts of other nodes up to date, so `PUBLISH` counts the cluster's subscribers
+/// without a round trip.
 final class Subscriptions {
     private final class Entry {
         var clients: [UInt64: Client] = [:]
         /// Subscribers of other nodes.
         var elsewhere = 0
+        /// The nodes of those subscribers.
+        var nodes: [NodeID] = []
+        /// The serial number of the update that announces the first subscriber of this node.
+        var serial: UInt64 = 0
         let pattern: GlobPattern?
 
         init(_ pattern: GlobPattern?) { self.pattern = pattern }
         var count: Int { self.clients.count + self.elsewhere }
     }
 
-    /// What another node has told.
-    private final class Peer {
-        var counts: [Subscription: Int] = [:]
-        var digest: UInt64 = 0
-        var heardAt = Instant.start
-        var askAt = Instant.start
-        var reservation: Reservation
-
-        init(_ memory: any Memory) { self.reservation = Reservation(in: memory) }
-    }
-
-    // The first byte of a message; never renumber.
-    private enum Message: UInt8 {
-        /// Some counts.
-        case counts = 0
-        /// The same, in place of all that is known of the sender.
-        case allCounts = 1
-        case digest = 2
-        /// Asks for all counts.
-        case request = 3
-    }
-
-    /// The counts of a node that has said nothing for so long are forgotten; as often a node is asked for its counts at most.
-    private static let silenceMost = TimeSpan.seconds(3)
-    private static let messageBytesMax = 32 << 10
     /// What it takes to look at a pattern and to hand a client a message, in steps of matching.
     private static let (lookSteps, pushSteps) = (16, 128)
 
     private unowned let service: RedisService
     private var channels: [ByteBuffer: Entry] = [:]
     private var patterns: [ByteBuffer: Entry] = [:]
-    private var peers: [NodeID: Peer] = [:]
-    /// Of this node's counts.
-    private var digest: UInt64 = 0
-    /// Those of this node that others do not know yet.
-    private var unsent: [Subscription] = []
+    /// How many different patterns each peer has. Peers without patterns are absent.
+    private var patternCounts: [NodeID: Int] = [:]
+    /// The digest of this node's counts.
+    private(set) var digest: UInt64 = 0
     /// The steps that deliveries have taken in one event.
     private var spent = (at: Instant.start, steps: 0)
     /// Messages for which that event had no steps left, and those behind them.
@@ -113,15 +91,33 @@ final class Subscriptions {
 
     // MARK: - Clients of this node
 
-    /// Adds a subscriber or takes one away; `sendChanges` follows.
+    /// Adds a subscriber or takes one away; `SubscriptionExchange.sendChanges` follows.
     func set(_ client: Client, _ subscription: Subscription, isSubscribed: Bool) {
         self.change(subscription) { entry in
+            let isFirst = isSubscribed && entry.clients.isEmpty
+            let serial = self.service.subscriptionExchange.noteChange(of: subscription, isFirst: isFirst)
+            if isFirst { entry.serial = serial }
             self.digest &-= subscription.digest(count: entry.clients.count)
             entry.clients[client.state.number] = isSubscribed ? client : nil
             self.digest &+= subscription.digest(count: entry.clients.count)
         }
-        self.unsent.append(subscription)
         self.service.notifications.note(subscription, isSubscribed: isSubscribed)
+    }
+
+    /// How many clients of this node have the subscription.
+    func localCount(of subscription: Subscription) -> Int { self.entry(subscription)?.clients.count ?? 0 }
+
+    /// The serial number of the update from which on the peers know that this node has the subscription.
+    func serial(of subscription: Subscription) -> UInt64 { self.entry(subscription)?.serial ?? 0 }
+
+    /// The subscriptions of this node's clients.
+    var local: [Subscription] {
+        let channels = self.channels.filter { !$0.value.clients.isEmpty }.keys
+        let patterns = self.patterns.filter { !$0.value.clients.isEmpty }.keys
+        let all =
+            channels.map { Subscription(name: $0, isPattern: false) }
+            + patterns.map { Subscription(name: $0, isPattern: true) }
+        return all.ordered
     }
 
     /// Hands a message to the subscribers of this node: at once, unless many messages meet many patterns or subscribers.
@@ -139,6 +135,11 @@ final class Subscriptions {
 
     private var hasStepsLeft: Bool {
         self.spent.at != self.service.host.instant || self.spent.steps < GlobPattern.stepsMax
+    }
+
+    private func spend(steps: Int) {
+        let now = self.service.host.instant
+        self.spent = (now, (self.spent.at == now ? self.spent.steps : 0) + steps)
     }
 
     private static func bytes(_ message: ByteBuffer, _ channel: ByteBuffer) -> Int {
@@ -162,8 +163,8 @@ final class Subscriptions {
     }
 
     private func push(_ message: ByteBuffer, on channel: ByteBuffer) {
-        let (found, now) = (self.patterns(matching: channel), self.service.host.instant)
-        self.spent = (now, (self.spent.at == now ? self.spent.steps : 0) + found.steps)
+        let found = self.patterns(matching: channel)
+        self.spend(steps: found.steps)
         let shown = Channel.shown(channel)
         func push(_ head: [Reply], to entry: Entry?) {
             for client in (entry?.clients ?? [:]).values {
@@ -248,98 +249,29 @@ final class Subscriptions {
         self.channels.keys.sorted { Collection.order($0, $1) < 0 }
     }
 
-    // MARK: - Between nodes
+    // MARK: - Clients of other nodes
 
-    private func writer(_ kind: Message) -> ByteWriter {
-        var writer = ByteWriter()
-        writer.writeInteger(kind.rawValue)
-        writer.writeInteger(self.service.host.nodeID.rawValue)
-        return writer
-    }
-
-    /// Tells the other nodes the counts that have changed.
-    func sendChanges() {
-        let changed = self.unsent.takeAll()
-        if !changed.isEmpty, self.service.host.peerCount > 0 { self.send(changed, as: .counts, to: nil) }
-    }
-
-    private func send(_ subscriptions: [Subscription], as kind: Message, to node: NodeID?) {
-        var (rest, kind) = (subscriptions[...], kind)
-        repeat {
-            var writer = self.writer(kind)
-            while writer.writerIndex < Self.messageBytesMax, let subscription = rest.popFirst() {
-                writer.writeVarint(
-                    UInt64(self.entry(subscription)?.clients.count ?? 0) << 1 | (subscription.isPattern ? 1 : 0))
-                writer.writeCounted(subscription.name)
-            }
-            self.service.send(writer.finish(), on: .subscribers, to: node)
-            kind = .counts
-        } while !rest.isEmpty
-    }
-
-    /// The setting of keyspace notifications goes along, so that a node that starts learns it.
-    func sendDigest(to node: NodeID? = nil) {
-        guard self.digest != 0 || self.service.notifications.setting.setAt > 0 else { return }
-        var writer = self.writer(.digest)
-        writer.writeInteger(self.digest)
-        self.service.notifications.setting.encode(into: &writer)
-        self.service.send(writer.finish(), on: .subscribers, to: node)
-    }
-
-    func onSecond(at now: Instant) {
-        for (node, peer) in self.peers where now.since(peer.heardAt) > Self.silenceMost {
-            self.forget(peer)
-            self.peers[node] = nil
+    /// The number of a peer's clients that have a subscription has changed.
+    func setCount(of subscription: Subscription, at node: NodeID, from old: Int, to new: Int) {
+        precondition(old != new)
+        self.change(subscription) { entry in
+            entry.elsewhere += new - old
+            if old == 0 { entry.nodes.append(node) }
+            if new == 0 { entry.nodes.removeAll { $0 == node } }
         }
-        self.sendDigest()
+        guard subscription.isPattern, old == 0 || new == 0 else { return }
+        let count = self.patternCounts[node, default: 0] + (old == 0 ? 1 : -1)
+        self.patternCounts[node] = count > 0 ? count : nil
     }
 
-    func receive(_ message: ByteBuffer) {
-        var reader = ByteReader(message)
-        guard let kind = (try? reader.readFixed(as: UInt8.self)).flatMap(Message.init),
-            let node = (try? reader.readFixed(as: UInt64.self)).map(NodeID.init(rawValue:))
-        else { return }
-        let (peer, now) = (self.peers[node] ?? Peer(self.service.memory), self.service.host.instant)
-        (self.peers[node], peer.heardAt) = (peer, kind == .request ? peer.heardAt : now)
-        switch kind {
-        case .counts, .allCounts:
-            if kind == .allCounts { self.forget(peer) }
-            while let field = try? reader.readVarint(), field < 1 << 32,
-                let name = try? reader.readCounted(bytesMax: message.readableBytes)
-            {
-                self.set(
-                    Subscription(name: ByteBuffer(bytes: name.readableBytesView), isPattern: field & 1 == 1),
-                    Int(field >> 1), of: peer)
-            }
-        case .digest:
-            guard let digest = try? reader.readFixed(as: UInt64.self),
-                let setting = NotificationSetting(decoding: &reader)
-            else { return }
-            self.service.notifications.setting = max(self.service.notifications.setting, setting)
-            guard digest != peer.digest, now >= peer.askAt else { return }
-            peer.askAt = now.advanced(by: Self.silenceMost)
-            self.service.send(self.writer(.request).finish(), on: .subscribers, to: node)
-        case .request:
-            let all =
-                self.channels.filter { !$0.value.clients.isEmpty }.keys.map { Subscription(name: $0, isPattern: false) }
-                + self.patterns.filter { !$0.value.clients.isEmpty }.keys.map {
-                    Subscription(name: $0, isPattern: true)
-                }
-            self.send(all.ordered, as: .allCounts, to: node)
-        }
-    }
-
-    /// A count for which there is no memory is left out, and asked for again.
-    private func set(_ subscription: Subscription, _ count: Int, of peer: Peer) {
-        let old = peer.counts[subscription] ?? 0
-        guard count != old, old > 0 || peer.reservation.grow(by: subscription.bytes) else { return }
-        if count == 0 { peer.reservation.bytes -= subscription.bytes }
-        peer.counts[subscription] = count > 0 ? count : nil
-        peer.digest &+= subscription.digest(count: count) &- subscription.digest(count: old)
-        self.change(subscription) { $0.elsewhere += count - old }
-    }
-
-    private func forget(_ peer: Peer) {
-        for subscription in Array(peer.counts.keys) { self.set(subscription, 0, of: peer) }
+    /// The peers that are known to have a subscriber for a channel, in any order and possibly repeated. If matching
+    /// takes too long, a peer with patterns is included, and matches them itself.
+    func nodes(subscribedTo channel: ByteBuffer) -> [NodeID] {
+        let byName = self.channels[channel]?.nodes ?? []
+        guard !self.patternCounts.isEmpty else { return byName }
+        guard self.hasStepsLeft else { return byName + self.patternCounts.keys }
+        let found = self.patterns(matching: channel)
+        self.spend(steps: found.steps)
+        return byName + found.matching.flatMap(\.1.nodes) + found.untold.flatMap(\.nodes)
     }
 }

@@ -4,6 +4,7 @@ import GyreMembership
 import GyreMessages
 import GyreNode
 import GyreRedis
+import GyreRing
 import Logging
 import NIOCore
 
@@ -21,6 +22,12 @@ extension NodeShell: RedisHost {
         self.links[node].map { $0.format >= format } ?? false
     }
     func isMember(_ node: NodeID) -> Bool { self.member(node)?.state != .removed }
+
+    var memberCount: Int { self.node.ring.members.count }
+    var routingStamp: UInt64 { self.node.routingStamp }
+    func canReach(_ node: NodeID) -> Bool { self.node.canReach(node) }
+    func isPrompt(_ node: NodeID) -> Bool { self.node.isPrompt(node) }
+    func reachableOwners(of name: ObjectName) -> [NodeID] { self.node.reachableOwners(of: name) }
 
     func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void) {
         self.calls.ask(request, timeout: timeout, then: then)

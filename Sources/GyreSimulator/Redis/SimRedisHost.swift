@@ -5,6 +5,7 @@ import GyreMembership
 import GyreMessages
 import GyreNode
 import GyreRedis
+import GyreRing
 import NIOCore
 
 /// The world of the Redis layer in one life of a simulated node. What it is asked happens as an event of its own.
@@ -180,12 +181,13 @@ final class SimRedisHost: RedisHost {
             && min(self.world.nodes[index].format, self.machine.format) >= format
     }
 
-    /// The peers whose links have agreed on `format` or a newer one.
-    private func peers(reading format: FormatVersion) -> [SimNode] {
-        self.peers.filter { min($0.format, self.machine.format) >= format }
-    }
-
     func isMember(_ node: NodeID) -> Bool { self.machine.life?.node.membership.record(of: node)?.state != .removed }
+
+    var memberCount: Int { self.machine.life?.node.ring.members.count ?? 0 }
+    var routingStamp: UInt64 { self.machine.life?.node.routingStamp ?? 0 }
+    func canReach(_ node: NodeID) -> Bool { self.machine.life?.node.canReach(node) ?? false }
+    func isPrompt(_ node: NodeID) -> Bool { self.machine.life?.node.isPrompt(node) ?? false }
+    func reachableOwners(of name: ObjectName) -> [NodeID] { self.machine.life?.node.reachableOwners(of: name) ?? [] }
 
     func schedule(after span: TimeSpan, _ body: @escaping () -> Void) -> () -> Void {
         var isCancelled = false
@@ -195,10 +197,10 @@ final class SimRedisHost: RedisHost {
 
     func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?, format: FormatVersion) {
         self.world.told?.published.append((self.machine.index, channel, message))
-        for peer in self.peers(reading: format) where node ?? peer.id == peer.id {
+        let candidates = node.map { [$0] } ?? self.peers.map(\.id)
+        for peer in candidates where self.hasLink(to: peer, format: format) {
             self.later { () throws(Violation) in
-                try self.world.send(
-                    .published(channel: channel, message: message), from: self.machine.index, to: peer.id)
+                try self.world.send(.published(channel: channel, message: message), from: self.machine.index, to: peer)
             }
         }
     }

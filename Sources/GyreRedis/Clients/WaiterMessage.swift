@@ -1,0 +1,89 @@
+import GyreBase
+import GyreCausality
+import NIOCore
+
+/// What the nodes of a large cluster tell each other about blocked clients (docs/internals/wire.md).
+enum WaiterMessage: Equatable {
+    /// Who waits for a key at the sender.
+    struct Registration: Equatable {
+        /// When its longest-waiting client began to wait, in the cluster's milliseconds; 0 if it has none.
+        let since: UInt64
+        /// Whether it wants to hear of every fill from now on, whoever has waited longest.
+        let watches: Bool
+        /// When the read began that found the key empty, by the sender's monotonic clock.
+        let lookedAt: Instant
+    }
+
+    /// To each owner of the key.
+    case register(ObjectName, Registration)
+    /// To one owner: the key may have something to take.
+    case filled(ObjectName)
+    /// From an owner: the key was filled. With `nextSince`, the receiver has the longest-waiting client, and must pass on
+    /// what it leaves. That is when the longest-waiting client of any other node began to wait.
+    case wake(ObjectName, nextSince: UInt64?)
+    /// An owner's answer to a new registration: the key may have been filled `age` ago.
+    case filledRecently(ObjectName, lookedAt: Instant, age: TimeSpan)
+
+    // The first byte; never renumber.
+    private enum Kind: UInt8 {
+        case register = 1
+        case filled = 2
+        case wake = 3
+        case filledRecently = 4
+    }
+
+    /// The bound of a time in nanoseconds, which keeps calculations with it from overflowing.
+    private static let nanosecondsMax: UInt64 = 1 << 62
+
+    var encoded: ByteBuffer {
+        var writer = ByteWriter()
+        switch self {
+        case .register(let name, let registration):
+            writer.writeInteger(Kind.register.rawValue)
+            name.encode(into: &writer)
+            writer.writeVarint(registration.since)
+            writer.writeInteger(registration.watches ? 1 as UInt8 : 0)
+            writer.writeVarint(UInt64(clamping: registration.lookedAt.since(.start).nanoseconds))
+        case .filled(let name):
+            writer.writeInteger(Kind.filled.rawValue)
+            name.encode(into: &writer)
+        case .wake(let name, let nextSince):
+            writer.writeInteger(Kind.wake.rawValue)
+            name.encode(into: &writer)
+            writer.writeVarint(nextSince ?? 0)
+        case .filledRecently(let name, let lookedAt, let age):
+            writer.writeInteger(Kind.filledRecently.rawValue)
+            name.encode(into: &writer)
+            writer.writeVarint(UInt64(clamping: lookedAt.since(.start).nanoseconds))
+            writer.writeVarint(UInt64(clamping: age.nanoseconds))
+        }
+        return writer.finish()
+    }
+
+    init?(decoding message: ByteBuffer) {
+        var reader = ByteReader(message)
+        guard let kind = (try? reader.readFixed(as: UInt8.self)).flatMap(Kind.init),
+            let name = try? ObjectName(decoding: &reader)
+        else { return nil }
+        switch kind {
+        case .register:
+            guard let since = try? reader.readVarint(), let watches = try? reader.readFixed(as: UInt8.self),
+                let uptime = Self.readSpan(&reader)
+            else { return nil }
+            let lookedAt = Instant.start.advanced(by: uptime)
+            self = .register(name, Registration(since: since, watches: watches != 0, lookedAt: lookedAt))
+        case .filled: self = .filled(name)
+        case .wake:
+            guard let nextSince = try? reader.readVarint() else { return nil }
+            self = .wake(name, nextSince: nextSince == 0 ? nil : nextSince)
+        case .filledRecently:
+            guard let uptime = Self.readSpan(&reader), let age = Self.readSpan(&reader) else { return nil }
+            self = .filledRecently(name, lookedAt: Instant.start.advanced(by: uptime), age: age)
+        }
+    }
+
+    private static func readSpan(_ reader: inout ByteReader) -> TimeSpan? {
+        guard let nanoseconds = try? reader.readVarint(), nanoseconds < Self.nanosecondsMax else { return nil }
+        return TimeSpan(nanoseconds: Int64(nanoseconds))
+    }
+}

@@ -1,0 +1,80 @@
+import GyreBase
+import GyreCausality
+
+/// The keys for which this node has registered its blocked clients at the owners. See `WaiterRegistry`.
+final class WaiterRegistrations {
+    private struct Registered {
+        /// The owners that have the registration.
+        let owners: [NodeID]
+        /// When the node last asked to hear of every fill.
+        var watchedAt: Instant?
+        /// Whether it has a client in the owners' waiting line.
+        var isWaiting = false
+        /// When the longest-waiting client of any other node began to wait, as of the last wake.
+        var nextSince: UInt64 = 0
+    }
+
+    /// A watch is renewed by a read that begins this long after it.
+    private static let renewalInterval = BlockedClient.interval / 2
+    /// How long a watch is relied on. The owners keep it longer.
+    private static let watchSpan = WaiterRegistry.lease - BlockedClient.interval
+    /// The most keys that are remembered. A registration for any other key is sent again with every read.
+    private static let keysMax = 65_536
+
+    private unowned let service: RedisService
+    private var registered: [ObjectName: Registered] = [:]
+
+    init(_ service: RedisService) { self.service = service }
+
+    /// Whether the owners report every fill of the key to this node.
+    func watches(_ name: ObjectName, at now: Instant) -> Bool {
+        self.registered[name]?.watchedAt.map { now.since($0) < Self.watchSpan } ?? false
+    }
+
+    func needsRenewal(ofWatch name: ObjectName, at now: Instant) -> Bool {
+        self.registered[name]?.watchedAt.map { now.since($0) >= Self.renewalInterval } ?? true
+    }
+
+    func nextSince(for name: ObjectName) -> UInt64 { self.registered[name]?.nextSince ?? 0 }
+    func noteWake(for name: ObjectName, nextSince: UInt64) { self.registered[name]?.nextSince = nextSince }
+
+    /// Sends a registration to the key's owners.
+    func send(_ registration: WaiterMessage.Registration, for name: ObjectName) {
+        let host = self.service.host
+        let owners = host.reachableOwners(of: name)
+        for owner in owners { self.service.send(.register(name, registration), to: owner) }
+        let known = self.registered[name]
+        guard known != nil || self.registered.count < Self.keysMax else { return }
+        // If the owners have changed, `removeOutdated` must still find that out.
+        var entry = known ?? Registered(owners: owners)
+        entry.isWaiting = registration.since > 0
+        if registration.watches { entry.watchedAt = host.instant }
+        self.registered[known == nil ? name.copied : name] = entry.isWaiting || entry.watchedAt != nil ? entry : nil
+    }
+
+    /// Tells one owner that the key may have something to take. False if no owner can be reached.
+    func reportFill(of name: ObjectName) -> Bool {
+        let host = self.service.host
+        let owners = host.reachableOwners(of: name)
+        let me = host.nodeID
+        guard let owner = owners.contains(me) ? me : owners.first(where: host.isPrompt) ?? owners.first else {
+            return false
+        }
+        self.service.send(.filled(name), to: owner)
+        return true
+    }
+
+    /// Forgets the registrations that some owner may lack: the owners have changed, or the link to one is new.
+    func removeOutdated(relinked node: NodeID?) {
+        self.registered = self.registered.filter { name, entry in
+            entry.owners == self.service.host.reachableOwners(of: name) && !entry.owners.contains { $0 == node }
+        }
+    }
+
+    func contains(_ name: ObjectName) -> Bool { self.registered[name] != nil }
+    func removeAll() { self.registered = [:] }
+
+    func sweep(at now: Instant) {
+        self.registered = self.registered.filter { $0.value.isWaiting || self.watches($0.key, at: now) }
+    }
+}

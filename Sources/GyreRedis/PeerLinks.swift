@@ -1,0 +1,28 @@
+import GyreBase
+
+/// The peers to which this node has a link, by whether they read `FormatVersion.directMessages`.
+struct PeerLinks {
+    /// Up to this many members, a message to every node costs about as much as finding out who needs it.
+    static let smallClusterMax = 9
+
+    /// The peers that read the format, sorted.
+    private(set) var current: [NodeID] = []
+    /// The peers that rely on broadcasts, sorted.
+    private(set) var older: [NodeID] = []
+
+    func contains(_ node: NodeID) -> Bool { self.current.contains(node) || self.older.contains(node) }
+
+    mutating func add(_ node: NodeID, isCurrent: Bool) {
+        self.remove(node)
+        if isCurrent {
+            self.current = (self.current + [node]).sorted()
+        } else {
+            self.older = (self.older + [node]).sorted()
+        }
+    }
+
+    mutating func remove(_ node: NodeID) {
+        self.current.removeAll { $0 == node }
+        self.older.removeAll { $0 == node }
+    }
+}
