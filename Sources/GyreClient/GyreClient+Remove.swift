@@ -38,8 +38,13 @@ extension GyreClient {
             throw GyreError(.badRequest, lost.refusal(of: removals.command))
         }
         if removals.count == 1 {
-            try await self.asked(.remove(removals[0].record.node, isForced: isForced))
-            return lost
+            do throws(GyreError) {
+                try await self.asked(.remove(removals[0].record.node, isForced: isForced))
+                return lost
+            } catch {
+                // The request may have reached the node itself, which cannot remove itself. Ask another node.
+                guard isForced, error.code == .badRequest else { throw error }
+            }
         }
         let report = try await self.freshReport(until: .now() + self.amount(nil))
         if !isForced { try await self.check(together: pending, report) }

@@ -111,8 +111,12 @@ extension GyreClient {
     /// - Throws: `badRequest` when there is none, or several.
     package func member(_ wanted: String) async throws(GyreError) -> MemberRecord {
         guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
-        let found = report.members.map(\.record).filter {
-            $0.node.description == wanted || ($0.name == wanted && $0.state != .removed)
+        let records = report.members.map(\.record)
+        let found = records.filter { $0.node.description == wanted || ($0.name == wanted && $0.state != .removed) }
+        if found.isEmpty, records.contains(where: { $0.name == wanted }) {
+            throw GyreError(
+                .badRequest, "\(wanted) was already removed from the cluster",
+                try: "run 'gyre status' to see the current members")
         }
         guard found.count == 1, let member = found.first else {
             throw GyreError(

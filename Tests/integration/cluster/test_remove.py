@@ -1,4 +1,4 @@
-"""`gyre remove` with more than one node down, as docs/operating/members.md describes it."""
+"""`gyre remove` with more than one node down and with `--force`, as docs/operating/members.md describes it."""
 
 from harness import until
 
@@ -58,6 +58,9 @@ def test_remove_and_status_name_the_node_that_blocks_the_rebuild(cluster):
     assert said == sentence + "\n"
     assert sentence in status["problems"] and status["rebuild_waiting_for"] == ["n5"]
 
+    assert "n4 was already removed" in nodes[0].gyre("remove", "n4", "n5", code=64).stderr
+    assert states(nodes[0])["n5"] == "down"
+
     (node_id,) = [member["node"] for member in status["nodes"] if member["name"] == "n4"]
     assert nodes[0].json("remove", node_id) == {
         "node": node_id,
@@ -100,3 +103,14 @@ def test_data_loss_is_judged_for_the_whole_set(cluster):
     assert f"n2, n3 have the last copies of {lost} of {PARTITIONS} partitions" in error and "gyre remove n2 n3 --force" in error
     result = nodes[0].json("remove", "n2", "n3", "--force", "--wait")
     assert (result["nodes"], result["partitions_lost"], result["partitions_lacking_replicas"]) == (["n2", "n3"], lost, 0)
+
+
+def test_a_running_node_is_removed_by_force_through_itself(cluster):
+    nodes = start(cluster, 4)
+    target = nodes[3]
+    assert "n4 is still running" in refusal(target, "n4")
+    # The socket makes sure that the first request reaches the node itself.
+    assert target.json("remove", "n4", "--force", admin=True)["nodes"] == ["n4"]
+    until(lambda: states(nodes[0])["n4"] == "removed", "n4 is removed")
+    target.stop()
+    assert_rebuilt(nodes)
