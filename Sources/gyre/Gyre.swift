@@ -8,9 +8,10 @@ struct Gyre: AsyncParsableCommand {
         abstract: "A distributed key-value store that also speaks the Redis protocol.",
         usage: "gyre [<connection options>] <subcommand> [<options>]",
         discussion: """
-            Gyre is a Dynamo-style, eventually consistent store. It has no leader, so any node accepts any request. \
+            Gyre is a Dynamo-style key-value store. It has no leader, so any node accepts any request. \
             Each key is stored on N nodes (3 by default). A write succeeds when W of them have it on disk, and a read \
-            waits for R of them (both 2 by default). This binary is both the server and the client.
+            waits for R of them (both 2 by default). A bucket in strict mode is linearizable, and a bucket in \
+            available mode is eventually consistent. This binary is both the server and the client.
 
             GETTING STARTED
             Start a single node, then use it from another terminal:

@@ -78,6 +78,13 @@ struct ArgumentTests {
         #expect(outcome.code == 0 && !outcome.out.isEmpty && outcome.error.isEmpty, "\(outcome)")
     }
 
+    @Test("the help names both consistency modes")
+    func helpNamesModes() async throws {
+        let help = try await Command.run(["--help"]).out.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+        #expect(help.contains("strict mode is linearizable"), "\(help)")
+        #expect(help.contains("available mode is eventually consistent"), "\(help)")
+    }
+
     @Test("are read where /proc is missing, and under a preloaded library that changes the environment")
     func withoutProc() async throws {
         let path = Command.makePath()
