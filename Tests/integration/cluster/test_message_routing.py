@@ -1,0 +1,270 @@
+"""Subscribers, blocked clients and Sentinel clients in a cluster that is too large to broadcast to them."""
+
+import itertools
+import os
+import re
+import select
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from harness import served, until
+
+# The smallest size at which blocked clients register at the owners and offers are not repeated.
+NODE_COUNT = 10
+# Prompt delivery is the promise under test. A lost notification delays a client until the recheck, every 10 s.
+WAKE_SECONDS = 4
+# How long a push reserves its element for the client that has waited longest.
+PRIORITY_SECONDS = 0.2
+# Membership needs up to 8 s to give up a silent node.
+FAILOVER_SECONDS = 12
+SUBSCRIBE_AND_PUBLISH = [("SUBSCRIBE", "PUBLISH"), ("PSUBSCRIBE", "PUBLISH"), ("SSUBSCRIBE", "SPUBLISH")]
+
+
+def start(cluster, **options):
+    nodes = cluster(NODE_COUNT, start=False, partitions=32, durability="none", strict_redis="on", **options)
+    nodes.start(wait=False)
+    wait_until_healthy(nodes)
+    return nodes
+
+
+def wait_until_healthy(nodes):
+    """Asks only one node, because each `gyre status` involves all nodes."""
+    until(lambda: nodes[0].is_healthy(len(nodes)), "the cluster is healthy", seconds=120, interval=0.25)
+
+
+@pytest.fixture(scope="module")
+def nodes(module_cluster):
+    nodes = start(module_cluster)
+    until(lambda: nodes[0].json("status")["strict"]["databases_in_force"] == 16, "the databases are strict", interval=0.25)
+    return nodes
+
+
+def first_to_receive(clients, what):
+    ready, _, _ = select.select([client.socket for client in clients], [], [], WAKE_SECONDS)
+    assert ready, f"{what} did not arrive within {WAKE_SECONDS} s"
+    return next(client for client in clients if client.socket in ready)
+
+
+def receive(client, what):
+    """The next reply of a client that has at most one outstanding."""
+    return first_to_receive([client], what).reply()
+
+
+def subscribe(node, channel, command="SUBSCRIBE"):
+    client = node.client()
+    assert client(command, channel) == [command.lower(), channel, 1]
+    return client
+
+
+def block(node, *command):
+    """Sends a blocking command on a new connection, and returns that connection when the command waits."""
+    with node.client() as observer:
+
+        def blocked_count():
+            return int(re.search(r"blocked_clients:(\d+)", observer("INFO", "clients"))[1])
+
+        before = blocked_count()
+        client = node.client()
+        client.send([command])
+        until(lambda: blocked_count() > before, f"{command[0]} blocks on {node.name}", interval=0.005)
+    return client
+
+
+def block_in_line(nodes, queue):
+    """Blocks one client on each node, in this order."""
+    line = []
+    for node in nodes:
+        line.append(block(node, "BRPOP", queue, 0))
+        # This read follows the blocked client's own. Places in line are measured in milliseconds.
+        with node.client() as client:
+            assert client("LLEN", queue) == 0
+        time.sleep(0.005)
+    return line
+
+
+def check_served_in_order(line, queue, producers):
+    for number, node in zip(range(len(line)), itertools.cycle(producers)):
+        with node.client() as producer:
+            began = time.monotonic()
+            assert producer("LPUSH", queue, number) == 1
+        client = first_to_receive(line, f"element {number} from {node.name}")
+        elapsed = time.monotonic() - began
+        assert client.reply() == [queue, str(number)]
+        assert client is line[0] or elapsed >= PRIORITY_SECONDS, f"element {number} skipped {line.index(client)} clients"
+        line.remove(client)
+        client.close()
+
+
+def block_readers(nodes, stream, after):
+    return [block(node, "XREAD", "BLOCK", 0, "STREAMS", stream, after) for node in nodes]
+
+
+def check_readers_are_woken(readers, stream, entry, node):
+    with node.client() as producer:
+        assert producer("XADD", stream, entry, "from", node.name) == entry
+    for reader in readers:
+        assert receive(reader, f"entry {entry} from {node.name}") == [[stream, [[entry, ["from", node.name]]]]]
+        reader.close()
+
+
+def first_owner(nodes, key):
+    name = nodes[0].json("ring", "--bucket=redis", key)["owners"][0]["name"]
+    return next(node for node in nodes if node.name == name)
+
+
+@pytest.mark.parametrize(("subscription", "publication"), SUBSCRIBE_AND_PUBLISH)
+def test_a_message_published_right_after_subscribing_arrives(nodes, subscription, publication):
+    publishers = [node.client() for node in nodes]
+    for node in nodes:
+        channel = f"{subscription}:{node.name}"
+        with subscribe(node, channel, subscription) as subscriber:
+            for number, publisher in enumerate(publishers):
+                publisher.send([[publication, channel, number]])
+            assert [publisher.reply() for publisher in publishers] == [1] * NODE_COUNT
+            assert sorted(int(subscriber.reply()[-1]) for _ in publishers) == list(range(NODE_COUNT))
+
+
+def test_blocked_clients_are_served_in_order(nodes):
+    check_served_in_order(block_in_line(nodes[::-1] + nodes[:3], "jobs"), "jobs", nodes)
+
+
+def test_one_push_of_several_elements_serves_all_blocked_clients(nodes):
+    line = block_in_line(nodes, "batch")
+    assert nodes[0].client()("LPUSH", "batch", *range(NODE_COUNT)) == NODE_COUNT
+    assert sorted(int(receive(client, "an element of the batch")[1]) for client in line) == list(range(NODE_COUNT))
+
+
+def test_an_entry_wakes_the_readers_on_all_nodes(nodes):
+    for number, node in enumerate(nodes[:3]):
+        check_readers_are_woken(block_readers(nodes, "events", f"{number}-1"), "events", f"{number + 1}-1", node)
+
+
+def test_blocked_clients_are_woken_after_an_owner_is_killed_and_after_it_returns(nodes):
+    victim = first_owner(nodes, "orders")
+    stream, later_queue = itertools.islice((key for key in map("key{}".format, range(1000)) if first_owner(nodes, key) is victim), 2)
+    others = [node for node in nodes if node is not victim]
+    line = block_in_line(others, "orders")
+    later_line = block_in_line(others, later_queue)
+    readers = block_readers(others, stream, "0-0")
+    subscriber = subscribe(others[0], "news")
+
+    victim.kill()
+    try:
+        check_readers_are_woken(readers, stream, "1-1", others[0])
+        check_served_in_order(line, "orders", others[::-1])
+    finally:
+        victim.start()
+        wait_until_healthy(nodes)
+
+    check_served_in_order(later_line, later_queue, [victim, *others])
+    victim.client()("PUBLISH", "news", "back")
+    assert receive(subscriber, "the message from the restarted node") == ["message", "news", "back"]
+
+
+def test_sentinels_name_another_node_while_one_is_paused(nodes):
+    sentinels = {node: node.client() for node in nodes}
+
+    def agreed_node(asked):
+        ports = {int(sentinels[node]("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "gyre")[1]) for node in asked}
+        return next(node for node in nodes if node.ports["resp"] in ports) if len(ports) == 1 else None
+
+    # A restarted node takes its share of the clients after it has served for 3 s, and no reply shows whether that has happened.
+    time.sleep(3.5)
+    assigned = until(lambda: agreed_node(nodes), "all Sentinels name the same node")
+    others = [node for node in nodes if node is not assigned]
+    listener = subscribe(others[0], "+switch-master")
+    with assigned.paused():
+        until(lambda: agreed_node(others) in others, "the other Sentinels name another node", FAILOVER_SECONDS)
+        ports = [str(node.ports["resp"]) for node in (assigned, agreed_node(others))]
+        assert listener.reply()[2].split() == ["gyre", "127.0.0.1", ports[0], "127.0.0.1", ports[1]]
+    until(lambda: agreed_node(others) is assigned, "the resumed node is named again")
+
+
+class Listeners:
+    """A subscriber, a queue worker and a stream reader on one node. Each stays connected until the node restarts."""
+
+    def __init__(self, node, last_entry):
+        self.node = node
+        self.queue = f"queue:{node.name}"
+        self.subscriber = subscribe(node, "news")
+        self.worker = block(node, "BRPOP", self.queue, 0)
+        self.reader = block(node, "XREAD", "BLOCK", 0, "STREAMS", "events", last_entry)
+
+    def close(self):
+        for client in self.subscriber, self.worker, self.reader:
+            client.close()
+
+
+class Traffic:
+    """Sends messages, jobs and entries in rounds, and checks in each round that all listeners receive them."""
+
+    def __init__(self, nodes):
+        self.round = 0
+        self.listeners = {}
+        for node in nodes:
+            self.connect(node)
+
+    @property
+    def last_entry(self):
+        return f"{self.round}-1"
+
+    def connect(self, node):
+        self.listeners[node] = Listeners(node, self.last_entry)
+
+    def disconnect(self, node):
+        self.listeners.pop(node).close()
+
+    def run_round(self):
+        self.round += 1
+        everyone = list(self.listeners.values())
+        sender = everyone[self.round % len(everyone)].node
+        # This choice pairs each sender with every receiver in turn.
+        receiver = everyone[self.round // len(everyone) % len(everyone)]
+        text = f"round {self.round} from {sender.name}"
+        with sender.client() as client:
+            client("PUBLISH", "news", text)
+            for listeners in everyone:
+                assert receive(listeners.subscriber, f"{text} at {listeners.node.name}") == ["message", "news", text]
+
+            with subscribe(receiver.node, text) as subscriber:
+                client("PUBLISH", text, "first")
+                assert receive(subscriber, f"the first message of {text}") == ["message", text, "first"]
+
+            assert served(lambda: client("LPUSH", receiver.queue, text)) == 1
+            assert receive(receiver.worker, f"the job of {text} at {receiver.node.name}") == [receiver.queue, text]
+            receiver.worker.send([["BRPOP", receiver.queue, 0]])
+
+            assert served(lambda: client("XADD", "events", self.last_entry, "text", text)) == self.last_entry
+            for listeners in everyone:
+                entries = receive(listeners.reader, f"the entry of {text} at {listeners.node.name}")
+                assert entries == [["events", [[self.last_entry, ["text", text]]]]]
+                listeners.reader.send([["XREAD", "BLOCK", 0, "STREAMS", "events", self.last_entry]])
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1200)
+@pytest.mark.skipif("GYRE_OLD_BINARY" not in os.environ, reason="needs 0.16.0 as GYRE_OLD_BINARY; run by Tests/long/50-rolling-upgrade")
+def test_no_listener_misses_a_message_during_an_upgrade_and_a_rollback(cluster):
+    old = os.path.abspath(os.environ["GYRE_OLD_BINARY"])
+    nodes = start(cluster, binary=old)
+    traffic = Traffic(nodes)
+
+    def restart(node, binary):
+        node.restart(binary=binary)
+        wait_until_healthy(nodes)
+
+    upgrade = [(node, cluster.binary) for node in nodes]
+    rollback = [(node, old) for node in nodes[-2:]]
+    with ThreadPoolExecutor(1) as pool:
+        for node, binary in upgrade + rollback:
+            traffic.disconnect(node)
+            restarted = pool.submit(restart, node, binary)
+            while not restarted.done():
+                traffic.run_round()
+            restarted.result()
+            traffic.connect(node)
+            for _ in range(NODE_COUNT * NODE_COUNT):
+                traffic.run_round()
+    print(f"{traffic.round} rounds")
+    assert [member["format"] for member in nodes[0].json("status")["nodes"]].count(20) == len(rollback)
