@@ -3,7 +3,7 @@ import Testing
 
 @Suite("Versions on the command line", .serialized, .showsNodeLogs)
 struct VersionTests {
-    @Test("a new cluster says nothing of going back, and its JSON offers only versions of the same format")
+    @Test("a new cluster says nothing of going back, and its JSON offers only versions of the same disk format")
     func newCluster() async throws {
         let node = try await ServedNode.start()
         let status = try await node.gyre(["status"]).out
