@@ -15,6 +15,8 @@ package protocol RedisHost: Store {
     var servesClients: Bool { get }
     /// Whether it is degraded, so that its clients should use other nodes.
     var shedsClients: Bool { get }
+    /// Whether it has heard too few nodes for a read for some seconds.
+    var isIsolated: Bool { get }
     /// Whether it neither joins nor leaves.
     var isNormalMember: Bool { get }
     /// How many nodes it takes to read a key of database 0.

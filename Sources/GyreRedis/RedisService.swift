@@ -58,6 +58,7 @@ package final class RedisService {
     private(set) lazy var subscriptions = Subscriptions(self)
     private(set) lazy var subscriptionExchange = SubscriptionExchange(self)
     private(set) lazy var waiterRegistry = WaiterRegistry(self)
+    private(set) lazy var fillReports = FillReports(self)
     private(set) var links = PeerLinks()
     private(set) lazy var notifications = Notifications(self)
     private(set) lazy var sentinel = Sentinel(self)
@@ -113,6 +114,7 @@ package final class RedisService {
         self.subscriptionExchange.onTick(at: now)
         self.blocked.reviewRouting()
         self.waiterRegistry.onTick(at: now)
+        self.fillReports.onTick(at: now)
         guard now >= self.secondAt else { return }
         self.secondAt = now.advanced(by: .seconds(1))
         self.traffic.beginSecond(at: now)
@@ -179,7 +181,10 @@ package final class RedisService {
     private func receive(_ message: WaiterMessage, from node: NodeID) {
         switch message {
         case .register(let name, let request): self.waiterRegistry.register(node, for: name, request)
-        case .filled(let name): self.waiterRegistry.onFilled(name)
+        case .filled(let name, let serial):
+            self.waiterRegistry.onFilled(name)
+            if serial != 0 { self.send(.acknowledged(name, serial: serial), to: node) }
+        case .acknowledged(_, let serial): self.fillReports.onAcknowledged(serial)
         case .wake(let name, let nextSince): self.blocked.onWake(name, nextSince: nextSince)
         case .filledRecently(let name, let lookedAt, let age):
             // The time that this answer took to arrive can only cause a needless read.

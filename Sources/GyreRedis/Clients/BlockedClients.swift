@@ -39,6 +39,10 @@ final class BlockedClients {
     private let registrations: WaiterRegistrations
     /// Whether reports go to the owners of a key instead of to all nodes.
     private var usesOwners = false
+    /// Whether clients register at the owners. They do whenever another node may be using the owners, even if this node
+    /// does not: it may have a link to an older node, or be the first to learn that the cluster has become small.
+    private var registers = false
+    private var registersUntil = Instant.start
     private var routingStamp: UInt64 = 0
 
     init(_ service: RedisService) {
@@ -162,7 +166,7 @@ final class BlockedClients {
         // Who is woken for one of them must not pass another that it has named first.
         for name in names where self.lengths[name]?.length == 0 { self.note(name, length: 1) }
         for name in names {
-            if self.usesOwners, self.registrations.reportFill(of: name) {
+            if self.usesOwners, self.service.fillReports.report(name) {
                 self.noteFilled(name)
             } else {
                 self.broadcast(name, isFilled: true)
@@ -200,9 +204,9 @@ final class BlockedClients {
 
     /// Reports who waits here for a key, and whether there may be something to take.
     private func report(_ name: ObjectName, isFilled: Bool, lookedAt: Instant? = nil) {
-        guard self.usesOwners else { return self.broadcast(name, isFilled: isFilled) }
-        self.register(name, watches: false, lookedAt: lookedAt ?? self.service.host.instant)
-        if isFilled, !self.registrations.reportFill(of: name) { self.broadcast(name, isFilled: true) }
+        if self.registers { self.register(name, watches: false, lookedAt: lookedAt ?? self.service.host.instant) }
+        if self.usesOwners, !isFilled || self.service.fillReports.report(name) { return }
+        self.broadcast(name, isFilled: isFilled)
     }
 
     private func broadcast(_ name: ObjectName, isFilled: Bool) {
@@ -242,7 +246,7 @@ final class BlockedClients {
     // MARK: - Owners
 
     private func hearsOfEveryFill(of name: ObjectName, at now: Instant) -> Bool {
-        !self.usesOwners || self.registrations.watches(name, at: now)
+        !self.registers || self.registrations.watches(name, at: now)
     }
 
     private func register(_ name: ObjectName, watches: Bool, lookedAt: Instant) {
@@ -252,7 +256,7 @@ final class BlockedClients {
 
     /// A client is about to read its keys. If it takes no place in the owners' waiting line, it watches them instead.
     func beginLook(of client: BlockedClient) {
-        guard self.usesOwners else { return }
+        guard self.registers else { return }
         let now = self.service.host.instant
         let names = client.sources.count > Self.announcedKeysMax ? client.sources : client.streams
         for name in names where self.registrations.needsRenewal(ofWatch: name, at: now) {
@@ -273,12 +277,17 @@ final class BlockedClients {
     /// Lets clients read and register again if a report for them may have been lost or sent elsewhere. `node` is a
     /// peer to which a link has just opened.
     func reviewRouting(relinked node: NodeID? = nil) {
-        let usesOwners = self.service.isLargeCluster && self.service.links.older.isEmpty
-        if usesOwners != self.usesOwners {
-            self.usesOwners = usesOwners
+        let now = self.service.host.instant
+        let isLarge = self.service.isLargeCluster
+        let usesOwners = isLarge && self.service.links.older.isEmpty
+        if usesOwners, !self.usesOwners { self.rivals = [:] }
+        self.usesOwners = usesOwners
+        if isLarge { self.registersUntil = now.advanced(by: WaiterRegistry.lease) }
+        let registers = now < self.registersUntil
+        if registers != self.registers {
+            self.registers = registers
             self.registrations.removeAll()
-            self.rivals = [:]
-        } else if usesOwners, node != nil || self.routingStamp != self.service.host.routingStamp {
+        } else if registers, node != nil || self.routingStamp != self.service.host.routingStamp {
             self.registrations.removeOutdated(relinked: node)
         } else {
             return

@@ -16,8 +16,9 @@ enum WaiterMessage: Equatable {
 
     /// To each owner of the key.
     case register(ObjectName, Registration)
-    /// To one owner: the key may have something to take.
-    case filled(ObjectName)
+    /// To one owner: the key may have something to take. The owner acknowledges the serial number, unless it is 0.
+    case filled(ObjectName, serial: UInt64)
+    case acknowledged(ObjectName, serial: UInt64)
     /// From an owner: the key was filled. With `nextSince`, the receiver has the longest-waiting client, and must pass on
     /// what it leaves. That is when the longest-waiting client of any other node began to wait.
     case wake(ObjectName, nextSince: UInt64?)
@@ -30,6 +31,7 @@ enum WaiterMessage: Equatable {
         case filled = 2
         case wake = 3
         case filledRecently = 4
+        case acknowledged = 5
     }
 
     /// The bound of a time in nanoseconds, which keeps calculations with it from overflowing.
@@ -44,9 +46,14 @@ enum WaiterMessage: Equatable {
             writer.writeVarint(registration.since)
             writer.writeInteger(registration.watches ? 1 as UInt8 : 0)
             writer.writeVarint(UInt64(clamping: registration.lookedAt.since(.start).nanoseconds))
-        case .filled(let name):
+        case .filled(let name, let serial):
             writer.writeInteger(Kind.filled.rawValue)
             name.encode(into: &writer)
+            writer.writeVarint(serial)
+        case .acknowledged(let name, let serial):
+            writer.writeInteger(Kind.acknowledged.rawValue)
+            name.encode(into: &writer)
+            writer.writeVarint(serial)
         case .wake(let name, let nextSince):
             writer.writeInteger(Kind.wake.rawValue)
             name.encode(into: &writer)
@@ -72,7 +79,9 @@ enum WaiterMessage: Equatable {
             else { return nil }
             let lookedAt = Instant.start.advanced(by: uptime)
             self = .register(name, Registration(since: since, watches: watches != 0, lookedAt: lookedAt))
-        case .filled: self = .filled(name)
+        case .filled, .acknowledged:
+            guard let serial = try? reader.readVarint() else { return nil }
+            self = kind == .filled ? .filled(name, serial: serial) : .acknowledged(name, serial: serial)
         case .wake:
             guard let nextSince = try? reader.readVarint() else { return nil }
             self = .wake(name, nextSince: nextSince == 0 ? nil : nextSince)

@@ -52,18 +52,6 @@ final class WaiterRegistrations {
         self.registered[known == nil ? name.copied : name] = entry.isWaiting || entry.watchedAt != nil ? entry : nil
     }
 
-    /// Tells one owner that the key may have something to take. False if no owner can be reached.
-    func reportFill(of name: ObjectName) -> Bool {
-        let host = self.service.host
-        let owners = host.reachableOwners(of: name)
-        let me = host.nodeID
-        guard let owner = owners.contains(me) ? me : owners.first(where: host.isPrompt) ?? owners.first else {
-            return false
-        }
-        self.service.send(.filled(name), to: owner)
-        return true
-    }
-
     /// Forgets the registrations that some owner may lack: the owners have changed, or the link to one is new.
     func removeOutdated(relinked node: NodeID?) {
         self.registered = self.registered.filter { name, entry in

@@ -115,7 +115,8 @@ final class Sentinel {
         guard let settings = self.settings else { return }
         let host = self.service.host
         let heard = 1 + host.peerCount - self.peers.values.count { $0.silentBeats >= Self.beatsUntilDoubt }
-        let isInTouch = heard >= host.nodesNeeded
+        // A node that is cut off finds itself isolated before its membership has declared the first peer dead.
+        let isInTouch = heard >= host.nodesNeeded && !(self.service.isLargeCluster && host.isIsolated)
         let canServe = isInTouch && settings.address != nil && host.servesClients && !host.isStopping
         let serves = canServe && !host.shedsClients
         if !serves { self.servedBeats = 0 }

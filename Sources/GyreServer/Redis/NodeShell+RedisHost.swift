@@ -14,6 +14,7 @@ extension NodeShell: RedisHost {
     var nodeID: NodeID { self.identity.node }
     var peerCount: Int { self.links.count }
     var shedsClients: Bool { self.node.health.shedsClients }
+    var isIsolated: Bool { self.node.health.fault == .isolated }
     var isNormalMember: Bool { self.node.membership.me.state == .normal }
     var majority: Int { self.node.quorum.majority }
     var nodesNeeded: Int { self.withNode { $0.readsOne(in: Database.buckets[0]) ? 1 : $0.quorum.reads } }

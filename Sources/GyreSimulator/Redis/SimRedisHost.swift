@@ -172,6 +172,7 @@ final class SimRedisHost: RedisHost {
     var isRingChanging: Bool { self.machine.life?.node.isRingChanging ?? false }
     var servesClients: Bool { self.machine.life?.node.servesClients ?? false }
     var shedsClients: Bool { self.machine.life?.node.health.shedsClients ?? false }
+    var isIsolated: Bool { self.machine.life?.node.health.fault == .isolated }
     var isNormalMember: Bool { self.machine.life?.node.membership.me.state == .normal }
     var nodesNeeded: Int { self.machine.life?.node.quorum.reads ?? 1 }
 

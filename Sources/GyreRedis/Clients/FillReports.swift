@@ -1,0 +1,52 @@
+import GyreBase
+
+/// Reports to a key's owners that the key may have something to take. See `WaiterRegistry`.
+///
+/// One owner is enough. If it does not acknowledge the report soon, it may be paused or cut off, and the others are told.
+final class FillReports {
+    private struct Unacknowledged {
+        let name: ObjectName
+        let owner: NodeID
+        let deadline: Instant
+    }
+
+    private static let patience = TimeSpan.milliseconds(100)
+    /// The most reports that wait for an acknowledgement. Further ones go to all owners at once.
+    private static let unacknowledgedMax = 4_096
+
+    private unowned let service: RedisService
+    private var unacknowledged: [UInt64: Unacknowledged] = [:]
+    private var serial: UInt64 = 0
+
+    init(_ service: RedisService) { self.service = service }
+
+    /// Returns false if no owner can be reached.
+    func report(_ name: ObjectName) -> Bool {
+        let host = self.service.host
+        let owners = host.reachableOwners(of: name)
+        if owners.contains(host.nodeID) {
+            self.service.send(.filled(name, serial: 0), to: host.nodeID)
+        } else if let owner = owners.first(where: host.isPrompt), self.unacknowledged.count < Self.unacknowledgedMax {
+            self.serial += 1
+            let deadline = host.instant.advanced(by: Self.patience)
+            self.unacknowledged[self.serial] = Unacknowledged(name: name.copied, owner: owner, deadline: deadline)
+            self.service.send(.filled(name, serial: self.serial), to: owner)
+        } else {
+            for owner in owners { self.service.send(.filled(name, serial: 0), to: owner) }
+        }
+        return !owners.isEmpty
+    }
+
+    func onAcknowledged(_ serial: UInt64) { self.unacknowledged[serial] = nil }
+
+    func onTick(at now: Instant) {
+        guard !self.unacknowledged.isEmpty else { return }
+        for (serial, report) in self.unacknowledged.filter({ now >= $0.value.deadline }).sorted(by: { $0.key < $1.key })
+        {
+            self.unacknowledged[serial] = nil
+            for owner in self.service.host.reachableOwners(of: report.name) where owner != report.owner {
+                self.service.send(.filled(report.name, serial: 0), to: owner)
+            }
+        }
+    }
+}
