@@ -3,9 +3,13 @@
 import argparse
 import contextlib
 import math
+import os
 import random
 import time
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from statistics import median
 
 from paired import System, fill
 from rig import Cluster, Command, Faults, OpenLoop, Request, Rig, Table, is_error, markdown
@@ -14,6 +18,7 @@ NODE_COUNT = 6
 KEY_COUNT = 20_000
 COMMANDS_PER_SECOND = 500
 MEASURED_SECONDS = 15
+ROUND_COUNT = 3
 WARM_UP_SECONDS = 2
 # The commands of the first second after a fault are reported separately, because the other nodes need time to notice it.
 DETECTION_SECONDS = 1
@@ -34,7 +39,17 @@ HEADER = [
     "`SET` p99",
     "`INCR` p99",
     "Script p99",
+    "p99 by round",
+    "Other CPU (%)",
 ]
+
+
+@dataclass(frozen=True)
+class Round:
+    first_second: list[Request]
+    measured: list[Request]
+    # The share of the machine that neither the nodes nor this program used, and that was not idle.
+    foreign_share: float
 
 
 @contextlib.contextmanager
@@ -69,8 +84,15 @@ def next_command() -> Command:
             return [name, INCREMENT_BOTH, 2, f"left:{number}", f"right:{number}"]
 
 
-def run(gyre: str, condition: str, per_second: float, seconds: float) -> tuple[list[Request], list[Request]]:
-    """Starts a new cluster, and returns the commands of the condition's first second and the measured commands."""
+def accounted_seconds(nodes: Cluster) -> float:
+    """The processor time of the nodes and of this program, plus the idle time of all cores."""
+    # See proc_stat(5): idle and iowait. The kernel measures these exactly, but only samples the time in which a core is busy.
+    idle_ticks = sum(map(int, Path("/proc/stat").read_text().split()[4:6]))
+    return System.of(nodes).cpu_seconds() + time.process_time() + idle_ticks / os.sysconf("SC_CLK_TCK")
+
+
+def run(gyre: str, condition: str, per_second: float, seconds: float) -> Round:
+    """Measures one condition on a new cluster."""
     with Rig() as rig:
         faults = Faults(rig)
         nodes = rig.cluster(gyre, NODE_COUNT, env=faults.env)
@@ -81,38 +103,74 @@ def run(gyre: str, condition: str, per_second: float, seconds: float) -> tuple[l
         with contextlib.ExitStack() as fault, OpenLoop(healthy, per_second, next_command) as load:
             time.sleep(WARM_UP_SECONDS)
             began = time.monotonic()
+            # A join needs no detection, so all of it is measured.
+            if condition != "join":
+                fault.enter_context(FAULTS[condition](faults, nodes))
+                time.sleep(DETECTION_SECONDS)
+            accounted_before = accounted_seconds(nodes)
+            measured_from = time.monotonic()
             if condition == "join":
-                # A join needs no detection, so all of it is measured.
-                measured_from = began
                 nodes[0].gyre("join", nodes[-1].name, "--wait")
             else:
-                measured_from = began + DETECTION_SECONDS
-                fault.enter_context(FAULTS[condition](faults, nodes))
-                time.sleep(DETECTION_SECONDS + seconds)
+                time.sleep(seconds)
             ended = time.monotonic()
-        return load.scheduled_between(began, began + DETECTION_SECONDS), load.scheduled_between(measured_from, ended)
+            accounted = accounted_seconds(nodes) - accounted_before
+        capacity = (ended - measured_from) * os.sysconf("SC_NPROCESSORS_ONLN")
+        return Round(
+            first_second=load.scheduled_between(began, began + DETECTION_SECONDS),
+            measured=load.scheduled_between(measured_from, ended),
+            foreign_share=max(0, 1 - accounted / capacity),
+        )
 
 
-def percentile(requests: list[Request], share: float) -> str:
+def run_rounds(gyre: str, conditions: list[str], round_count: int, per_second: float, seconds: float) -> dict[str, list[Round]]:
+    """A machine's speed drifts, so every round measures all conditions."""
+    results: dict[str, list[Round]] = {condition: [] for condition in conditions}
+    for _ in range(round_count):
+        for condition, rounds in results.items():
+            rounds.append(run(gyre, condition, per_second, seconds))
+    return results
+
+
+def percentile(requests: list[Request], share: float) -> float:
     """The latency in milliseconds, by the nearest-rank method. Failed commands count with the time until their error."""
-    latencies = sorted(request.latency_seconds for request in requests)
-    return f"{latencies[math.ceil(share * len(latencies)) - 1] * 1000:,.1f}"
+    seconds = sorted(request.latency_seconds for request in requests)
+    return seconds[math.ceil(share * len(seconds)) - 1] * 1000
 
 
-def error_count(requests: list[Request]) -> str:
-    return f"{sum(is_error(request.reply) for request in requests):,}"
+def latencies(requests: list[Request]) -> list[float]:
+    overall = [percentile(requests, share) for share in (0.5, 0.99, 0.999)]
+    by_command = [percentile([request for request in requests if request.command[0] == name], 0.99) for name in MIX]
+    return overall + by_command
 
 
-def row(condition: str, first_second: list[Request], measured: list[Request]) -> list[str]:
-    title = {"dead": "Dead node", "join": "Join"}.get(condition, condition.replace("-", " ").capitalize())
-    counts = [f"{len(measured):,}", error_count(measured), error_count(first_second)]
-    overall = [percentile(measured, share) for share in (0.5, 0.99, 0.999)]
-    by_command = [percentile([request for request in measured if request.command[0] == name], 0.99) for name in MIX]
-    return [title, *counts, *overall, *by_command]
+def title(condition: str) -> str:
+    return "Dead node" if condition == "dead" else condition.replace("-", " ").capitalize()
+
+
+def row(condition: str, rounds: list[Round]) -> list[str]:
+    """Commands and errors are sums over the rounds, and latencies are medians."""
+    counts = [
+        sum(len(one.measured) for one in rounds),
+        sum(is_error(request.reply) for one in rounds for request in one.measured),
+        sum(is_error(request.reply) for one in rounds for request in one.first_second),
+    ]
+    medians = map(median, zip(*(latencies(one.measured) for one in rounds), strict=True))
+    return [
+        title(condition),
+        *(f"{count:,}" for count in counts),
+        *(f"{latency:,.1f}" for latency in medians),
+        " / ".join(f"{percentile(one.measured, 0.99):,.1f}" for one in rounds),
+        " / ".join(f"{one.foreign_share * 100:.0f}" for one in rounds),
+    ]
+
+
+def table(results: dict[str, list[Round]]) -> Table:
+    return [HEADER, *(row(condition, rounds) for condition, rounds in results.items())]
 
 
 def latency_table(gyre: str) -> Table:
-    return [HEADER, *(row(condition, *run(gyre, condition, COMMANDS_PER_SECOND, MEASURED_SECONDS)) for condition in CONDITIONS)]
+    return table(run_rounds(gyre, CONDITIONS, ROUND_COUNT, COMMANDS_PER_SECOND, MEASURED_SECONDS))
 
 
 def print_slowest(requests: list[Request], count: int) -> None:
@@ -132,16 +190,16 @@ def main() -> None:
     parser.add_argument("--only", choices=CONDITIONS, nargs="+", default=CONDITIONS, help="the conditions to measure")
     parser.add_argument("--rate", type=float, default=COMMANDS_PER_SECOND, help="commands per second (default: %(default)s)")
     parser.add_argument("--seconds", type=float, default=MEASURED_SECONDS, help="duration of a measurement (default: %(default)s)")
-    parser.add_argument("--slowest", type=int, default=0, metavar="N", help="list N failed or slowest commands of each condition")
+    parser.add_argument("--rounds", type=int, default=ROUND_COUNT, help="measurements of each condition (default: %(default)s)")
+    parser.add_argument("--slowest", type=int, default=0, metavar="N", help="list N failed or slowest commands of each round")
     options = parser.parse_args()
-    table = [HEADER]
-    for condition in options.only:
-        first_second, measured = run(options.gyre, condition, options.rate, options.seconds)
-        table.append(row(condition, first_second, measured))
-        if options.slowest:
-            print(condition)
-            print_slowest(measured, options.slowest)
-    print(markdown(table))
+    results = run_rounds(options.gyre, options.only, options.rounds, options.rate, options.seconds)
+    if options.slowest:
+        for condition, rounds in results.items():
+            for number, one in enumerate(rounds, start=1):
+                print(f"{condition}, round {number}")
+                print_slowest(one.measured, options.slowest)
+    print(markdown(table(results)))
 
 
 if __name__ == "__main__":
