@@ -1,4 +1,5 @@
 import GyreBase
+import GyreData
 
 /// Reports to a key's owners that the key may have something to take. See `WaiterRegistry`.
 ///

@@ -1,5 +1,5 @@
 import GyreBase
-import GyreCausality
+import GyreData
 
 /// The keys for which this node has registered its blocked clients at the owners. See `WaiterRegistry`.
 final class WaiterRegistrations {
@@ -17,7 +17,7 @@ final class WaiterRegistrations {
     /// A watch is renewed by a read that begins this long after it.
     private static let renewalInterval = BlockedClient.interval / 2
     /// How long a watch is relied on. The owners keep it longer.
-    private static let watchSpan = WaiterRegistry.lease - BlockedClient.interval
+    private static let watchSpan = BlockedClient.interval * 2
     /// The most keys that are remembered. A registration for any other key is sent again with every read.
     private static let keysMax = 65_536
 
