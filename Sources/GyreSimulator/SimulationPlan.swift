@@ -102,6 +102,8 @@ struct SimulationPlan: Sendable {
     var leaseBlock: UInt64 = 64
     /// Whether the nodes ignore the limits and intervals of this plan, and use those of a server without options.
     var usesServerDefaults = false
+    /// Whether the messages of the Redis layer arrive in the order in which they were sent, as they do over TCP.
+    var keepsPublishOrder = false
 
     /// All machines.
     var machineCount: Int { self.nodeCount + self.spareCount }

@@ -29,7 +29,7 @@ extension SimWorld {
             throw Violation("wire", "node \(index) created a message that cannot be encoded: \(error)")
         }
         self.trace?.onMessage(message, from: index, to: target, hasArrived: false)
-        self.tally?.add(message)
+        self.tally?.add(message, from: index, to: target)
         if self.messageFilter?.intercepts(message, from: self.nodes[index], to: self.nodes[target]) ?? false { return }
         self.hash.record(UInt64(index) << 32 | UInt64(target))
         self.hash.record(bytes)
@@ -41,6 +41,10 @@ extension SimWorld {
         if case .tombstones = message { return self.sendInOrder(bytes, from: index, to: target, connection) }
         self.links.send(from: index, to: target, at: self.queue.now, arrivals: &self.arrivals)
         self.withhold(message, from: index, to: target)
+        if case .published = message, self.plan.keepsPublishOrder {
+            let last = self.lastArrivals[index * self.nodes.count + target]
+            self.arrivals = self.arrivals.map { max($0, last) }
+        }
         for time in self.arrivals {
             self.lastArrivals[index * self.nodes.count + target] = max(
                 self.lastArrivals[index * self.nodes.count + target], time)

@@ -9,12 +9,34 @@ package import NIOCore
 
 /// Simulated nodes that Redis clients talk to, in virtual time and without faults but those that are asked for: for tests of commands.
 package final class RedisCluster {
+    /// A node's warning that a clock is wrong.
+    package struct ClockWarning: Sendable {
+        /// The node that logged it.
+        package let node: Int
+        /// The node whose clock is wrong; nil if the warning only says that the clocks disagree.
+        package let subject: Int?
+        /// Negative for a clock that is behind.
+        package let aheadMilliseconds: Int64
+    }
+
     let world: SimWorld
 
     /// Starts the nodes. With three or more, N is 3, and R and W are 2. With `isUpgraded` off, they are of the version before atomic commits.
     package convenience init(nodes: Int = 1, seed: UInt64 = 1, isUpgraded: Bool = true, collects: Bool = false) throws {
         var plan = Self.plan(nodes: nodes, collects: collects)
         if !isUpgraded { plan.format = .subscriptionCounts }
+        try self.init(booting: plan, seed: seed)
+    }
+
+    /// Starts the nodes with programs that read at most `format`. The `spares` are machines that can `join` later.
+    package convenience init(nodes: Int, format: FormatVersion, spares: Int = 0, seed: UInt64 = 1) throws {
+        var plan = Self.plan(nodes: nodes, collects: false)
+        plan.format = format
+        plan.spareCount = spares
+        try self.init(booting: plan, seed: seed)
+    }
+
+    private convenience init(booting plan: SimulationPlan, seed: UInt64) throws {
         self.init(try Self.world(plan, seed: seed))
         try self.world.boot()
         self.splitWork(false)
@@ -28,6 +50,7 @@ package final class RedisCluster {
         var plan = SimulationPlan(nodeCount: nodes)
         (plan.replicas, plan.reads, plan.writes) = nodes < 3 ? (1, 1, 1) : (3, 2, 2)
         plan.speaksRedis = true
+        plan.keepsPublishOrder = true
         if collects {
             plan.collect(every: .milliseconds(100))
             (plan.deletion.expiryDelay, plan.deletion.roundTimeout) = (.seconds(2), .seconds(10))
@@ -86,6 +109,9 @@ package final class RedisCluster {
         try self.world.run(until: self.now.advanced(by: span), isDone: isDone)
     }
 
+    /// Lets exactly so much time pass, whereas `wait` ends with the last event that is due.
+    package func pass(_ span: TimeSpan) throws { try self.world.run(to: self.now.advanced(by: span)) }
+
     /// The virtual time.
     package var now: Instant { self.world.queue.now }
     /// What the cluster's clocks show.
@@ -101,11 +127,14 @@ package final class RedisCluster {
     package func takePublished() -> [(node: Int, channel: ByteBuffer, message: ByteBuffer)] {
         self.world.told?.published.takeAll() ?? []
     }
-    /// Hands a node a message as if another had sent it.
-    package func receive(_ message: ByteBuffer, on channel: ByteBuffer, at node: Int) {
-        self.host(node).service.receive(
-            message, on: channel, from: self.world.nodes[(node + 1) % self.world.nodes.count].id)
+    /// Hands a node a message as if another had sent it, by default the node with the next number.
+    package func receive(_ message: ByteBuffer, on channel: ByteBuffer, at node: Int, from sender: Int? = nil) {
+        let sender = sender ?? (node + 1) % self.world.nodes.count
+        self.host(node).service.receive(message, on: channel, from: self.id(of: sender))
     }
+
+    /// The identity of a node.
+    package func id(of node: Int) -> NodeID { self.world.nodes[node].id }
 
     /// Lets a node answer as a Sentinel until it ends, for the cluster `shop`. Its port is 7000 and its number.
     package func beginSentinel(_ node: Int, host: String? = "h", syncs: Bool = true) {
@@ -201,8 +230,21 @@ package final class RedisCluster {
         self.world.nodes[node].wallOffset += span.wholeMilliseconds
     }
 
-    /// Starts it again.
-    package func start(_ node: Int) throws {
+    /// The warnings about clocks that nodes have logged since the last call.
+    package func takeClockWarnings() -> [ClockWarning] {
+        (self.world.told?.clockEvents.takeAll() ?? []).compactMap { node, event in
+            switch event {
+            case .clock(let subject, _, let ahead?):
+                ClockWarning(node: node, subject: self.world.indexByID[subject], aheadMilliseconds: ahead)
+            case .clocksDisagree(true): ClockWarning(node: node, subject: nil, aheadMilliseconds: 0)
+            default: nil
+            }
+        }
+    }
+
+    /// Starts a node again, with a program that reads at most `format` if one is given.
+    package func start(_ node: Int, format: FormatVersion? = nil) throws {
+        if let format { self.world.nodes[node].format = format }
         try self.world.start(node)
         self.host(node).turnOdds = 0
     }

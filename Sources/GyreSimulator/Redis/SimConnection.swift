@@ -73,6 +73,9 @@ package final class SimConnection {
             .joined(separator: " ")
     }
 
+    /// How many replies and messages have come since the last `take`.
+    package var replyCount: Int { self.replies.count }
+
     /// Whether every command has its reply.
     package var isAnswered: Bool {
         !self.isAwake && self.parser.bytesHeld == 0 && self.client.pendingCount == 0 && !self.client.isHeldUp

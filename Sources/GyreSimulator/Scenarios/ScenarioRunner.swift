@@ -39,6 +39,8 @@ struct Told {
     /// What nodes were asked for Redis clients, and have sent each other for them.
     var requests: [(at: Instant, request: ClientRequest)] = []
     var published: [(node: Int, channel: ByteBuffer, message: ByteBuffer)] = []
+    /// What nodes reported about clocks.
+    var clockEvents: [(node: Int, event: NodeEvent)] = []
     /// Hears what any disk writes.
     var onStaged: ((StorageRequest, StorageOutcome) -> Void)?
 
@@ -48,9 +50,10 @@ struct Told {
         case .corruptRecord, .healed, .refilled:
             guard !self.events.contains(where: { $0.node == index && $0.event == event }) else { return }
             self.events.append((index, event))
-        case .normal, .member, .ring, .dotClash, .duplicateIdentity, .diskIsBehind, .left, .drained, .slow, .clock,
-            .clocksDisagree, .diskFull, .strictRedis, .accessMode, .user, .expired, .collecting, .changed, .published,
-            .region, .health:
+        case .clock, .clocksDisagree:
+            self.clockEvents.append((index, event))
+        case .normal, .member, .ring, .dotClash, .duplicateIdentity, .diskIsBehind, .left, .drained, .slow, .diskFull,
+            .strictRedis, .accessMode, .user, .expired, .collecting, .changed, .published, .region, .health:
             break
         }
     }

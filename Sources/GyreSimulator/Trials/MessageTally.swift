@@ -1,4 +1,6 @@
+import GyreBase
 import GyreMessages
+import NIOCore
 
 /// The numbers of messages that nodes have sent each other, by purpose.
 struct MessageTally: Sendable {
@@ -10,6 +12,8 @@ struct MessageTally: Sendable {
         case transaction
         case listing
         case publish
+        /// A node's check that a script which it has cached is still stored.
+        case scriptCache = "script cache"
         case tombstones
         case membership
         case clocks
@@ -38,9 +42,31 @@ struct MessageTally: Sendable {
         }
     }
 
-    private var counts: [Purpose: Double] = [:]
+    /// A request that one node has sent to another.
+    private struct Request: Hashable {
+        let sender: Int
+        let receiver: Int
+        let tag: UInt64
+    }
 
-    mutating func add(_ message: PeerMessage) { self.counts[Purpose(message), default: 0] += 1 }
+    private var counts: [Purpose: Double] = [:]
+    /// The reads of stored scripts that have no response yet.
+    private var scriptReads: Set<Request> = []
+
+    mutating func add(_ message: PeerMessage, from sender: Int, to receiver: Int) {
+        var purpose = Purpose(message)
+        switch message {
+        case .fetch(let tag, let name, _) where name.bucket == ScriptKeys.bucket:
+            self.scriptReads.insert(Request(sender: sender, receiver: receiver, tag: tag))
+            purpose = .scriptCache
+        case .fetched(let tag, _):
+            let request = Request(sender: receiver, receiver: sender, tag: tag)
+            if self.scriptReads.remove(request) != nil { purpose = .scriptCache }
+        default:
+            break
+        }
+        self.counts[purpose, default: 0] += 1
+    }
 
     mutating func subtract(_ other: MessageTally, times factor: Double) {
         for purpose in Purpose.allCases {

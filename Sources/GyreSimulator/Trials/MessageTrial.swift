@@ -10,14 +10,23 @@ package final class MessageTrial {
         let small: Int
         let medium: Int
         let large: Int
+        /// Clusters of up to nine nodes broadcast some messages. They may send so many more for each node above six.
+        var perBroadcastNode: Int?
 
-        func limit(nodes: Int) -> Int { nodes <= 6 ? self.small : nodes <= 24 ? self.medium : self.large }
+        func limit(nodes: Int) -> Int {
+            if let extra = self.perBroadcastNode, (7...9).contains(nodes) { return self.small + extra * (nodes - 6) }
+            return nodes <= 6 ? self.small : nodes <= 24 ? self.medium : self.large
+        }
     }
+
+    private static let transactionBudget = Budget(small: 48, medium: 58, large: 60)
 
     /// How often each command is sent.
     private static let repetitions = 48
     /// How long after its reply a command may still cause messages.
     private static let settleSeconds = 2
+    /// How many jobs are pushed to blocked clients.
+    private static let jobCount = 12
     private static let deletesPerSecond = 10
 
     private let cluster: RedisCluster
@@ -35,8 +44,10 @@ package final class MessageTrial {
         do {
             let trial = try MessageTrial(nodes: nodes, seed: seed)
             try trial.countKeyCommands()
+            try trial.countScripts()
             try trial.countDeletes()
-            try trial.countBroadcasts()
+            try trial.countQueues()
+            try trial.countSubscriptions()
             try trial.countIdle()
             return trial.report
         } catch {
@@ -58,15 +69,30 @@ package final class MessageTrial {
         try self.count("INCR", Budget(small: 16, medium: 18, large: 18)) {
             try self.ask(["INCR counter:\($0)"], at: $0, expecting: ":1")
         }
-        let transaction = Budget(small: 48, medium: 58, large: 60)
-        // A node stores a new script, and reads it again once per second of use. Using one node amortizes both.
-        try self.ask(["\(TrialCommand.script) first second"], at: 0, expecting: "*2 :1 :1")
-        try self.count("script, two keys", transaction) {
-            try self.ask(["\(TrialCommand.script) a:\($0) b:\($0)"], at: 0, expecting: "*2 :1 :1")
-        }
-        try self.count("MULTI, two keys", transaction) {
+        try self.count("MULTI, two keys", Self.transactionBudget) {
             try self.ask(["MULTI", "INCR c:\($0)", "INCR d:\($0)", "EXEC"], at: $0, expecting: "*2 :1 :1")
         }
+    }
+
+    /// A node reads a cached script again once per second of use, however often it runs the script. Those reads have
+    /// their own budget.
+    private func countScripts() throws {
+        // The first use on each node stores the script.
+        for node in 0..<self.nodeCount {
+            try self.ask(["\(TrialCommand.script) first:\(node) second:\(node)"], at: node, expecting: "*2 :1 :1")
+        }
+        var secondEnds = [Instant](repeating: .start, count: self.nodeCount)
+        var secondsOfUse = 0
+        let tally = try self.count("script, two keys", Self.transactionBudget) { number in
+            if self.cluster.now >= secondEnds[number % self.nodeCount] {
+                secondEnds[number % self.nodeCount] = self.cluster.now.advanced(by: .seconds(1))
+                secondsOfUse += 1
+            }
+            try self.ask(["\(TrialCommand.script) a:\(number) b:\(number)"], at: number, expecting: "*2 :1 :1")
+        }
+        self.record(
+            "script cache, per node and second of use", tally.share(of: [.scriptCache], per: secondsOfUse),
+            Budget(small: 4, medium: 4, large: 4))
     }
 
     /// A round of garbage collection has a message for each pair of nodes, so the budget is for each node and second.
@@ -93,10 +119,12 @@ package final class MessageTrial {
         }
     }
 
-    /// These commands send messages to every node, and have no budget.
-    private func countBroadcasts() throws {
-        try self.count("XADD", nil) { try self.ask(["XADD stream:\($0) 1-1 field value"], at: $0, expecting: "1-1") }
-        try self.count("LPUSH and blocked BRPOP", nil, times: 12) { number in
+    private func countQueues() throws {
+        try self.count("XADD", Budget(small: 19, medium: 22, large: 22, perBroadcastNode: 2)) {
+            try self.ask(["XADD stream:\($0) 1-1 field value"], at: $0, expecting: "1-1")
+        }
+        let budget = Budget(small: 60, medium: 65, large: 65, perBroadcastNode: 5)
+        try self.count("LPUSH and blocked BRPOP", budget, times: Self.jobCount) { number in
             let waiter = self.cluster.connect((number + 1) % self.nodeCount)
             defer { waiter.close() }
             waiter.send(["BRPOP queue:\(number) 0"])
@@ -104,15 +132,44 @@ package final class MessageTrial {
             try self.ask(["LPUSH queue:\(number) job"], at: number, expecting: ":1")
             try self.ask([], on: waiter, expecting: "$3 job")
         }
+        try self.countSharedQueue()
+    }
+
+    /// Every node has a worker that waits for the same list, and waits again after each job. The count ends before
+    /// the workers' periodic recheck, which is a cost per worker and not per job.
+    private func countSharedQueue() throws {
+        let workers = (0..<self.nodeCount).map(self.cluster.connect)
+        defer { for worker in workers { worker.close() } }
+        for worker in workers {
+            worker.send(["BRPOP shared 0"])
+            try self.cluster.pass(.milliseconds(10))
+        }
+        let budget = Budget(small: 140, medium: 70, large: 70, perBroadcastNode: 30)
+        try self.count("LPUSH and a blocked BRPOP on every node", budget, times: Self.jobCount) { number in
+            try self.ask(["LPUSH shared job"], at: number * 7, expecting: ":1")
+            try self.cluster.pass(.milliseconds(50))
+            let served = workers.filter { $0.replyCount > 0 }
+            guard served.count == 1 else {
+                throw Violation("availability", "\(served.count) workers have a reply 50 ms after the push of one job")
+            }
+            try self.ask([], on: served[0], expecting: "$3 job")
+            served[0].send(["BRPOP shared 0"])
+            try self.cluster.pass(.milliseconds(50))
+        }
+    }
+
+    private func countSubscriptions() throws {
         let subscriber = self.cluster.connect(1)
         defer { subscriber.close() }
         try self.ask(["SUBSCRIBE news"], on: subscriber, expecting: ":1")
-        try self.count("PUBLISH, one subscriber", nil) { _ in
-            try self.ask(["PUBLISH news text"], at: 0, expecting: "")
+        try self.count("PUBLISH, one subscriber", Budget(small: 1, medium: 1, large: 1)) { number in
+            try self.ask(["PUBLISH news text"], at: number, expecting: ":1")
             try self.cluster.wait(.milliseconds(10))
             try self.ask([], on: subscriber, expecting: "$4 text")
         }
-        try self.count("first SUBSCRIBE", nil, times: 4) {
+        // Each peer receives the subscription and acknowledges it.
+        let roundTrips = 2 * (self.nodeCount - 1)
+        try self.count("first SUBSCRIBE", Budget(small: roundTrips, medium: roundTrips, large: roundTrips), times: 4) {
             try self.ask(["SUBSCRIBE channel:\($0)"], on: subscriber, expecting: ":\($0 + 2)")
             try self.cluster.wait(.milliseconds(250))
         }
@@ -121,18 +178,22 @@ package final class MessageTrial {
     private func countIdle() throws {
         let seconds = 5
         for node in 0..<self.nodeCount { self.cluster.beginSentinel(node) }
-        try self.pass(seconds: Self.settleSeconds)
+        // The offers change until the nodes have served for three seconds.
+        try self.pass(seconds: 3 + Self.settleSeconds)
         let tally = try self.tally { try self.pass(seconds: seconds) }
         self.record(
-            "idle node, per second", tally.share(of: MessageTally.Purpose.allCases, per: self.nodeCount * seconds), nil)
+            "idle node, per second", tally.share(of: MessageTally.Purpose.allCases, per: self.nodeCount * seconds),
+            Budget(small: 40, medium: 15, large: 15, perBroadcastNode: 3))
     }
 
     // MARK: - Counting
 
     /// Records the mean number of messages of `command`, without those that the nodes also send while they are idle.
+    /// Returns the messages of all repetitions.
+    @discardableResult
     private func count(
-        _ name: String, _ budget: Budget?, times: Int = MessageTrial.repetitions, command: (Int) throws -> Void
-    ) throws {
+        _ name: String, _ budget: Budget, times: Int = MessageTrial.repetitions, command: (Int) throws -> Void
+    ) throws -> MessageTally {
         try self.pass(seconds: 1)
         let idleSecond = try self.tally { try self.pass(seconds: 1) }
         let start = self.cluster.now
@@ -144,6 +205,7 @@ package final class MessageTrial {
         }
         tally.subtract(idleSecond.share(of: [.publish], per: 1), times: Double(seconds))
         self.record(name, tally.share(of: MessageTally.Purpose.ofCommands, per: times), budget)
+        return tally
     }
 
     private func tally(during body: () throws -> Void) throws -> MessageTally {
@@ -162,7 +224,7 @@ package final class MessageTrial {
     }
 
     private func pass(seconds: Int) throws {
-        try self.cluster.world.run(to: self.cluster.now.advanced(by: .seconds(Int64(seconds))))
+        try self.cluster.pass(.seconds(Int64(seconds)))
     }
 
     private func ask(_ commands: [String], at number: Int, expecting ending: String) throws {
