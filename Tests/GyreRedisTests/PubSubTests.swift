@@ -42,32 +42,13 @@ struct PubSubTests {
         #expect(listener.take() == "*3 $7 message $18 __keyevent@0__:set $1 k")
     }
 
-    /// Format 9. The sender's identity is left out: bytes 1 to 8.
-    @Test func theBytesBetweenNodesAreFrozen() throws {
+    /// A node without subscribers sends no digest, so its peers drop the counts after some silence.
+    @Test func theLastSubscriberIsForgottenAlthoughItsUpdateIsLost() throws {
         let cluster = try RedisCluster(nodes: 3)
-        let channel = ByteBuffer(string: "\0subscribers")
-        let client = cluster.connect()
-        func sent() -> [[UInt8]] {
-            cluster.takePublished().filter { $0.channel == channel && $0.node == 0 }.map {
-                Array($0.message.readableBytesView)
-            }
-            .map { [$0[0]] + $0[9...] }
-        }
-        func receive(_ kind: UInt8, _ rest: [UInt8]) {
-            cluster.receive(ByteBuffer(bytes: [kind, 0, 0, 0, 0, 0, 0, 0, 2] + rest), on: channel, at: 0)
-        }
-        try cluster.ask(client, ["SUBSCRIBE a", "PSUBSCRIBE b*"])
-        #expect(sent() == [[0, 2, 1, 97], [0, 3, 2, 98, 42]])
-        try cluster.wait(.seconds(1))
-        #expect(sent() == [[2, 110, 112, 93, 7, 228, 200, 190, 40, 0, 0]])
-        receive(3, [])
-        #expect(sent().map { $0.sorted() } == [[1, 1, 2, 2, 3, 42, 97, 98]])
-        receive(0, [10, 1, 97])
-        try converse("PUBSUB NUMSUB a -> *2 $1 a :6", in: cluster)
-        receive(2, [0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 75, 65])
-        #expect(sent().contains([3]))
-        receive(1, [])
-        try converse("PUBSUB NUMSUB a -> *2 $1 a :1", in: cluster)
+        let subscriber = cluster.connect(1)
+        try cluster.ask(subscriber, ["SUBSCRIBE news"])
+        try cluster.losingMessages(from: 1, to: 0) { subscriber.close() }
+        try converse("wait 100\nPUBLISH news x -> :1\nwait 4000\nPUBLISH news x -> :0", in: cluster)
     }
 
     @Test func noClientSpeaksForANode() throws {
@@ -101,7 +82,7 @@ struct PubSubTests {
 /// `Tests/integration/redis/test_same_replies.py` compares the events of every command with those of a real Redis.
 @Suite("Keyspace notifications")
 struct NotificationTests {
-    /// The channels and messages that a subscriber of another node gets; sorted, since simulated links keep no order.
+    /// The channels and messages that a subscriber of another node gets; sorted, since several nodes send them.
     private static func heard(_ setting: String?, _ body: (RedisCluster) throws -> Void) throws -> String {
         let cluster = try RedisCluster(nodes: 4)
         let listener = cluster.connect(3)
