@@ -75,8 +75,14 @@ extension RedisCluster {
     ) throws {
         let messages = nodes.map { "from-\($0)" }
         let publishers = zip(nodes, messages).map { self.begin(command($1), at: $0) }
+        // A keyspace notification is sent only when its write is stored, which a slow sync can delay.
+        try self.wait(.seconds(1)) { publishers.allSatisfy { $0.replyCount > 0 } }
         try self.pass(.milliseconds(60))
-        for publisher in publishers { publisher.close() }
+        for publisher in publishers {
+            let reply = publisher.take()
+            #expect(reply.hasPrefix(":") || reply == "+OK", sourceLocation: sourceLocation)
+            publisher.close()
+        }
         for subscriber in subscribers {
             let received = subscriber.take().split(separator: " ").filter { $0.hasPrefix("from-") }.map(String.init)
             #expect(received.sorted() == messages.sorted(), "\(command("…"))", sourceLocation: sourceLocation)
