@@ -144,7 +144,8 @@ package final class MessageTrial {
             worker.send(["BRPOP shared 0"])
             try self.cluster.pass(.milliseconds(10))
         }
-        let budget = Budget(small: 140, medium: 70, large: 70, perBroadcastNode: 30)
+        // A broadcast wakes a worker on every node, and each of them locks and reads the list.
+        let budget = Budget(small: 220, medium: 60, large: 60, perBroadcastNode: 65)
         try self.count("LPUSH and a blocked BRPOP on every node", budget, times: Self.jobCount) { number in
             try self.ask(["LPUSH shared job"], at: number * 7, expecting: ":1")
             try self.cluster.pass(.milliseconds(50))
@@ -183,7 +184,7 @@ package final class MessageTrial {
         let tally = try self.tally { try self.pass(seconds: seconds) }
         self.record(
             "idle node, per second", tally.share(of: MessageTally.Purpose.allCases, per: self.nodeCount * seconds),
-            Budget(small: 40, medium: 15, large: 15, perBroadcastNode: 3))
+            Budget(small: 40, medium: 15, large: 15, perBroadcastNode: 6))
     }
 
     // MARK: - Counting
