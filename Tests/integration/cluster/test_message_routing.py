@@ -16,6 +16,8 @@ NODE_COUNT = 10
 WAKE_SECONDS = 4
 # How long a push reserves its element for the client that has waited longest.
 PRIORITY_SECONDS = 0.2
+# Places in line are cluster times, which differ between nodes by as much as the clock reports were delayed.
+ARRIVAL_GAP_SECONDS = 0.1
 # Membership needs up to 8 s to give up a silent node.
 FAILOVER_SECONDS = 12
 SUBSCRIBE_AND_PUBLISH = [("SUBSCRIBE", "PUBLISH"), ("PSUBSCRIBE", "PUBLISH"), ("SSUBSCRIBE", "SPUBLISH")]
@@ -76,10 +78,10 @@ def block_in_line(nodes, queue):
     line = []
     for node in nodes:
         line.append(block(node, "BRPOP", queue, 0))
-        # This read follows the blocked client's own. Places in line are measured in milliseconds.
+        # This read follows the blocked client's own.
         with node.client() as client:
             assert client("LLEN", queue) == 0
-        time.sleep(0.005)
+        time.sleep(ARRIVAL_GAP_SECONDS)
     return line
 
 
@@ -130,7 +132,7 @@ def test_blocked_clients_are_served_in_order(nodes):
 
 
 def test_one_push_of_several_elements_serves_all_blocked_clients(nodes):
-    line = block_in_line(nodes, "batch")
+    line = [block(node, "BRPOP", "batch", 0) for node in nodes]
     assert nodes[0].client()("LPUSH", "batch", *range(NODE_COUNT)) == NODE_COUNT
     assert sorted(int(receive(client, "an element of the batch")[1]) for client in line) == list(range(NODE_COUNT))
 
