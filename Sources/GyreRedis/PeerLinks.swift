@@ -2,7 +2,7 @@ import GyreBase
 
 /// The peers to which this node has a link, by whether they read `FormatVersion.directMessages`.
 struct PeerLinks {
-    /// Up to this many members, a message to every node costs about as much as finding out who needs it.
+    /// Up to this many members, offers and the reports about blocked clients go to every node.
     static let smallClusterMax = 9
 
     /// The peers that read the format, sorted.
