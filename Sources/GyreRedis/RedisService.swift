@@ -185,7 +185,10 @@ package final class RedisService {
             self.waiterRegistry.onFilled(name)
             if serial != 0 { self.send(.acknowledged(name, serial: serial), to: node) }
         case .acknowledged(_, let serial): self.fillReports.onAcknowledged(serial)
-        case .wake(let name, let nextSince): self.blocked.onWake(name, nextSince: nextSince)
+        case .wake(let name, let nextSince):
+            if nextSince != nil { self.send(.woken(name), to: node) }
+            self.blocked.onWake(name, nextSince: nextSince)
+        case .woken(let name): self.waiterRegistry.onWoken(node, for: name)
         case .filledRecently(let name, let lookedAt, let age):
             // The time that this answer took to arrive can only cause a needless read.
             if self.host.instant.since(lookedAt) >= age { self.blocked.onWake(name, nextSince: nil) }

@@ -214,11 +214,14 @@ extension Node {
             if case .unknown = failure {} else { response = .failed(.unknown(needed: operation.needed, got: 0)) }
         }
         if response == .failed(.notMember), self.waitsForRing(operation, tag) { return }
-        let isElsewhere = response == .failed(.notMember) || response == .failed(.diskFull)
+        let isElsewhere =
+            response == .failed(.notMember) || response == .failed(.diskFull)
+            || self.mayReadElsewhere(operation, after: response)
         if isElsewhere, !operation.isSecond, let name = operation.request.name,
             self.now.instant < operation.deadline
         {
-            // It owns the key no longer, stops, or has a full disk; nothing was done, so another owner may be asked once.
+            // It no longer owns the key, stops, has a full disk or lacks connections. Nothing was done, so another owner
+            // may be asked once.
             self.visit(.requestSentElsewhere)
             if response == .failed(.notMember) { self.tellRing(to: node, wantsRest: true) }
             return self.forward(
@@ -230,6 +233,16 @@ extension Node {
         self.noteSlow(operation, isDone: isDone)
         if case .stored = response { self.announce(operation.request, operation.target) }
         self.answer(operation.target, response)
+    }
+
+    /// Whether an owner has refused a read at once for lack of replicas that this node can reach. An owner that has just
+    /// started does so until it is connected to the other owners.
+    private func mayReadElsewhere(_ operation: ForwardOperation, after response: ClientResponse) -> Bool {
+        guard case .failed(.unavailable) = response, !operation.isWrite, let name = operation.request.name,
+            self.now.instant.since(operation.started) < QuietPeers.patience
+        else { return false }
+        let owners = self.ring.owners(of: self.ring.partition(of: name.token))
+        return owners.contains { $0 != self.me && $0 != operation.to && self.isReachable($0) }
     }
 
     /// Lets a request begin again with the next tick when it was refused because the ring changes, and no other owner is left to ask. Until

@@ -254,12 +254,16 @@ final class BlockedClients {
         self.registrations.send(.init(since: since, watches: watches, lookedAt: lookedAt), for: name)
     }
 
-    /// A client is about to read its keys. If it takes no place in the owners' waiting line, it watches them instead.
+    /// A client that takes no place in the owners' waiting line watches its keys instead.
+    private static func watchedKeys(of client: BlockedClient) -> [ObjectName] {
+        client.sources.count > Self.announcedKeysMax ? client.sources : client.streams
+    }
+
+    /// A client is about to read its keys.
     func beginLook(of client: BlockedClient) {
         guard self.registers else { return }
         let now = self.service.host.instant
-        let names = client.sources.count > Self.announcedKeysMax ? client.sources : client.streams
-        for name in names where self.registrations.needsRenewal(ofWatch: name, at: now) {
+        for name in Self.watchedKeys(of: client) where self.registrations.needsRenewal(ofWatch: name, at: now) {
             if !self.registrations.watches(name, at: now), self.lengths[name]?.length == 0 { self.lengths[name] = nil }
             self.register(name, watches: true, lookedAt: self.reads[name]?.beganAt ?? now)
         }
@@ -274,8 +278,10 @@ final class BlockedClients {
         self.wakeAfterFill(name)
     }
 
-    /// Lets clients read and register again if a report for them may have been lost or sent elsewhere. `node` is a
-    /// peer to which a link has just opened.
+    /// Keeps the registrations at the current owners. `node` is a peer to which a link has just opened.
+    ///
+    /// The clients do not read their keys again, because all nodes would lock them at the same moment. The new owners
+    /// report the fills that the clients may have missed.
     func reviewRouting(relinked node: NodeID? = nil) {
         let now = self.service.host.instant
         let isLarge = self.service.isLargeCluster
@@ -286,18 +292,25 @@ final class BlockedClients {
         let registers = now < self.registersUntil
         if registers != self.registers {
             self.registers = registers
-            self.registrations.removeAll()
-        } else if registers, node != nil || self.routingStamp != self.service.host.routingStamp {
-            self.registrations.removeOutdated(relinked: node)
-        } else {
+            self.registrations.removeAll(except: [])
+        } else if !registers || node == nil && self.routingStamp == self.service.host.routingStamp {
             return
         }
+        guard registers else { return }
         self.routingStamp = self.service.host.routingStamp
-        let names = Set(self.waiting.keys).union(self.readers.keys).filter { !self.registrations.contains($0) }.sorted()
-        for name in names where self.lengths[name]?.length == 0 { self.lengths[name] = nil }
-        var seen: Set<ObjectIdentifier> = []
-        let clients = names.flatMap { (self.waiting[$0] ?? []) + (self.readers[$0] ?? []) }
-        for client in clients where seen.insert(ObjectIdentifier(client)).inserted { client.wake() }
+        let names = Set(self.waiting.keys).union(self.readers.keys)
+        self.registrations.removeAll(except: names)
+        for name in names.sorted() { self.registerAgain(name, relinked: node) }
+    }
+
+    private func registerAgain(_ name: ObjectName, relinked node: NodeID?) {
+        let clients = (self.waiting[name] ?? []) + (self.readers[name] ?? [])
+        let since = self.announced(on: name)?.since ?? 0
+        let watches = clients.contains { !Self.watchedKeys(of: $0).isEmpty }
+        // A client that has not finished its first read registers by itself.
+        guard since > 0 || watches, let lookedAt = clients.map(\.lookedAt).min() else { return }
+        self.registrations.repeatAtNewOwners(
+            .init(since: since, watches: watches, lookedAt: lookedAt), for: name, relinked: node)
     }
 
     /// Forgets what is out of date.

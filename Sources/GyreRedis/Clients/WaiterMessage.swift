@@ -12,6 +12,8 @@ enum WaiterMessage: Equatable {
         let watches: Bool
         /// When the read began that found the key empty, by the sender's monotonic clock.
         let lookedAt: Instant
+        /// Whether the owner may have been notified of a fill while it could not wake the sender.
+        var followsGap = false
     }
 
     /// To each owner of the key.
@@ -22,6 +24,8 @@ enum WaiterMessage: Equatable {
     /// From an owner: the key was filled. With `nextSince`, the receiver has the longest-waiting client, and must pass on
     /// what it leaves. That is when the longest-waiting client of any other node began to wait.
     case wake(ObjectName, nextSince: UInt64?)
+    /// The immediate answer to a wake with `nextSince`: a client is reading the key.
+    case woken(ObjectName)
     /// An owner's answer to a new registration: the key may have been filled `age` ago.
     case filledRecently(ObjectName, lookedAt: Instant, age: TimeSpan)
 
@@ -32,6 +36,7 @@ enum WaiterMessage: Equatable {
         case wake = 3
         case filledRecently = 4
         case acknowledged = 5
+        case woken = 6
     }
 
     /// The bound of a time in nanoseconds, which keeps calculations with it from overflowing.
@@ -44,7 +49,7 @@ enum WaiterMessage: Equatable {
             writer.writeInteger(Kind.register.rawValue)
             name.encode(into: &writer)
             writer.writeVarint(registration.since)
-            writer.writeInteger(registration.watches ? 1 as UInt8 : 0)
+            writer.writeInteger(UInt8((registration.watches ? 1 : 0) | (registration.followsGap ? 2 : 0)))
             writer.writeVarint(UInt64(clamping: registration.lookedAt.since(.start).nanoseconds))
         case .filled(let name, let serial):
             writer.writeInteger(Kind.filled.rawValue)
@@ -54,6 +59,9 @@ enum WaiterMessage: Equatable {
             writer.writeInteger(Kind.acknowledged.rawValue)
             name.encode(into: &writer)
             writer.writeVarint(serial)
+        case .woken(let name):
+            writer.writeInteger(Kind.woken.rawValue)
+            name.encode(into: &writer)
         case .wake(let name, let nextSince):
             writer.writeInteger(Kind.wake.rawValue)
             name.encode(into: &writer)
@@ -74,11 +82,14 @@ enum WaiterMessage: Equatable {
         else { return nil }
         switch kind {
         case .register:
-            guard let since = try? reader.readVarint(), let watches = try? reader.readFixed(as: UInt8.self),
+            guard let since = try? reader.readVarint(), let flags = try? reader.readFixed(as: UInt8.self),
                 let uptime = Self.readSpan(&reader)
             else { return nil }
             let lookedAt = Instant.start.advanced(by: uptime)
-            self = .register(name, Registration(since: since, watches: watches != 0, lookedAt: lookedAt))
+            self = .register(
+                name,
+                Registration(since: since, watches: flags & 1 != 0, lookedAt: lookedAt, followsGap: flags & 2 != 0))
+        case .woken: self = .woken(name)
         case .filled, .acknowledged:
             guard let serial = try? reader.readVarint() else { return nil }
             self = kind == .filled ? .filled(name, serial: serial) : .acknowledged(name, serial: serial)

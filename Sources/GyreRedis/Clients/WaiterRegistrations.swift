@@ -5,7 +5,7 @@ import GyreData
 final class WaiterRegistrations {
     private struct Registered {
         /// The owners that have the registration.
-        let owners: [NodeID]
+        var owners: [NodeID]
         /// When the node last asked to hear of every fill.
         var watchedAt: Instant?
         /// Whether it has a client in the owners' waiting line.
@@ -45,22 +45,30 @@ final class WaiterRegistrations {
         for owner in owners { self.service.send(.register(name, registration), to: owner) }
         let known = self.registered[name]
         guard known != nil || self.registered.count < Self.keysMax else { return }
-        // If the owners have changed, `removeOutdated` must still find that out.
+        // If the owners have changed, `repeatAtNewOwners` must still find that out.
         var entry = known ?? Registered(owners: owners)
         entry.isWaiting = registration.since > 0
         if registration.watches { entry.watchedAt = host.instant }
         self.registered[known == nil ? name.copied : name] = entry.isWaiting || entry.watchedAt != nil ? entry : nil
     }
 
-    /// Forgets the registrations that some owner may lack: the owners have changed, or the link to one is new.
-    func removeOutdated(relinked node: NodeID?) {
-        self.registered = self.registered.filter { name, entry in
-            entry.owners == self.service.host.reachableOwners(of: name) && !entry.owners.contains { $0 == node }
+    /// Sends a registration to the owners that may lack it or may have failed to wake this node: those that have become
+    /// owners or reachable, and `relinked`, to which a link has just opened.
+    func repeatAtNewOwners(_ registration: WaiterMessage.Registration, for name: ObjectName, relinked: NodeID?) {
+        var registration = registration
+        registration.followsGap = true
+        guard let known = self.registered[name]?.owners else { return self.send(registration, for: name) }
+        let owners = self.service.host.reachableOwners(of: name)
+        for owner in owners where owner == relinked || !known.contains(owner) {
+            self.service.send(.register(name, registration), to: owner)
         }
+        self.registered[name]?.owners = owners
     }
 
-    func contains(_ name: ObjectName) -> Bool { self.registered[name] != nil }
-    func removeAll() { self.registered = [:] }
+    /// Forgets the keys for which no client waits. Their owners may have changed.
+    func removeAll(except names: Set<ObjectName>) {
+        self.registered = self.registered.filter { names.contains($0.key) }
+    }
 
     func sweep(at now: Instant) {
         self.registered = self.registered.filter { $0.value.isWaiting || self.watches($0.key, at: now) }

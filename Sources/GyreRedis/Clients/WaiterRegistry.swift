@@ -23,11 +23,15 @@ final class WaiterRegistry {
     private struct Turn {
         let name: ObjectName
         let node: NodeID
-        let deadline: Instant
+        var deadline: Instant
+        var isAcknowledged = false
     }
 
     /// How long a registration lasts. Each read of a blocked client renews it.
     static let lease = BlockedClient.interval * 3
+    /// How long a node keeps its turn once it has acknowledged the wake. If the turn passed on sooner on a busy key,
+    /// each further node would wait for the key's lock too, and make all later reads slower.
+    private static let turnSpan = TimeSpan.seconds(2)
     /// The most registrations. While further ones are refused, fills are reported to all nodes.
     private static let entriesMax = 131_072
     /// The most turns whose deadline is enforced.
@@ -65,7 +69,8 @@ final class WaiterRegistry {
             self.overflowsUntil = end
         }
         // The key may have been filled after the node read it, and before this registration arrived.
-        guard isNew, let filledAt = self.filledAt[token % Self.fillSlots], now.since(filledAt) < BlockedClient.interval
+        guard isNew || registration.followsGap, let filledAt = self.filledAt[token % Self.fillSlots],
+            now.since(filledAt) < BlockedClient.interval
         else { return }
         self.service.send(.filledRecently(name, lookedAt: registration.lookedAt, age: now.since(filledAt)), to: node)
     }
@@ -116,6 +121,13 @@ final class WaiterRegistry {
             break
         }
         return woken
+    }
+
+    func onWoken(_ node: NodeID, for name: ObjectName) {
+        let token = name.token.rawValue
+        guard let turn = self.turns[token], turn.node == node, !turn.isAcknowledged else { return }
+        self.turns[token]?.isAcknowledged = true
+        self.turns[token]?.deadline = self.service.host.instant.advanced(by: Self.turnSpan)
     }
 
     /// Passes the turn on where a node has not responded in time.
