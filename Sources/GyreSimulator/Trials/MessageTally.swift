@@ -59,7 +59,10 @@ struct MessageTally: Sendable {
         case .fetch(let tag, let name, _) where name.bucket == ScriptKeys.bucket:
             self.scriptReads.insert(Request(sender: sender, receiver: receiver, tag: tag))
             purpose = .scriptCache
-        case .fetched(let tag, _):
+        case .forward(let tag, _, .get(let get)) where get.name.bucket == ScriptKeys.bucket:
+            self.scriptReads.insert(Request(sender: sender, receiver: receiver, tag: tag))
+            purpose = .scriptCache
+        case .fetched(let tag, _), .forwarded(let tag, _):
             let request = Request(sender: receiver, receiver: sender, tag: tag)
             if self.scriptReads.remove(request) != nil { purpose = .scriptCache }
         default:
