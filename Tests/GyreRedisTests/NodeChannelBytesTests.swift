@@ -110,6 +110,18 @@ struct NodeChannelBytesTests {
         receive(2, [0], from: 2)
         let wakes: [[UInt8]] = [[0x90, 3], [0]].map { nextSince in Array([[3], Self.key, nextSince].joined()) }
         #expect(sent() == wakes)
+
+        // The owner answers a repeated registration only if it has the flag 2, which says that a wake may be lost.
+        receive(1, [0xAC, 2, 0, 7], from: 1)
+        #expect(sent().isEmpty)
+        receive(1, [0xAC, 2, 2, 7], from: 1)
+        #expect(sent() == [Array([[4], Self.key, [7, 0]].joined())])
+
+        // A node acknowledges a wake that gives it the turn.
+        receive(3, [0], from: 1)
+        #expect(sent().isEmpty)
+        receive(3, [0x90, 3], from: 1)
+        #expect(sent() == [Array([[6], Self.key].joined())])
     }
 
     @Test func aNodeRegistersAndReportsAPushInFormat21() throws {

@@ -38,10 +38,12 @@ extension RedisCluster {
         guard isLinked() else { throw Violation("membership", "node \(node) is not connected to all peers after 30 s") }
     }
 
-    /// Starts a spare machine, and lets time pass until all nodes agree on a ring that includes it.
-    package func join() throws {
+    /// Starts a spare machine.
+    package func beginJoin() throws {
         guard try self.world.join() != nil else { preconditionFailure("the cluster has no spare machine") }
         self.splitWork(false)
-        try self.world.awaitAgreement("after a join")
     }
+
+    /// Whether all nodes are connected and agree on a ring that includes them all.
+    package var isSettled: Bool { self.world.isAgreed }
 }

@@ -98,7 +98,9 @@ struct WakeUpFaultTests {
         let keys = (0..<32).map { "queue\($0)" }
         let clients = keys.enumerated().map { self.cluster.begin("BLPOP \($1) 0", at: $0 % 12) }
         try self.cluster.pass(.milliseconds(100))
-        try self.cluster.join()
+        try self.cluster.beginJoin()
+        try self.cluster.wait(.seconds(60)) { self.cluster.isSettled }
+        try #require(self.cluster.isSettled)
         let newcomer = RedisCluster.largeNodes.count
         var moved = 0
         for (key, client) in zip(keys, clients) where self.cluster.owners(of: try name(key)).contains(newcomer) {
