@@ -34,7 +34,8 @@ struct SubscriptionAcknowledgements {
         peers.contains { self.acknowledged[$0, default: 0] < serial }
     }
 
-    mutating func noteSent(at now: Instant) { self.repeatAt = self.repeatAt ?? now.advanced(by: Self.repeatInterval) }
+    /// An update that wants acknowledgements has been sent. It also stands for all earlier ones.
+    mutating func noteSent(at now: Instant) { self.repeatAt = now.advanced(by: Self.repeatInterval) }
 
     mutating func note(_ serial: UInt64, from node: NodeID) {
         self.acknowledged[node] = max(serial, self.acknowledged[node, default: 0])
@@ -48,7 +49,7 @@ struct SubscriptionAcknowledgements {
 
     mutating func addWaiter(for serial: UInt64, at now: Instant, _ body: @escaping () -> Void) {
         self.waiters.append(Waiter(serial: serial, since: now, body: body))
-        self.noteSent(at: now)
+        if self.repeatAt == nil { self.noteSent(at: now) }
     }
 
     /// Removes the waiters that need not wait any longer, and returns what they wait to do.
