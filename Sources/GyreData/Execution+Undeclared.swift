@@ -22,7 +22,7 @@ extension Execution {
         case .leases:
             let becomesTransaction =
                 isFirst && self.names.count <= 1
-                && (self.jobs.count > 1 || self.executor.isTransaction(self.names + names))
+                && (self.isJoined || self.executor.isTransaction(self.names + names))
             if becomesTransaction { return interrupt(.again) }
         case .atomic:
             // One replica, as a rule this node's own, costs no round trip. It may be stale for long, so later attempts

@@ -94,6 +94,8 @@ package final class Execution {
         self.reservation = Reservation(in: executor.memory)
     }
 
+    var isJoined: Bool { self.jobs.count > 1 || self.jobs.first?.work.isJoined == true }
+
     // MARK: - Locking and reading
 
     func begin() {
@@ -122,7 +124,7 @@ package final class Execution {
         self.renewAt = self.forwardAt.advanced(by: Self.renewInterval)
         self.keepLocks()
         // Joined work must not lose its guarantee for the keys of another.
-        let mustBeAtomic = self.mode.contains(.atomic) || self.jobs.count > 1 && self.names.count > 1
+        let mustBeAtomic = self.mode.contains(.atomic) || self.isJoined && self.names.count > 1
         guard
             mustBeAtomic
                 ? store.commitsAtomically(self.names) : self.names.count > 1 && self.executor.isTransaction(self.names)
@@ -470,21 +472,17 @@ package final class Execution {
     /// An error that one of several jobs may have caused must not fail the others, so each runs again by itself. Returns the waiting jobs that would
     /// only wait as long again for the same keys.
     private func sortOut(_ queue: Executor.Queue, after error: ExecutionError) -> [Executor.Job] {
-        let isSlow = self.executor.store.instant.since(self.beganAt) >= Self.slowFailure
-        switch error {
-        case .failed(.unavailable) where !isSlow, .failed(.clocksDisagree) where !isSlow, .abandoned, .tooLarge,
-            .notAtomic, .key, .failed(.tooLarge),
-            .failed(.diskFull), .failed(.overloaded):
-            guard self.jobs.count > 1 else { return [] }
-            for job in self.jobs { job.work.restart() }
-            queue.waiting.insert(
-                contentsOf: self.jobs.takeAll().map {
-                    Executor.Job(work: $0.work, names: $0.names, mode: $0.mode.union(.alone))
-                }, at: 0)
-            return []
-        case .failed, .partial, .notRun, .lockLost, .busy:
-            return isSlow ? queue.waiting.takeAll() : []
+        let took = self.executor.store.instant.since(self.beganAt)
+        guard error.mayBeCausedByOneCommand(after: took) else {
+            return took >= Self.slowFailure ? queue.waiting.takeAll() : []
         }
+        guard self.jobs.count > 1 else { return [] }
+        for job in self.jobs { job.work.restart() }
+        queue.waiting.insert(
+            contentsOf: self.jobs.takeAll().map {
+                Executor.Job(work: $0.work, names: $0.names, mode: $0.mode.union(.alone))
+            }, at: 0)
+        return []
     }
 
     private func unlock() {

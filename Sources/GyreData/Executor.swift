@@ -10,11 +10,15 @@ package protocol Work: AnyObject {
     func restart()
     /// Called once: all is written, or not for that reason.
     func finish(_ error: ExecutionError?)
+    /// Whether it consists of independent commands. Like work that the executor has joined, it is atomic or fails.
+    var isJoined: Bool { get }
 }
 
 extension Work {
     /// Work that keeps nothing has nothing to forget.
     package func restart() {}
+    /// Most work is one command or one transaction of a client.
+    package var isJoined: Bool { false }
 }
 
 /// How far `Work` has come.
@@ -55,6 +59,17 @@ package enum ExecutionError: Error, Hashable, Sendable {
         switch self {
         case .failed(.unknown), .failed(.timeout), .partial: true
         case .failed, .key, .notRun, .lockLost, .busy, .tooLarge, .notAtomic, .abandoned: false
+        }
+    }
+
+    /// Whether commands that have failed together, after so long and without effect, may succeed one by one.
+    package func mayBeCausedByOneCommand(after span: TimeSpan) -> Bool {
+        switch self {
+        case .failed(.unavailable), .failed(.clocksDisagree): span < Execution.slowFailure
+        case .abandoned, .tooLarge, .notAtomic, .key, .failed(.tooLarge), .failed(.diskFull), .failed(.overloaded): true
+        case .failed(.readOnly), .failed(.longList), .failed(.corrupt), .failed(.missingSegment), .failed(.badRequest):
+            true
+        case .failed, .partial, .notRun, .lockLost, .busy: false
         }
     }
 

@@ -3,7 +3,7 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// Commands that are isolated together: an `EXEC`, or a script.
+/// Commands that are isolated together: an `EXEC`, a script, or a `PipelineGroup`.
 final class Batch: Work {
     enum Part {
         case command(Command, Arguments, [ObjectName])
@@ -20,6 +20,8 @@ final class Batch: Work {
     private static let scriptsMax = 4_096
     /// How long its commands may run, while others wait for its keys.
     private static let runMost = TimeSpan.seconds(30)
+    /// After so long, the batch of a pipeline ends with the next command, so that other clients get the keys.
+    private static let turnMost = TimeSpan.milliseconds(100)
 
     let parts: [Part]
     /// What each of them was sent as, and by whom.
@@ -41,6 +43,10 @@ final class Batch: Work {
     private var reservation: Reservation
     /// Bytes of the replies to earlier parts of its `EXEC`.
     var earlierReplyBytes = 0
+    /// For the commands of a pipeline, the numbers of parts after which it may end early.
+    var commandEnds: Set<Int> = []
+    /// The places of the parts whose keys are already counted in the node's traffic.
+    var countedParts: Set<Int> = []
     /// When its first command ran.
     private var beganAt: Instant?
     private var done: ((Result<[Reply], Refusal>) -> Void)?
@@ -101,7 +107,7 @@ final class Batch: Work {
         }
     }
 
-    /// `done` is called once, with a reply for each part.
+    /// `done` is called once, with a reply for each part that has run.
     func run(done: @escaping (Result<[Reply], Refusal>) -> Void) {
         let (service, mode) = (self.service, self.mode)
         guard self.hasScript else {
@@ -133,6 +139,8 @@ final class Batch: Work {
 
     // MARK: - Work
 
+    var isJoined: Bool { !self.commandEnds.isEmpty }
+
     /// Runs one command.
     func apply(to transaction: inout Transaction) -> Progress {
         let now = self.service.host.instant
@@ -145,7 +153,8 @@ final class Batch: Work {
             self.beganAt = now
         }
         let took = now.since(self.beganAt ?? now)
-        guard self.replies.count < self.parts.count else {
+        let endsEarly = took >= Self.turnMost && self.commandEnds.contains(self.replies.count)
+        guard self.replies.count < self.parts.count, !endsEarly else {
             // Rights may have been taken away while it has paused.
             return (took > .zero ? self.calls.refusal : nil).map(self.abandon) ?? .done
         }
@@ -240,7 +249,9 @@ final class Batch: Work {
     /// Counts its keys, once however often it was begun.
     private func noteTraffic() {
         let traffic = self.service.traffic
-        for case .command(let command, _, let names) in self.parts {
+        let parts = self.parts.prefix(self.isJoined ? self.replies.count : .max)
+        for case (let place, .command(let command, _, let names)) in parts.enumerated()
+        where !self.countedParts.contains(place) {
             traffic.note(names, isWrite: command.flags.contains(.write))
         }
         for script in self.scripts {

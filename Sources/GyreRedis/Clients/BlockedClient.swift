@@ -294,6 +294,8 @@ extension Client {
         self.schedule(
             pending,
             .job { done in
+                // The writes before it have outlived the client. Nobody would get what it takes.
+                guard self.isConnected else { return done(.null) }
                 let blocked = BlockedClient(call, names, read: read, seconds: seconds, self.service) { reply in
                     (self.blocked, self.isHeldUp) = (nil, false)
                     if reply == nil {

@@ -45,12 +45,14 @@ extension Client {
     /// Gives a job its place in the pipeline.
     func enter(
         _ access: KeyAccess, _ operation: OperationKind, bytes: Int, values: Int = 0, tokens: Set<UInt64> = [],
-        _ job: @escaping Command.Job
+        joins: @autoclosure () -> Batch.Part? = nil, _ job: @escaping Command.Job
     ) {
         guard let command = self.admit(access, operation, bytes: bytes, values: values) else { return }
         command.tokens = tokens
         self.schedule(command, .job(job))
-        if command.start != nil { command.call = self.dispatched.map(self.call) }
+        guard command.start != nil else { return }
+        command.call = self.dispatched.map(self.call)
+        self.noteWaiting(command, joins: joins())
     }
 
     /// The same for a plain `GET` or `SET`.
@@ -62,16 +64,43 @@ extension Client {
         }
         if isWrite, arguments.count == 3 { command.written = arguments[2] }
         let blocker = self.schedule(command, .plain(request, row, arguments))
-        if command.start != nil { command.call = self.call(row, arguments) }
+        if command.start != nil {
+            command.call = self.call(row, arguments)
+            self.noteWaiting(command, joins: .command(row, arguments, [name]))
+        }
         guard let blocker, let written = blocker.written, !isWrite, command.stages == nil else { return }
         // A `SET` that began before this read arrived may already have been replaced by another client's write.
         let hasBegunEarlier = blocker.start == nil && blocker.startedAt < command.startedAt
         if hasBegunEarlier, self.service.host.usesBallots(in: name.bucket) { return }
         // It shows what that `SET` writes, and so nothing has to wait for it.
         self.pipeline.touch(command, .none)
+        command.joinable = nil
         (command.readsEarlierWrite, command.replyBytes, command.values) = (true, written.readableBytes, 0)
         self.heldBytes += written.readableBytes
         self.expectedValues -= 1
+    }
+
+    /// Prepares a single command that has to wait for running in a group, as `part`.
+    private func noteWaiting(_ command: PendingCommand, joins part: Batch.Part?) {
+        // A watch must see the keys that its client reads.
+        guard let part, let call = command.call, command.access.mode != .read || self.state.watch == nil else {
+            return self.noteWaiting(command, joinable: nil)
+        }
+        var names: [ObjectName] = []
+        if case .command(_, _, let own) = part { names = own }
+        self.noteWaiting(
+            command,
+            joinable: Joinable(
+                parts: [part], calls: [call], names: names, isExec: false, hasScript: false, isCounted: true))
+    }
+
+    /// A command has to wait. A write is then run even if the client disconnects.
+    func noteWaiting(_ command: PendingCommand, joinable: Joinable?) {
+        guard command.stages == nil else { return }
+        command.joinable = joinable
+        guard command.access.isWrite else { return }
+        command.isDelayedWrite = true
+        self.outliving += 1
     }
 
     /// Nil where there is no memory for it, which is then its reply.
@@ -131,6 +160,8 @@ extension Client {
     func resume(_ command: PendingCommand) {
         guard command.start != nil else { return }
         if let next = self.pipeline.blocker(of: command) { return next.followers.append(command) }
+        if self.beginGroup(with: command) { return }
+        command.joinable = nil
         command.startedAt = self.service.host.instant
         if let refusal = command.call.take()?.refusal {
             // Not from within, or the refusals of a whole pipeline would nest.
@@ -152,6 +183,7 @@ extension Client {
             command.operation, response, isError: reply.isError, bytes: command.request.bytes,
             took: host.instant.since(command.startedAt))
         (command.request.bytes, command.start, command.call) = (0, nil, nil)
+        command.joinable = nil
         if reply.isError, command.access.isWrite { self.written.note(failure: reply, behindWaits: command.waitsBefore) }
         let written = command.written.take()
         if command === self.pipeline.first {

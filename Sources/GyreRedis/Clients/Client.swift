@@ -194,7 +194,11 @@ package final class Client {
                 return .count(service.subscribers(of: channel))
             }
             guard self.pipeline.isEmpty, self.filling == nil else {
-                return self.enter(KeyAccess(.publish, []), .other, bytes: arguments.keptBytes) { $0(publish()) }
+                // A client that hears itself must get the reply before the message, which a transaction would not ensure.
+                let part: Batch.Part? = self.isSubscribed ? nil : .publish(arguments[2], channel: channel)
+                return self.enter(KeyAccess(.publish, []), .other, bytes: arguments.keptBytes, joins: part) {
+                    $0(publish())
+                }
             }
             // A client that hears itself gets the reply first.
             let holds = self.holdMessages()
@@ -231,7 +235,10 @@ package final class Client {
         let (access, watch) = (
             KeyAccess(!isWrite ? .read : names.isOneKey ? .queued : .update, names), self.state.watch
         )
-        self.enter(access, command.operation, bytes: arguments.keptBytes, values: names.count) { done in
+        self.enter(
+            access, command.operation, bytes: arguments.keptBytes, values: names.count,
+            joins: .command(command, arguments, names)
+        ) { done in
             CommandWork.run(command, arguments, names, watch: watch, self.service) { done($0.reply) }
         }
     }

@@ -180,6 +180,7 @@ extension Client {
         self.enter(
             KeyAccess(mode, split.names), command.operation, bytes: split.arguments.keptBytes,
             values: isBlind ? 0 : split.names.count,
-            tokens: mode == .writeSeveral ? Set(split.names.map(\.token.rawValue)) : [], split.run)
+            tokens: mode == .writeSeveral ? Set(split.names.map(\.token.rawValue)) : [],
+            joins: .command(command, split.arguments, split.names), split.run)
     }
 }

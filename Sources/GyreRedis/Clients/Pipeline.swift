@@ -23,20 +23,43 @@ struct KeyAccess {
     var mode: Mode
     /// The token of its key; nil for several keys or all.
     let token: UInt64?
+    /// Whether it is a plain `SET`, also where its mode is no longer `write` because the ring changes.
+    let isPlainSet: Bool
 
     /// Touches no key.
     static let none = KeyAccess(.none, [])
 
-    init(_ mode: Mode, _ name: ObjectName) { (self.mode, self.token) = (mode, name.token.rawValue) }
+    init(_ mode: Mode, _ name: ObjectName) { self.init(mode, token: name.token.rawValue) }
+
+    init(_ mode: Mode, token: UInt64?) {
+        self.mode = mode
+        self.token = token
+        self.isPlainSet = mode == .write
+    }
+
     /// No names stand for all.
     init(_ mode: Mode, _ names: [ObjectName]) {
-        (self.mode, self.token) = (mode, names.isOneKey ? names[0].token.rawValue : nil)
+        self.init(mode, token: names.isOneKey ? names[0].token.rawValue : nil)
     }
 
     var isWrite: Bool { self.isBlindWrite || self.mode == .update || self.mode == .queued }
     var isBlindWrite: Bool { self.mode == .write || self.mode == .writeSeveral }
 
-    /// Whether it has to follow `other`, since their order can be told from the outside. Plain writes of one key stay in order by themselves, as they
+    /// Whether it has to follow `other`, which came earlier. Writes take effect in order, whatever their keys.
+    ///
+    /// Plain `SET`s are the exception: making them wait, or joining them in a transaction, would slow down bulk loads
+    /// several times.
+    func follows(_ other: KeyAccess) -> Bool {
+        guard self.isWrite, other.isWrite, !(self.isPlainSet && other.isPlainSet) else { return self.concerns(other) }
+        return !self.sharesQueue(with: other)
+    }
+
+    /// Whether both go through the queue of the same key, which keeps their order.
+    func sharesQueue(with other: KeyAccess) -> Bool {
+        self.mode == .queued && other.mode == .queued && self.token == other.token
+    }
+
+    /// Whether it has to follow `other` because of their keys. Plain writes of one key stay in order by themselves, as they
     /// go the same way to the same disk, and so do queued ones.
     func concerns(_ other: KeyAccess) -> Bool {
         switch (self.mode, other.mode) {
@@ -83,6 +106,10 @@ final class PendingCommand {
     var start: Start?
     /// What its user must still be allowed when it has waited; nil where its job asks by itself.
     var call: Call?
+    /// How it runs in a transaction with other commands; nil if it cannot, or has begun.
+    var joinable: Joinable?
+    /// Whether it is a write that had to wait for an earlier command.
+    var isDelayedWrite = false
     /// Commands that wait until this one is over.
     var followers: [PendingCommand] = []
     /// What a plain `SET` writes, for reads that come behind it.
@@ -100,8 +127,9 @@ final class PendingCommand {
     /// Nil while it is not over.
     var reply: Reply?
 
-    /// Whether it is done though its client is gone by its turn: the rest of an `EXEC`, and a message.
-    var outlivesClient: Bool { self.stages != nil || self.access.mode == .publish }
+    /// Whether it is done though its client is gone by its turn: the rest of an `EXEC`, a message, and a write. Some
+    /// clients send writes and close the connection without reading the replies.
+    var outlivesClient: Bool { self.stages != nil || self.access.mode == .publish || self.isDelayedWrite }
 
     init(
         _ access: KeyAccess, _ operation: OperationKind, bytes: Int, version: ProtocolVersion? = nil, of client: Client
@@ -122,7 +150,8 @@ final class PendingCommand {
 
 /// The commands of one connection whose replies are not sent yet, in the order in which they came. A value inside the client.
 ///
-/// They run at the same time unless one could see, or be seen by, an earlier one: then it waits for that one, while those behind it go on.
+/// A write waits for all earlier writes, and any command waits for earlier ones that change its keys or read what it
+/// changes. Other commands run at the same time. Waiting commands then begin together (`PipelineGroup`).
 struct Pipeline {
     private var commands = CircularBuffer<PendingCommand>(initialCapacity: 1)
     /// By place, what a command touches; nothing once it is over. Apart from the commands, as every new one looks through it.
@@ -174,18 +203,34 @@ struct Pipeline {
         case .none: return nil
         case .read: if self.writes + self.updates + self.queued == 0 { return nil }
         case .write: if self.reads + self.updates + self.queued == 0 { return nil }
-        case .queued: if self.reads + self.writes + self.updates == 0 { return nil }
-        case .update, .writeSeveral, .publish: break
+        case .queued, .update, .writeSeveral, .publish: break
         }
         var place = self.place(of: command)
         while place > 0 {
             place -= 1
-            guard access.concerns(self.accesses[offset: place]) else { continue }
+            let other = self.accesses[offset: place]
+            guard access.follows(other) else {
+                // That command has begun, so no earlier write of another key is left.
+                let isClear = self.reads == 0 && access.sharesQueue(with: other)
+                if isClear, self.commands[offset: place].start == nil, self.commands[offset: place].stages == nil {
+                    return nil
+                }
+                continue
+            }
             let earlier = self.commands[offset: place]
-            if access.isBlindWrite, earlier.access.isBlindWrite, !command.sharesKey(with: earlier) { continue }
+            // The stages of an `EXEC` order its commands, and may begin a later one first.
+            if command.stages != nil, command.stages === earlier.stages {
+                guard access.concerns(other) else { continue }
+                if access.isBlindWrite, other.isBlindWrite, !command.sharesKey(with: earlier) { continue }
+            }
             return earlier
         }
         return nil
+    }
+
+    /// The commands that are not over, with what they touch, in their order.
+    var unfinished: some Sequence<(command: PendingCommand, access: KeyAccess)> {
+        zip(self.commands, self.accesses).lazy.filter { $0.1.mode != .none }.map { (command: $0.0, access: $0.1) }
     }
 
     /// Whether a later command changes what this one touches, or has changed it.
@@ -204,7 +249,12 @@ struct Pipeline {
 
     /// Forgets all commands; those that have not begun never will.
     mutating func removeAll() {
-        for command in self.commands { (command.start, command.followers, command.stages) = (nil, [], nil) }
+        for command in self.commands {
+            command.start = nil
+            command.joinable = nil
+            command.followers = []
+            command.stages = nil
+        }
         self = Pipeline(head: self.head &+ UInt32(self.commands.count))
     }
 

@@ -207,6 +207,12 @@ extension Client {
                     end()
                 }
             })
+        guard pending.start != nil else { return }
+        let mayJoin = batch.watch == nil && !hasLater && !holdsMessages && !batch.parts.isEmpty
+        let joinable = Joinable(
+            parts: batch.parts, calls: batch.calls, names: batch.names, isExec: isExec, hasScript: batch.hasScript,
+            isCounted: false)
+        self.noteWaiting(pending, joinable: mayJoin ? joinable : nil)
     }
 
     /// Replies to the commands of an isolated `EXEC`, and runs those that were left for afterwards.

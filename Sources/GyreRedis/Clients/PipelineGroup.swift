@@ -1,0 +1,151 @@
+import GyreBase
+import GyreData
+import GyreMessages
+
+/// A waiting command as parts of a batch.
+struct Joinable {
+    let parts: [Batch.Part]
+    let calls: [Call]
+    /// The keys that it declares.
+    let names: [ObjectName]
+    /// Whether its reply is an array with the replies of its parts.
+    let isExec: Bool
+    /// Whether it may use keys that it has not declared.
+    let hasScript: Bool
+    /// Whether its keys were counted in the statistics of hot keys when it arrived.
+    let isCounted: Bool
+}
+
+/// Waiting commands of one connection that run as one transaction, which keeps their order without a commit for each.
+struct PipelineGroup {
+    /// The most keys that the commands may declare together.
+    private static let keysMax = 1_024
+    private static let partsMax = 2_048
+    /// The most bytes of their arguments.
+    private static let bytesMax = 4 << 20
+    /// If more plain `SET`s than this follow one another, they are left out, because they are cheaper by themselves.
+    private static let plainSetsMax = 16
+
+    private(set) var members: [(command: PendingCommand, joinable: Joinable)] = []
+    private var tokens: Set<UInt64> = []
+    private var partCount = 0
+    private var bytes = 0
+    /// How many plain `SET`s are at the end of `members`.
+    private var plainSets = 0
+
+    /// Collects `leader`, which may begin now, and the commands behind it that can begin with it.
+    init(leader: PendingCommand, in pipeline: Pipeline) {
+        // What the commands touch that are not over and stay outside.
+        var outside: [KeyAccess] = []
+        for (command, access) in pipeline.unfinished {
+            if command === leader || !self.members.isEmpty, self.admit(command, access, besides: outside) {
+                guard self.plainSets > Self.plainSetsMax else { continue }
+                self.members.removeLast(self.plainSets)
+                return
+            }
+            // No write may overtake another one.
+            guard !access.isWrite else { return }
+            outside.append(access)
+        }
+    }
+
+    /// Adds a command if it can begin now as a part of the group.
+    private mutating func admit(_ command: PendingCommand, _ access: KeyAccess, besides outside: [KeyAccess]) -> Bool {
+        guard command.start != nil, let joinable = command.joinable else { return false }
+        if let first = self.members.first, first.joinable.calls[0].user !== joinable.calls[0].user { return false }
+        guard !outside.contains(where: access.concerns) else { return false }
+        let tokens = joinable.names.map(\.token.rawValue)
+        let new = tokens.count { !self.tokens.contains($0) }
+        // A read of other keys would lock them for nothing.
+        if access.mode == .read, new > 0 || joinable.hasScript { return false }
+        guard self.tokens.count + new <= Self.keysMax, self.partCount + joinable.parts.count <= Self.partsMax,
+            self.bytes + command.request.bytes <= Self.bytesMax
+        else { return false }
+        self.members.append((command, joinable))
+        self.tokens.formUnion(tokens)
+        self.partCount += joinable.parts.count
+        self.bytes += command.request.bytes
+        self.plainSets = access.isPlainSet ? self.plainSets + 1 : 0
+        return true
+    }
+
+    /// Whether the commands gain from running together. Plain `SET`s overlap anyway, and single commands of one key
+    /// share the queue of that key.
+    var isWorthwhile: Bool {
+        guard self.members.count > 1, let first = self.members.first?.command.access else { return false }
+        return self.members.dropFirst().contains { command, _ in
+            command.access.mode == .read || command.access.isWrite && command.access.follows(first)
+        }
+    }
+
+    /// All commands as one batch.
+    func batch(_ service: RedisService) -> Batch {
+        let calls = self.members.flatMap(\.joinable.calls)
+        let batch = Batch(self.members.flatMap(\.joinable.parts), calls, of: calls[0].user, service)
+        var end = 0
+        for member in self.members {
+            if member.joinable.isCounted { batch.countedParts.insert(end) }
+            end += member.joinable.parts.count
+            batch.commandEnds.insert(end)
+        }
+        return batch
+    }
+}
+
+extension Client {
+    /// Begins `leader` together with the commands behind it. False if it should begin by itself.
+    func beginGroup(with leader: PendingCommand) -> Bool {
+        guard leader.joinable != nil, leader.access.isWrite else { return false }
+        let group = PipelineGroup(leader: leader, in: self.pipeline)
+        guard group.isWorthwhile else { return false }
+        let batch = group.batch(self.service)
+        let beganAt = self.service.host.instant
+        let starts = group.members.map { $0.command.start.take() }
+        for (command, _) in group.members {
+            command.startedAt = beganAt
+            // A later write of the same key must not enter that key's queue beside the transaction.
+            if command.access.isWrite { self.pipeline.touch(command, KeyAccess(.update, token: command.access.token)) }
+        }
+        batch.run { result in
+            batch.noteWrites(in: &self.written)
+            let replies = self.replies(of: group, result, took: self.service.host.instant.since(beganAt))
+            self.end(group, starts: starts, replies: replies)
+        }
+        return true
+    }
+
+    /// The replies of the commands that are over, which are the first ones of the group.
+    private func replies(of group: PipelineGroup, _ result: Result<[Reply], Batch.Refusal>, took: TimeSpan) -> [Reply] {
+        switch result {
+        case .success(let all):
+            var rest = all[...]
+            var replies: [Reply] = []
+            for (_, joinable) in group.members where !rest.isEmpty {
+                let own = Array(rest.prefix(joinable.parts.count))
+                precondition(own.count == joinable.parts.count, "a batch has ended within a command")
+                rest = rest.dropFirst(own.count)
+                replies.append(joinable.isExec ? .array(own) : own[0])
+            }
+            return replies
+        case .failure(let refusal):
+            // Without a cause, the batch was refused before it reached the executor.
+            guard refusal.cause?.mayBeCausedByOneCommand(after: took) ?? true else {
+                return group.members.map { _ in refusal.reply }
+            }
+            for member in group.members { member.command.joinable = nil }
+            return []
+        }
+    }
+
+    /// Completes the commands that have replies. The others wait again.
+    private func end(_ group: PipelineGroup, starts: [PendingCommand.Start?], replies: [Reply]) {
+        let commands = group.members.map(\.command)
+        let left = zip(commands, starts).dropFirst(replies.count).filter { self.pipeline.contains($0.0) }
+        for (command, start) in left {
+            command.start = start
+            self.pipeline.touch(command, command.access)
+        }
+        for (command, reply) in zip(commands, replies) { self.complete(command, reply) }
+        for (command, _) in left { self.resume(command) }
+    }
+}
