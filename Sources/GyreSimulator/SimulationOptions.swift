@@ -308,11 +308,13 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case healthFaultReported
     /// A key that was written with and without ballots ended with a value that no later acknowledged write followed.
     case lastWriteKept
+    /// A reader saw a write of a pipeline, and then found an earlier write of that pipeline.
+    case pipelineOrdered
 
     /// The marks that only runs of the strict workload can meet.
     package static let ofStrictKeys: [CoverageMark] = [
         .strictRead, .strictWrite, .strictTransaction, .strictRefused, .strictFenced, .strictUnknown, .becameStrict,
-        .diskStalled, .leasesCutShort, .lastWriteKept,
+        .diskStalled, .leasesCutShort, .lastWriteKept, .pipelineOrdered,
     ]
 
     /// The marks that only runs of the family `addresses` can meet.

@@ -15,6 +15,7 @@ import Testing
         #expect(result.violation == nil, "\(result.plan)")
         #expect(result.marks[.strictRead, default: 0] > 20)
         #expect(result.marks[.strictWrite, default: 0] > 20)
+        #expect(result.marks[.pipelineOrdered, default: 0] > 5)
         #expect(result.marks[.strictUnknown] == nil)
         #expect(result.marks[.strictFenced] == nil)
     }

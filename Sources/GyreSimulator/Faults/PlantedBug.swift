@@ -180,6 +180,11 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case hearLostDisk
     /// A locked write is first stored by an owner whose lock has ended.
     case storeWithoutLock
+    /// The writes of a pipeline start at once, as if each had its own connection.
+    case overlapPipeline
+
+    /// Whether only the strict workload or a schedule can find it.
+    package var needsStrictWorkload: Bool { self.isOfBallots || self == .overlapPipeline }
 
     /// Whether it is about strict keys, and so requires the strict workload or a schedule.
     package var isOfBallots: Bool {

@@ -24,6 +24,8 @@ extension SimWorld {
         try self.awaitStrictness()
         try self.readAll(clients, through: [self.members[0]])
         if !isStrictAtFirst { clients.history.restart(afterReads: clients.keys.count) }
+        let pipelineOrder = PipelineOrder(self)
+        clients.pipelineOrder = pipelineOrder
 
         // The first second has no faults, so that every run has acknowledged writes to lose.
         clients.expectsSuccess = true
@@ -40,6 +42,7 @@ extension SimWorld {
         try self.awaitReplies(clients)
         try self.readAll(clients, through: self.finalReaders)
         try self.checkHistory(clients)
+        try pipelineOrder.check()
         for key in clients.keys where key.kind == .mixedQuorums {
             try clients.history.checkLastWrite(of: key)
             self.mark(.lastWriteKept)

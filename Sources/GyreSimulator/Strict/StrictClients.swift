@@ -28,6 +28,8 @@ final class StrictClients {
     var expectsSuccess = false
     /// Whether the database is strict. Until it is, a transaction may run key by key, and any reply is accepted.
     var isStrict = true
+    /// Sends pipelines beside the clients, once the guarantee is in force.
+    var pipelineOrder: PipelineOrder?
     /// Most requests go to one group for a while. This causes contention, and lets the other keys rest long enough for
     /// their tombstones to be collected.
     private var focus = 0
@@ -62,6 +64,7 @@ final class StrictClients {
     /// Sends the next request of a client.
     func onWake(_ client: Int, turn: Int) {
         guard self.world.isServing, self.turns[client] == turn else { return }
+        self.pipelineOrder?.sendIfDue()
         self.turns[client] += 1
         let group = self.drawGroup()
         guard let host = self.drawHost(for: group) else { return self.wake(client, after: .milliseconds(50)) }

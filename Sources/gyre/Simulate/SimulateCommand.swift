@@ -237,7 +237,7 @@ struct SimulateCommand: AsyncParsableCommand {
                 seed: seed, nodes: self.nodes, virtualSeconds: try self.virtualSeconds(), faults: try self.families(),
                 plantedBug: plantedBug)
             options.regions = max(self.regions, plantedBug?.isOfRegions ?? false ? 2 : 1)
-            options.workload = plantedBug?.isOfBallots ?? false ? .strict : try self.workloadKind()
+            options.workload = plantedBug?.needsStrictWorkload ?? false ? .strict : try self.workloadKind()
             options.tracedKey = self.traceKey
             if options.workload == .strict, self.faults == "all" { options.faults.insert(.pause) }
             options.format = try self.startFormat(regions: options.regions)

@@ -1,0 +1,49 @@
+"""The order and the cost of pipelined writes, on five nodes, so that the keys of a pipeline have different owners."""
+
+import socket
+
+import pytest
+from harness import until
+
+AVAILABLE_DATABASE = 0
+STRICT_DATABASE = 1
+JOB_COUNT = 200
+
+
+@pytest.fixture(scope="module")
+def nodes(module_cluster):
+    nodes = module_cluster(5, partitions=64)
+    nodes[0].gyre("bucket", "set", f"redis:{STRICT_DATABASE}", "sloppy=off")
+    for node in nodes:
+        with node.client() as client:
+            until(lambda client=client: client("INCR", "ready") in range(1, 1_000), "the node grants locks")
+    return nodes
+
+
+@pytest.mark.parametrize("database", [AVAILABLE_DATABASE, STRICT_DATABASE], ids=["available", "strict"])
+def test_worker_finds_the_data_of_a_pipelined_job(nodes, database):
+    producers = [node.client() for node in nodes]
+    workers = [node.client() for node in nodes]
+    assert {client("SELECT", database) for client in producers + workers} == {"OK"}
+    missing = []
+    for number in range(JOB_COUNT):
+        job = f"job:{number}"
+        queue = f"queue:{number % 7}"
+        producer = producers[number % len(nodes)]
+        worker = workers[(number + 1) % len(nodes)]
+        worker.send([["BRPOP", queue, 30]])
+        producer.send([["EXISTS", job], ["DEL", job], ["TTL", job], ["HSET", job, "a", 1], ["LPUSH", queue, job]])
+        assert worker.reply() == [queue, job]
+        if worker("HGET", job, "a") != "1":
+            missing.append(job)
+        assert [producer.reply() for _ in range(5)] == [0, 0, -2, 1, 1]
+    assert not missing, f"{len(missing)} of {JOB_COUNT} jobs were popped before their data was written"
+
+
+def test_waiting_writes_run_after_the_client_has_disconnected(nodes):
+    keys = [f"left:{number}" for number in range(5)]
+    with nodes[0].client() as client:
+        client.send([["HSET", key, "a", 1] for key in keys])
+        client.socket.shutdown(socket.SHUT_RDWR)
+    observer = nodes[1].client()
+    until(lambda: observer("EXISTS", *keys) == len(keys), "all writes have taken effect", 10)
