@@ -1,8 +1,9 @@
-"""Runs the same load against two systems in alternating rounds, and reports the medians."""
+"""Runs the same load against several systems in alternating rounds, and reports the medians."""
 
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
@@ -53,6 +54,11 @@ class Workload:
         return "|".join([self.commands] * self.pipeline) + ("" if is_read else system.after_writes)
 
 
+class Cost(NamedTuple):
+    per_second: float
+    cpu_microseconds: float
+
+
 class Figures(NamedTuple):
     per_second: float
     p99_ms: float
@@ -74,11 +80,23 @@ def measure(rig: Rig, system: System, workload: Workload, seconds: float) -> Fig
     before = system.cpu_seconds()
     result = rig.load(system.ports, workload.request(system), seconds, keys=workload.keys, clients=workload.clients)
     used = system.cpu_seconds() - before
-    rate = result.rate * workload.pipeline
-    return Figures(rate, result.p99, used / (rate * seconds) * 1e6)
+    # The last request of each client ends after the deadline. It does not count for the rate, but it uses processor time.
+    operations = (result.rate * seconds + workload.clients) * workload.pipeline
+    return Figures(result.rate * workload.pipeline, result.p99, used / operations * 1e6)
+
+
+def medians(measurements: Sequence[Callable[[], tuple[float, ...]]], rounds: int) -> list[list[float]]:
+    """The medians of the figures of each measurement. A machine's speed drifts, so every round takes all measurements."""
+    results: list[list[tuple[float, ...]]] = [[] for _ in measurements]
+    order = list(range(len(measurements)))
+    for _ in range(rounds):
+        for index in order:
+            results[index].append(measurements[index]())
+        # A system's background work slows the one that follows it, so the order changes between rounds.
+        order[1:] = reversed(order[1:])
+    return [[median(values) for values in zip(*samples, strict=True)] for samples in results]
 
 
 def alternate(rig: Rig, runs: list[tuple[System, Workload]], schedule: Schedule) -> list[Figures]:
-    """The medians of each run. A machine's speed drifts, so every round measures all runs."""
-    rounds = [[measure(rig, system, workload, schedule.seconds) for system, workload in runs] for _ in range(schedule.rounds)]
-    return [Figures(*map(median, zip(*results, strict=True))) for results in zip(*rounds, strict=True)]
+    measurements = [partial(measure, rig, system, workload, schedule.seconds) for system, workload in runs]
+    return [Figures(*figures) for figures in medians(measurements, schedule.rounds)]

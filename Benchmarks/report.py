@@ -13,6 +13,7 @@ from rig import HERE, markdown
 from sections import SECTIONS, Setup
 
 PAGE = HERE.parent / "docs/reference/benchmarks.md"
+DEFAULT_SCHEDULE = Schedule(rounds=5, seconds=2)
 
 
 def version(program: str) -> str:
@@ -41,8 +42,10 @@ def describe_run(setup: Setup) -> str:
 
 
 def describe_separate_run(setup: Setup) -> str:
+    schedule = setup.schedule
+    options = "" if schedule == DEFAULT_SCHEDULE else f", with `--rounds {schedule.rounds} --seconds {schedule.seconds:g}`"
     return textwrap.fill(
-        f"This table comes from a separate run of Gyre {version(setup.gyre)} on {today()}. {describe_machine()}", width=120
+        f"This table comes from a separate run of Gyre {version(setup.gyre)} on {today()}{options}. {describe_machine()}", width=120
     )
 
 
@@ -61,12 +64,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("valkey", help="path of valkey-server, or - if no selected table needs it")
     parser.add_argument("gyre", nargs="?", default=str(HERE.parent / ".build/release/gyre"), help="path of a release build of gyre")
-    parser.add_argument("--rounds", type=int, default=5, help="rounds of each workload (default: 5)")
-    parser.add_argument("--seconds", type=float, default=2, help="duration of one round (default: 2)")
+    parser.add_argument("--rounds", type=int, default=DEFAULT_SCHEDULE.rounds, help="rounds of each workload (default: %(default)s)")
+    parser.add_argument("--seconds", type=float, default=DEFAULT_SCHEDULE.seconds, help="duration of one round (default: %(default)s)")
     parser.add_argument("--only", choices=SECTIONS, action="append", help="print only this table, and leave the page unchanged")
     parser.add_argument("--update", action="store_true", help="with --only, also replace the selected tables in the page")
+    parser.add_argument("--baseline", metavar="GYRE", help="also compare with this build, in the tables applications and three-nodes")
     options = parser.parse_args()
-    setup = Setup(options.gyre, options.valkey, Schedule(options.rounds, options.seconds))
+    setup = Setup(options.gyre, options.valkey, Schedule(options.rounds, options.seconds), options.baseline)
     blocks = {} if options.only else {"run": describe_run(setup)}
     for name in options.only or SECTIONS:
         blocks[name] = markdown(SECTIONS[name](setup))

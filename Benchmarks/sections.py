@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from statistics import median
 
-from paired import KEY_COUNT, Schedule, System, Workload, alternate, fill
+from paired import KEY_COUNT, Cost, Figures, Schedule, System, Workload, alternate, fill, medians
 from regions import lag_under_load, linked_regions
 from rig import Rig, Table, until
 from sick import latency_table
@@ -19,6 +19,7 @@ HSET = Workload("`HSET`", ROWS["HSET"])
 EXEC = Workload("`MULTI`/`EXEC` with two `INCR`s", ROWS["EXEC"])
 SCRIPT = Workload("Script with `INCR` and `EXPIRE`", ROWS["script"])
 PIPELINED_SET = Workload("`SET`, pipelines of 16", ROWS["SET"], pipeline=16)
+PIPELINED_HSET = Workload("`HSET`, pipelines of 16", ROWS["HSET"], pipeline=16)
 PIPELINED_GET = Workload("`GET`, pipelines of 16", ROWS["GET"], pipeline=16)
 SINGLE_SET = Workload("`SET`, one client", ROWS["SET"], clients=1)
 SINGLE_GET = Workload("`GET`, one client", ROWS["GET"], clients=1)
@@ -30,6 +31,8 @@ class Setup:
     gyre: str
     valkey: str
     schedule: Schedule
+    # Another build of Gyre, which takes part in the comparisons with three Valkey servers.
+    baseline: str | None = None
 
 
 def rounded(rate: float) -> str:
@@ -37,16 +40,28 @@ def rounded(rate: float) -> str:
     return f"{float(f'{rate:.3g}'):,.0f}"
 
 
+def print_against_baseline(title: str, gyre: Cost | Figures, baseline: Cost | Figures) -> None:
+    """The page describes only one build, so this comparison is printed and is not part of a table."""
+    print(
+        f"{title}: {gyre.per_second / baseline.per_second:.2f} x the rate and "
+        f"{gyre.cpu_microseconds / baseline.cpu_microseconds:.2f} x the CPU time of the baseline "
+        f"({rounded(baseline.per_second)}/s, {rounded(baseline.cpu_microseconds)} µs)",
+        flush=True,
+    )
+
+
 def compare(rig: Rig, systems: dict[str, System], workloads: list[Workload], schedule: Schedule) -> Table:
-    """Compares the second system with the first."""
+    """Compares the second system with the first. A third system is a baseline for the second."""
     for system in systems.values():
         for workload in (SET, INCR, HSET):
             if workload in workloads:
                 fill(rig, system, workload.commands)
-    first, second = systems
+    first, second, *_ = systems
     table = [["Workload", f"{first} (ops/s)", f"{second} (ops/s)", "Rate ratio", f"{first} p99 (ms)", f"{second} p99 (ms)", "CPU ratio"]]
     for workload in workloads:
-        base, other = alternate(rig, [(system, workload) for system in systems.values()], schedule)
+        base, other, *baselines = alternate(rig, [(system, workload) for system in systems.values()], schedule)
+        for baseline in baselines:
+            print_against_baseline(workload.title, other, baseline)
         table.append(
             [
                 workload.title,
@@ -61,13 +76,48 @@ def compare(rig: Rig, systems: dict[str, System], workloads: list[Workload], sch
     return table
 
 
+def start_three_node_systems(rig: Rig, setup: Setup) -> dict[str, System]:
+    primary = twin(rig, setup.valkey)
+    systems = {"Valkey": System([primary], list(rig.processes), WAIT_FOR_REPLICA)}
+    systems["Gyre"] = System.of(rig.cluster(setup.gyre))
+    if setup.baseline:
+        systems["Baseline"] = System.of(rig.cluster(setup.baseline))
+    return systems
+
+
 def three_nodes(setup: Setup) -> Table:
+    workloads = [SET, GET, INCR, HSET, SCRIPT, EXEC, PIPELINED_SET, PIPELINED_HSET, PIPELINED_GET, SINGLE_SET, SINGLE_GET, LARGE_SET]
     with Rig() as rig:
-        primary = twin(rig, setup.valkey)
-        valkey = System([primary], list(rig.processes), WAIT_FOR_REPLICA)
-        gyre = System.of(rig.cluster(setup.gyre))
-        workloads = [SET, GET, INCR, HSET, SCRIPT, EXEC, PIPELINED_SET, PIPELINED_GET, SINGLE_SET, SINGLE_GET, LARGE_SET]
-        return compare(rig, {"Valkey": valkey, "Gyre": gyre}, workloads, setup.schedule)
+        return compare(rig, start_three_node_systems(rig, setup), workloads, setup.schedule)
+
+
+def applications(setup: Setup) -> Table:
+    # Imported here because the other tables need nothing but the standard library.
+    try:
+        from job_queues import WORKLOADS, Runner
+    except ModuleNotFoundError as error:
+        raise SystemExit(f"the table applications needs the module {error.name}; run this program with .build/python/bin/python") from error
+
+    table = [["Workload", "Valkey (jobs/s)", "Gyre (jobs/s)", "Rate ratio", "Valkey CPU (µs)", "Gyre CPU (µs)", "CPU ratio"]]
+    with Rig() as rig:
+        systems = start_three_node_systems(rig, setup)
+        for workload in WORKLOADS:
+            measurements = [Runner(workload, system, setup.schedule.seconds).measure for system in systems.values()]
+            valkey, gyre, *baselines = (Cost(*figures) for figures in medians(measurements, setup.schedule.rounds))
+            for baseline in baselines:
+                print_against_baseline(workload.title, gyre, baseline)
+            table.append(
+                [
+                    workload.title,
+                    rounded(valkey.per_second),
+                    rounded(gyre.per_second),
+                    f"{gyre.per_second / valkey.per_second:.2f}",
+                    rounded(valkey.cpu_microseconds),
+                    rounded(gyre.cpu_microseconds),
+                    f"{gyre.cpu_microseconds / valkey.cpu_microseconds:.1f}",
+                ]
+            )
+    return table
 
 
 def one_node(setup: Setup) -> Table:
@@ -188,6 +238,8 @@ def regions(setup: Setup) -> Table:
 
 
 SECTIONS: dict[str, Callable[[Setup], Table]] = {
+    # This table comes first so that a missing library is reported before anything is measured.
+    "applications": applications,
     "three-nodes": three_nodes,
     "one-node": one_node,
     "six-nodes": six_nodes,
