@@ -95,6 +95,23 @@ struct PipelineGroupTests {
         #expect(cluster.memory(of: 0) < 1_024)
     }
 
+    /// The commands arrive one by one: before their transaction starts, while it runs, and after it has failed or has
+    /// ended early.
+    @Test(arguments: [PipelineMode.strict, .available], ["SETRANGE large 9000000 x", "EVAL 'SLEEP 110' 1 slow"])
+    func commandsOfOneKeyStayInOrderWhenTheirGroupIsDissolved(mode: PipelineMode, cause: String) throws {
+        let cluster = try mode.cluster()
+        cluster.setLatency(.milliseconds(3))
+        let connection = cluster.connect()
+        connection.send(["INCR first", cause])
+        let numbers = 1...120
+        for number in numbers {
+            connection.send(["INCR k"])
+            try cluster.pass(.milliseconds(2))
+        }
+        let replies = try cluster.ask(connection, [])
+        #expect(replies.hasSuffix(numbers.map { " :\($0)" }.joined()), "\(replies)")
+    }
+
     /// The permission is lost while the command waits, or while an earlier command of its transaction runs.
     @Test(arguments: PipelineMode.allCases, [false, true])
     func aCommandThatLosesItsPermissionIsRefusedAlone(mode: PipelineMode, isRunning: Bool) throws {
