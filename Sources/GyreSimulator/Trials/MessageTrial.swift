@@ -172,8 +172,7 @@ package final class MessageTrial {
         let roundTrips = 2 * (self.nodeCount - 1)
         try self.count("first SUBSCRIBE", Budget(small: roundTrips, medium: roundTrips, large: roundTrips), times: 4) {
             try self.ask(["SUBSCRIBE channel:\($0)"], on: subscriber, expecting: ":\($0 + 2)")
-            // A node checks for missing acknowledgments after 250 ms, and would repeat the next subscription.
-            try self.cluster.pass(.milliseconds(400))
+            try self.cluster.wait(.milliseconds(250))
         }
     }
 
