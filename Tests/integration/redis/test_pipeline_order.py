@@ -47,3 +47,17 @@ def test_waiting_writes_run_after_the_client_has_disconnected(nodes):
         client.socket.shutdown(socket.SHUT_RDWR)
     observer = nodes[1].client()
     until(lambda: observer("EXISTS", *keys) == len(keys), "all writes have taken effect", 10)
+
+
+def test_pipelined_scripts_of_a_new_connection_share_their_commits(nodes):
+    """A node limits the commands that it reads ahead by the expected size of their replies. That must not keep the groups small."""
+    script = "for _, key in ipairs(KEYS) do redis.call('INCR', key) end return redis.call('GET', KEYS[1])"
+    keys = [f"shared:{number}" for number in range(9)]
+
+    def commits():
+        return sum(row["counters"]["transactions_committed"] for row in nodes[0].json("status")["nodes"])
+
+    before = commits()
+    assert nodes[0].client().pipeline([["EVAL", script, len(keys), *keys]] * 100) == [str(number) for number in range(1, 101)]
+    # A group also ends after 100 ms, so a slow machine needs more than two.
+    assert 0 < commits() - before <= 20
