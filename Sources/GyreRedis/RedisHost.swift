@@ -54,8 +54,10 @@ package protocol RedisHost: Store {
     var runsScripts: Bool { get }
     /// `then` gets the error of a script that does not compile, and else nil; for a library `+` and its functions.
     func compile(_ source: ScriptSource, for user: UserName?, then: @escaping (Reply?) -> Void)
-    /// Runs the script of a paused execution. `then` gets its reply, or why it was stopped.
-    func run(_ session: ScriptSession, in execution: Execution, then: @escaping (Result<Reply, ReplyError>) -> Void)
+    /// Runs the scripts of a paused execution, at least the first, and then calls `then`.
+    func run(_ sequence: ScriptSequence, in execution: Execution, then: @escaping () -> Void)
+    /// The scripts that are running now, the oldest first. Only the constants of their sessions may be read.
+    var runningScripts: [(session: ScriptSession, elapsed: TimeSpan)] { get }
     /// Stops the scripts that have been running for a while, of the users that `isMeant` chooses. False if there is none.
     func killScripts(where isMeant: (UserName?) -> Bool) -> Bool
 

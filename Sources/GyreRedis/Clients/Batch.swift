@@ -169,12 +169,9 @@ final class Batch: Work {
             guard transaction.missing.isEmpty else { return .paused(self.readMissing) }
             // A limit is nothing that a client of Redis expects of one command, so none takes effect.
             if reply.isFailure { return self.abandon(reply) }
-        case .script(let script):
-            self.scriptsRun += 1
-            switch self.sources[self.scriptsRun - 1] {
-            case .success(let source): return .paused { self.run(script, source, in: $0) }
-            case .failure(let error): reply = .error(error.text)
-            }
+        case .script:
+            let count = self.consecutiveScriptCount(withinCommand: took >= Self.turnMost)
+            return .paused { self.runScripts(count, in: $0) }
         case .publish(let message, let channel):
             transaction.messages.append((message, channel))
             reply = .count(self.service.subscribers(of: channel))
@@ -210,16 +207,29 @@ final class Batch: Work {
         return .abandoned
     }
 
-    private func run(_ script: Script, _ source: ScriptSource, in execution: Execution) {
-        let published = execution.transaction.messages.count
-        ScriptSession.run(script, source, for: self.user, in: execution, self.service) { result in
-            switch result {
-            case .failure(let error): self.refusal = .error(error.text)
-            case .success(let reply):
-                let bytes = execution.transaction.messages[published...].reduce(reply.bytesExpected) {
-                    $0 + $1.message.readableBytes
+    /// How many of the next parts are scripts that may run as one sequence. A batch that is due to end early must stay
+    /// `withinCommand`, or its sequences could pass every place at which it can end.
+    private func consecutiveScriptCount(withinCommand: Bool) -> Int {
+        var count = 0
+        for place in self.parts.indices[self.replies.count...].prefix(ScriptSequence.scriptsMax) {
+            guard case .script = self.parts[place] else { break }
+            count += 1
+            if withinCommand, self.commandEnds.contains(place + 1) { break }
+        }
+        return count
+    }
+
+    /// Runs the next script, and up to `count` in all.
+    private func runScripts(_ count: Int, in execution: Execution) {
+        let places = self.scriptsRun..<self.scriptsRun + count
+        ScriptSequence.run(self.scripts[places], self.sources[places], for: self.user, in: execution, self.service) {
+            outcomes in
+            self.scriptsRun += outcomes.count
+            for outcome in outcomes where self.refusal == nil {
+                switch outcome.result {
+                case .failure(let error): self.refusal = .error(error.text)
+                case .success(let reply): self.refusal = self.keep(reply, bytes: outcome.bytes)
                 }
-                self.refusal = self.keep(reply, bytes: bytes)
             }
             if self.refusal == nil { execution.resume() } else { execution.abandon() }
         }

@@ -194,14 +194,15 @@ enum Functions {
         let (service, user) = (client.service, client.user)
         Self.show(arguments, client) { libraries in
             let isAdmin = user.rights()?.isAdmin ?? true
-            let running = service.functions.running.first { isAdmin || $0.session.user == user.name }.map {
+            let functions = service.host.runningScripts.filter { $0.session.source.function != nil }
+            let running = functions.first { isAdmin || $0.session.user == user.name }.map {
                 let (script, name) = ($0.session.script, Reply.value($0.session.source.function))
                 let words: [Reply] = [
                     .text(script.isReadOnly ? "fcall_ro" : "fcall"), name, .text("\(script.keys.count)"),
                 ]
                 return Self.map([
                     ("name", name), ("command", .array(words + (script.keys + script.arguments).map(Reply.bulk))),
-                    ("duration_ms", .count(service.host.instant.since($0.since).wholeMilliseconds)),
+                    ("duration_ms", .count($0.elapsed.wholeMilliseconds)),
                 ])
             }
             let counts = Self.map([

@@ -81,7 +81,8 @@ struct MonitoredCalls {
     private static let bytesMax = 64 << 10
 
     private var kept: [ByteBuffer] = []
-    private var (bytes, leftOut) = (0, 0)
+    private(set) var bytes = 0
+    private var leftOut = 0
 
     mutating func note(_ command: Command, _ arguments: Arguments, in bucket: ByteBuffer) {
         guard self.bytes < Self.bytesMax else {

@@ -8,8 +8,6 @@ final class FunctionStore {
     private unowned let service: RedisService
     /// Who has come since the read under way began; they share the next one. Nil while none is under way.
     private var waiting: [(Result<KeyState, Failure>) -> Void]?
-    /// The functions that run on this node, the oldest first.
-    var running: [(session: ScriptSession, since: Instant)] = []
 
     init(_ service: RedisService) { self.service = service }
 

@@ -13,7 +13,9 @@ package struct Script: Sendable {
         case function(ByteBuffer)
     }
 
-    /// Outlasts a run, since a transaction that is abandoned may begin again. `@unchecked Sendable`: touched on the node's thread only.
+    /// Outlasts a run, since a transaction that is abandoned may begin again.
+    ///
+    /// `@unchecked Sendable`: only the node's thread changes it, and never while a `ScriptSequence` has the script.
     final class Fate: @unchecked Sendable {
         var isKilled = false
         /// The keys that the commands of its last run were about, and whether one of them writes.

@@ -38,8 +38,9 @@ package final class ScriptSession: @unchecked Sendable {
     private(set) var bucket: ByteBuffer
     private var publishedBytes = 0
     private var hasRunWrite = false
-    /// What the transaction had grown by in memory before the script, and what is reserved for the script.
-    private var (grownBefore, reservedBytes) = (0, Reservation.freeBytes)
+    /// What the transaction had grown by in memory before the script.
+    private let grownBefore: Int
+    private var reservedBytes = Reservation.freeBytes
     /// The error of a limit that Redis does not have, or of the store. No script expects it, so none goes on after it.
     private var stop: String?
     /// The calls that the logs have not seen with `EVAL`: one that was refused, and the first of each command in another database.
@@ -49,38 +50,44 @@ package final class ScriptSession: @unchecked Sendable {
     /// See `Script.Fate.used`.
     private var used: [ObjectName: Bool] = [:]
 
-    private init(_ script: Script, _ source: ScriptSource, _ user: User) {
-        (self.script, self.source, self.bucket) = (script, source, script.bucket)
-        (self.user, self.rights) = (user.name, user.rights())
+    /// Takes the transaction, and leaves a placeholder in `transaction`.
+    init(
+        _ script: Script, _ source: ScriptSource, user: UserName?, rights: (any Rights)?, isMonitored: Bool,
+        taking transaction: inout Transaction
+    ) {
+        self.script = script
+        self.source = source
+        self.bucket = script.bucket
+        self.user = user
+        self.rights = rights
+        self.monitored = isMonitored ? MonitoredCalls() : nil
+        self.grownBefore = transaction.growth.footprint
+        swap(&self.transaction, &transaction)
     }
 
-    /// Has the host run a script on the transaction of a paused execution.
-    static func run(
-        _ script: Script, _ source: ScriptSource, for user: User, in execution: Execution, _ service: RedisService,
-        then: @escaping (Result<Reply, ReplyError>) -> Void
-    ) {
-        guard !script.fate.isKilled else { return then(.failure(ReplyError(Script.killed))) }
-        if script.isReadOnly, source.writes == true {
-            return then(.success(.error("ERR Can not execute a script with write flag using *_ro command.")))
-        }
-        let session = ScriptSession(script, source, user)
-        // Without a copy, or each script of a transaction would copy what those before it have changed.
-        swap(&session.transaction, &execution.transaction)
-        session.grownBefore = session.transaction.growth.footprint
-        if !service.monitors.isEmpty { session.monitored = MonitoredCalls() }
-        if source.function != nil { service.functions.running.append((session, service.host.instant)) }
-        service.host.run(session, in: execution) { result in
-            if source.function != nil { service.functions.running.removeAll { $0.session === session } }
-            swap(&session.transaction, &execution.transaction)
-            script.fate.used = session.used
-            for line in session.monitored?.lines ?? [] { service.monitors.show(line) }
-            if case .failure(let error) = result { script.fate.isKilled = error.text == Script.killed }
-            let calls = session.noted.map { Call(command: $0, arguments: $1, database: $2, user: user) }
-            for call in calls { user.note(call.command, call.arguments, in: call.database) }
-            // The batch asks once more for `EVAL` itself, which is about one database.
-            if case .error(let text) = calls.refusal { session.stop = session.stop ?? text }
-            then(session.judge(result, hasWrites: execution.transaction.hasWrites))
-        }
+    /// The size of the lines that it keeps for monitors.
+    var monitoredBytes: Int { self.monitored?.bytes ?? 0 }
+
+    /// Whether `conclude` will return this result unchanged, whatever the rights and the transaction are by then. Only
+    /// in that case may another script run first.
+    func isFinal(_ result: Result<Reply, ReplyError>) -> Bool {
+        guard self.noted.isEmpty, case .success = self.judge(result, hasWrites: true) else { return false }
+        return true
+    }
+
+    /// Reports an ended script to monitors and logs, and returns its reply or the reason why its transaction must be
+    /// abandoned. It must be called on the node's thread.
+    func conclude(
+        _ result: Result<Reply, ReplyError>, for user: User, in execution: Execution, _ service: RedisService
+    ) -> Result<Reply, ReplyError> {
+        self.script.fate.used = self.used
+        for line in self.monitored?.lines ?? [] { service.monitors.show(line) }
+        if case .failure(let error) = result { self.script.fate.isKilled = error.text == Script.killed }
+        let calls = self.noted.map { Call(command: $0, arguments: $1, database: $2, user: user) }
+        for call in calls { user.note(call.command, call.arguments, in: call.database) }
+        // The batch asks once more for `EVAL` itself, which is about one database.
+        if case .error(let text) = calls.refusal { self.stop = self.stop ?? text }
+        return self.judge(result, hasWrites: execution.transaction.hasWrites)
     }
 
     /// Runs a command of the script; nil where the script has to stop.

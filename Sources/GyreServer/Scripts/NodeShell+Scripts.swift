@@ -9,14 +9,14 @@ import NIOCore
 extension NodeShell {
     /// The node for a script on another thread, which waits for what it asks of the loop.
     ///
-    /// `@unchecked Sendable`: `reserved` belongs to that thread until the script has ended.
+    /// `@unchecked Sendable`: `reserved` belongs to that thread until its sequence of scripts has ended.
     private final class World: ScriptWorld, @unchecked Sendable {
-        let bound: NIOLoopBound<(shell: NodeShell, execution: Execution, then: (Result<Reply, ReplyError>) -> Void)>
+        let bound: NIOLoopBound<(shell: NodeShell, execution: Execution, then: () -> Void)>
         private let memory: MemoryBudget
         private let hasSubscribers: Bool
         private(set) var reserved = 0
 
-        init(_ shell: NodeShell, _ execution: Execution, _ then: @escaping (Result<Reply, ReplyError>) -> Void) {
+        init(_ shell: NodeShell, _ execution: Execution, _ then: @escaping () -> Void) {
             self.bound = NIOLoopBound((shell, execution, then), eventLoop: shell.loop)
             (self.memory, self.hasSubscribers) = (shell.memory, shell.redis.hasSubscribers)
         }
@@ -72,15 +72,28 @@ extension NodeShell {
         }
     }
 
-    func run(_ session: ScriptSession, in execution: Execution, then: @escaping (Result<Reply, ReplyError>) -> Void) {
-        let (world, kill) = (World(self, execution, then), ScriptProcesses.Kill())
-        self.scriptProcesses.submit(for: session.user, kill: kill) { process in
-            let result = ScriptRun.run(session, in: world, by: process, kill: kill)
+    var runningScripts: [(session: ScriptSession, elapsed: TimeSpan)] { self.scriptProcesses.runningScripts }
+
+    func run(_ sequence: ScriptSequence, in execution: Execution, then: @escaping () -> Void) {
+        let world = World(self, execution, then)
+        let kill = ScriptProcesses.Kill()
+        let processes = self.scriptProcesses
+        processes.submit(for: sequence.user, kill: kill) { process in
+            let beganAt = NIODeadline.now()
+            while let session = sequence.next() {
+                processes.setSession(session, ofJobWith: kill)
+                let result = ScriptRun.run(session, in: world, by: process, kill: kill)
+                let elapsed = TimeSpan(nanoseconds: (NIODeadline.now() - beganAt).nanoseconds)
+                sequence.finish(session, with: result, elapsed: elapsed)
+                // Other clients wait for one script, not for a whole sequence.
+                if processes.hasWaitingJobs { break }
+            }
+            processes.setSession(nil, ofJobWith: kill)
             world.bound.eventLoop.execute {
                 let (shell, _, then) = world.bound.value
                 shell.readClock()
                 shell.memory.give(world.reserved)
-                then(result)
+                then()
             }
         }
     }

@@ -1,4 +1,6 @@
+import GyreBase
 import GyreMessages
+import GyreRedis
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -29,6 +31,13 @@ final class ScriptProcesses: Sendable {
         let work: @Sendable (ScriptProcess) -> Void
     }
 
+    private struct RunningJob {
+        let job: Job
+        /// When the job, or its current script, started.
+        var since = NIODeadline.now()
+        var session: ScriptSession?
+    }
+
     /// The jobs of one user.
     private struct Line {
         var running = 0
@@ -37,7 +46,7 @@ final class ScriptProcesses: Sendable {
 
     private struct State {
         var lines: [UserName?: Line] = [:]
-        var running: [(job: Job, since: NIODeadline)] = []
+        var running: [RunningJob] = []
         /// The one that was used last is the last.
         var idle: [ScriptProcess] = []
         var (threads, jobs) = (0, UInt64(0))
@@ -78,6 +87,29 @@ final class ScriptProcesses: Sendable {
         }
     }
 
+    /// Whether a job is waiting for a process.
+    var hasWaitingJobs: Bool { self.state.withLock { $0.lines.values.contains { !$0.waiting.isEmpty } } }
+
+    /// Records which script a running job starts now, or nil after its last. The time for `SCRIPT KILL` starts again.
+    func setSession(_ session: ScriptSession?, ofJobWith kill: Kill) {
+        self.state.withLock { state in
+            guard let place = state.running.firstIndex(where: { $0.job.kill === kill }) else {
+                preconditionFailure("a job that is not running has started a script")
+            }
+            state.running[place].session = session
+            state.running[place].since = .now()
+        }
+    }
+
+    /// The scripts that are running, the oldest first.
+    var runningScripts: [(session: ScriptSession, elapsed: TimeSpan)] {
+        let jobs = self.state.withLock { $0.running }
+        let now = NIODeadline.now()
+        return jobs.sorted { $0.since < $1.since }.compactMap { job in
+            job.session.map { ($0, TimeSpan(nanoseconds: (now - job.since).nanoseconds)) }
+        }
+    }
+
     /// Stops the scripts that have been running for a while, of the users that `isMeant` chooses. False if there is none.
     func kill(where isMeant: (UserName?) -> Bool) -> Bool {
         let busy = self.state.withLock { $0.running.filter { .now() - $0.since >= Self.busyAfter }.map(\.job) }
@@ -104,7 +136,7 @@ final class ScriptProcesses: Sendable {
             }
             state.lines[job.user]?.waiting.removeFirst()
             state.lines[job.user]?.running += 1
-            state.running.append((job, .now()))
+            state.running.append(RunningJob(job: job))
             let isFull = state.idle.count + state.running.count > self.most + Self.spareCount
             let place = state.idle.lastIndex { $0.user == job.user } ?? (isFull ? 0 : nil)
             return (job, place.map { state.idle.remove(at: $0) } ?? ScriptProcess())

@@ -43,7 +43,26 @@ extension SimRedisHost {
 
     func killScripts(where isMeant: (UserName?) -> Bool) -> Bool { false }
 
-    func run(_ session: ScriptSession, in execution: Execution, then: @escaping (Result<Reply, ReplyError>) -> Void) {
+    var runningScripts: [(session: ScriptSession, elapsed: TimeSpan)] {
+        self.scriptSessions.map { ($0.session, self.instant.since($0.since)) }
+    }
+
+    func run(_ sequence: ScriptSequence, in execution: Execution, then: @escaping () -> Void) {
+        let beganAt = self.instant
+        func runNext() {
+            guard let session = sequence.next() else { return then() }
+            self.scriptSessions.append((session, self.instant))
+            self.run(session, in: execution) { reply in
+                self.scriptSessions.removeAll { $0.session === session }
+                sequence.finish(session, with: .success(reply), elapsed: self.instant.since(beganAt))
+                runNext()
+            }
+        }
+        self.scriptSequenceCount += 1
+        runNext()
+    }
+
+    private func run(_ session: ScriptSession, in execution: Execution, then: @escaping (Reply) -> Void) {
         var (replies, span) = ([Reply](), TimeSpan.microseconds(50))
         var lines = Self.lines(of: session.source).dropFirst(session.source.function == nil ? 0 : 1)
         func runOn(mayRead: Bool) {
@@ -64,8 +83,15 @@ extension SimRedisHost {
                     replies.append(reply)
                 }
             }
-            self.later(span) { then(.success(.array(replies))) }
+            self.later(span) { then(.array(replies)) }
         }
         runOn(mayRead: true)
+    }
+}
+
+extension RedisCluster {
+    /// How often a node has left its event loop to run scripts.
+    package func scriptSequenceCount(of node: Int) -> Int {
+        self.world.nodes[node].life?.redis?.scriptSequenceCount ?? 0
     }
 }

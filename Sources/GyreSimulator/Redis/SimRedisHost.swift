@@ -26,6 +26,10 @@ final class SimRedisHost: RedisHost {
     private var skippedLocks: Set<RequestID> = []
     private var requests: UInt64 = 0
     private var connections: UInt64 = 0
+    /// The scripts that are running, the oldest first.
+    var scriptSessions: [(session: ScriptSession, since: Instant)] = []
+    /// How many sequences of scripts it was given.
+    var scriptSequenceCount = 0
     let memory = Account(most: SimRedisHost.memoryBytes, of: nil)
     private(set) lazy var service = RedisService(
         self, memory: self.memory, requests: Account(most: Self.memoryBytes / 2, of: self.memory),

@@ -1,0 +1,122 @@
+package import GyreBase
+import GyreData
+package import GyreMessages
+import NIOCore
+
+/// Consecutive scripts of one transaction, which the host runs one after the other without returning to the node's
+/// event loop.
+///
+/// The host calls `next` and `finish` in turn until `next` returns nil. It may also stop after any `finish`. The
+/// scripts that have not run are then part of the next sequence.
+///
+/// `@unchecked Sendable`: it is handed to one thread, and back when that thread is done with it.
+package final class ScriptSequence: @unchecked Sendable {
+    /// How one script has ended.
+    struct Outcome {
+        /// Its reply, or the reason why its transaction must be abandoned.
+        var result: Result<Reply, ReplyError>
+        /// The size of its reply and of the messages that it has published.
+        var bytes: Int
+    }
+
+    /// The most scripts in one sequence.
+    static let scriptsMax = 256
+    /// No script starts after this time. It is below the time after which `SCRIPT KILL` applies, so a script that can
+    /// be killed is always the last of its sequence.
+    private static let timeMax = TimeSpan.milliseconds(50)
+    /// No script starts once replies, messages and monitor lines take this much, because only the event loop reserves
+    /// memory for them.
+    private static let bytesMax = 256 << 10
+
+    /// Who runs the scripts.
+    package let user: UserName?
+    private let rights: (any Rights)?
+    private let isMonitored: Bool
+    /// The scripts that have not started, and their texts.
+    private var scripts: ArraySlice<Script>
+    private var sources: ArraySlice<ScriptStore.Found>
+    /// A placeholder while a session has the transaction. It is swapped, because a copy would make each script copy
+    /// what the scripts before it have changed.
+    private var transaction = Transaction(at: WallTime(milliseconds: 0))
+    /// The scripts that have ended. One that was refused before it started has no session.
+    private var ended: [(session: ScriptSession?, outcome: Outcome)] = []
+    /// How many messages the transaction had when the current script started.
+    private var earlierMessageCount = 0
+    private var bytes = 0
+    private var mayContinue = true
+
+    private init(
+        _ scripts: ArraySlice<Script>, _ sources: ArraySlice<ScriptStore.Found>, _ user: User, isMonitored: Bool
+    ) {
+        precondition(!scripts.isEmpty && scripts.count == sources.count, "a sequence needs scripts and their texts")
+        self.scripts = scripts
+        self.sources = sources
+        self.user = user.name
+        self.rights = user.rights()
+        self.isMonitored = isMonitored
+    }
+
+    /// Has the host run scripts on the transaction of a paused execution. `then` gets the outcomes of those that have
+    /// run, which always include the first. Only the last outcome can be a failure.
+    static func run(
+        _ scripts: ArraySlice<Script>, _ sources: ArraySlice<ScriptStore.Found>, for user: User,
+        in execution: Execution, _ service: RedisService, then: @escaping ([Outcome]) -> Void
+    ) {
+        let sequence = ScriptSequence(scripts, sources, user, isMonitored: !service.monitors.isEmpty)
+        swap(&sequence.transaction, &execution.transaction)
+        service.host.run(sequence, in: execution) {
+            precondition(!sequence.ended.isEmpty, "the host has run no script")
+            swap(&sequence.transaction, &execution.transaction)
+            var outcomes: [Outcome] = []
+            for (session, var outcome) in sequence.ended {
+                if let session {
+                    outcome.result = session.conclude(outcome.result, for: user, in: execution, service)
+                }
+                outcomes.append(outcome)
+            }
+            then(outcomes)
+        }
+    }
+
+    /// Starts the next script; nil if the sequence must return to the event loop.
+    package func next() -> ScriptSession? {
+        while self.mayContinue, let script = self.scripts.popFirst(), let found = self.sources.popFirst() {
+            switch found {
+            case .failure(let error):
+                self.refuse(error.text)
+            case .success where script.fate.isKilled:
+                self.ended.append((nil, Outcome(result: .failure(ReplyError(Script.killed)), bytes: 0)))
+                self.mayContinue = false
+            case .success(let source) where script.isReadOnly && source.writes == true:
+                self.refuse("ERR Can not execute a script with write flag using *_ro command.")
+            case .success(let source):
+                self.earlierMessageCount = self.transaction.messages.count
+                return ScriptSession(
+                    script, source, user: self.user, rights: self.rights, isMonitored: self.isMonitored,
+                    taking: &self.transaction)
+            }
+        }
+        return nil
+    }
+
+    /// Records how the script that `next` returned has ended. `elapsed` is the time since the first script started.
+    package func finish(_ session: ScriptSession, with result: Result<Reply, ReplyError>, elapsed: TimeSpan) {
+        swap(&session.transaction, &self.transaction)
+        var outcome = Outcome(result: result, bytes: 0)
+        if case .success(let reply) = result {
+            outcome.bytes = self.transaction.messages[self.earlierMessageCount...].reduce(reply.bytesExpected) {
+                $0 + $1.message.readableBytes
+            }
+        }
+        self.ended.append((session, outcome))
+        self.bytes += outcome.bytes + session.monitoredBytes
+        self.mayContinue = session.isFinal(result) && elapsed < Self.timeMax && self.bytes < Self.bytesMax
+    }
+
+    /// Gives a script an error as its reply. The transaction continues.
+    private func refuse(_ text: String) {
+        let reply = Reply.error(text)
+        self.ended.append((nil, Outcome(result: .success(reply), bytes: reply.bytesExpected)))
+        self.bytes += reply.bytesExpected
+    }
+}
