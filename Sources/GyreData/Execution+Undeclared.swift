@@ -35,6 +35,32 @@ extension Execution {
         }
     }
 
+    /// Whether paused work may assume that an undeclared key is absent, without calling `read`.
+    ///
+    /// A transaction compares every undeclared key under its lock, also before it is abandoned, so a wrong assumption
+    /// only makes the work run again. That should happen only once.
+    package var mayAssumeAbsentKeys: Bool {
+        guard case .atomic = self.way else { return false }
+        return self.extensions == 0 && self.attempts == 0
+    }
+
+    /// Makes the keys that paused work has assumed absent undeclared keys. It must be called before the work resumes or
+    /// abandons the execution, and after a failure the work abandons it.
+    package func addUndeclared(assumedAbsent keys: [KeyState]) -> Failure? {
+        precondition(keys.isEmpty || self.mayAssumeAbsentKeys, "an assumption about a key would not be validated")
+        self.undeclared += keys.map(\.name)
+        let count = self.names.count + self.undeclared.count
+        invariant(self.transaction.keys.count <= count, "work has a key that will not be locked")
+        if count > TransactionLimits.keysMax, !keys.isEmpty {
+            self.interruption = .tooLarge
+            return .conflict
+        }
+        for key in keys {
+            if case .failure(let failure) = self.keep(key) { return failure }
+        }
+        return nil
+    }
+
     /// Locks the undeclared keys, and continues if they are still as the work has seen them. Otherwise the work runs
     /// again with these keys declared.
     func validate(then: @escaping () -> Void) {

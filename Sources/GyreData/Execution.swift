@@ -270,7 +270,7 @@ package final class Execution {
         return bytes + max(self.journalBytes, cached) - max(before, cached)
     }
 
-    private func keep(_ key: KeyState) -> Result<KeyState, Failure> {
+    func keep(_ key: KeyState) -> Result<KeyState, Failure> {
         self.forwardAt = self.executor.store.instant
         return self.reservation.grow(by: self.count(key)) ? .success(key) : .failure(.overloaded)
     }

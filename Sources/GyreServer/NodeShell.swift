@@ -40,6 +40,8 @@ final class NodeShell {
     /// Copies a record that is in memory, and says whether it was; `cached` is the buffer for that.
     var copyCached: (ObjectName, inout ByteBuffer) -> Bool = { _, _ in false }
     private var cached = ByteBuffer()
+    /// Whether the store has no record of a key. It may wait for the disk, so only script threads call it.
+    var lacksRecord: @Sendable (ObjectName) -> Bool = { _ in false }
     /// Bytes of long records that memory has answered with since the last flush.
     private var longBytes = 0
     private var shedding = Shedding()
@@ -276,8 +278,6 @@ final class NodeShell {
 
     /// For how long the key that was locked under `id` may still be written.
     func leaseLeft(of id: RequestID) -> TimeSpan { self.node.leaseLeft(of: id, at: self.now.instant) }
-
-    var lastFlush: Instant? { self.node.lastFlush }
 
     func commitsAtomically(_ names: [ObjectName]) -> Bool { self.node.commitsAtomically(names) }
     func usesBallots(in bucket: ByteBuffer) -> Bool { self.node.usesBallots(in: bucket) }

@@ -68,6 +68,18 @@ struct RecordCacheTests {
         }
     }
 
+    @Test(arguments: [10, 200_000])
+    func onlyANameThatWasNeverWrittenLacksARecord(valueBytes: Int) throws {
+        let store = try Store(.levelDB)
+        let names = try ["stored", "deleted", "never"].map { try Sample.name($0) }
+        _ = try store.put(names[0], Sample.version(1, String(repeating: "v", count: valueBytes)))
+        _ = try store.put(names[1], Sample.version(2, "v"))
+        _ = try store.delete(names[1], .overwrite)
+        #expect(names.map { store.engine?.lacksRecord(of: $0) } == [false, false, true])
+        try store.reopen()
+        #expect(names.map { store.engine?.lacksRecord(of: $0) } == [false, false, true])
+    }
+
     @Test func aRecordThatRotsOnDiskIsWrittenAgainFromWhatTheWriterRemembers() throws {
         let directory = TemporaryDirectory()
         try FileManager.default.createDirectory(atPath: directory.path, withIntermediateDirectories: true)

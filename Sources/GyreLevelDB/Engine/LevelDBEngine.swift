@@ -116,6 +116,17 @@ package final class LevelDBEngine: Sendable {
         self.cache.copy(name, into: &buffer)
     }
 
+    /// Whether nothing is stored under a name; false if that cannot be determined. It blocks for a disk read on the
+    /// calling thread, and leaves a short record that it finds in the cache.
+    package func lacksRecord(of name: ObjectName) -> Bool {
+        var scratch = ByteBuffer()
+        // An error is left to the ordinary read that follows.
+        guard case .absent? = try? self.readThrough(name, .digest, scratch: &scratch, isOneOfMany: true) else {
+            return false
+        }
+        return true
+    }
+
     /// As `read`, through the cache. Where it `isOneOfMany`, nil for what takes much memory.
     func readThrough(
         _ name: ObjectName, _ depth: ReadDepth, scratch: inout ByteBuffer, isOneOfMany: Bool = false

@@ -27,11 +27,15 @@ package final class ScriptSequence: @unchecked Sendable {
     /// No script starts once replies, messages and monitor lines take this much, because only the event loop reserves
     /// memory for them.
     private static let bytesMax = 256 << 10
+    /// The most keys that its scripts assume absent. The execution counts them only when the sequence has ended.
+    private static let absentKeysMax = 1_024
 
     /// Who runs the scripts.
     package let user: UserName?
     private let rights: (any Rights)?
     private let isMonitored: Bool
+    private let mayAssumeAbsentKeys: Bool
+    private var absentKeys: [KeyState] = []
     /// The scripts that have not started, and their texts.
     private var scripts: ArraySlice<Script>
     private var sources: ArraySlice<ScriptStore.Found>
@@ -46,7 +50,8 @@ package final class ScriptSequence: @unchecked Sendable {
     private var mayContinue = true
 
     private init(
-        _ scripts: ArraySlice<Script>, _ sources: ArraySlice<ScriptStore.Found>, _ user: User, isMonitored: Bool
+        _ scripts: ArraySlice<Script>, _ sources: ArraySlice<ScriptStore.Found>, _ user: User, isMonitored: Bool,
+        mayAssumeAbsentKeys: Bool
     ) {
         precondition(!scripts.isEmpty && scripts.count == sources.count, "a sequence needs scripts and their texts")
         self.scripts = scripts
@@ -54,6 +59,7 @@ package final class ScriptSequence: @unchecked Sendable {
         self.user = user.name
         self.rights = user.rights()
         self.isMonitored = isMonitored
+        self.mayAssumeAbsentKeys = mayAssumeAbsentKeys
     }
 
     /// Has the host run scripts on the transaction of a paused execution. `then` gets the outcomes of those that have
@@ -62,7 +68,9 @@ package final class ScriptSequence: @unchecked Sendable {
         _ scripts: ArraySlice<Script>, _ sources: ArraySlice<ScriptStore.Found>, for user: User,
         in execution: Execution, _ service: RedisService, then: @escaping ([Outcome]) -> Void
     ) {
-        let sequence = ScriptSequence(scripts, sources, user, isMonitored: !service.monitors.isEmpty)
+        let sequence = ScriptSequence(
+            scripts, sources, user, isMonitored: !service.monitors.isEmpty,
+            mayAssumeAbsentKeys: execution.mayAssumeAbsentKeys)
         swap(&sequence.transaction, &execution.transaction)
         service.host.run(sequence, in: execution) {
             precondition(!sequence.ended.isEmpty, "the host has run no script")
@@ -73,6 +81,9 @@ package final class ScriptSequence: @unchecked Sendable {
                     outcome.result = session.conclude(outcome.result, for: user, in: execution, service)
                 }
                 outcomes.append(outcome)
+            }
+            if let failure = execution.addUndeclared(assumedAbsent: sequence.absentKeys) {
+                outcomes[outcomes.count - 1].result = .failure(ReplyError(Reply.text(of: failure)))
             }
             then(outcomes)
         }
@@ -93,6 +104,7 @@ package final class ScriptSequence: @unchecked Sendable {
                 self.earlierMessageCount = self.transaction.messages.count
                 return ScriptSession(
                     script, source, user: self.user, rights: self.rights, isMonitored: self.isMonitored,
+                    absentKeysMax: self.mayAssumeAbsentKeys ? Self.absentKeysMax - self.absentKeys.count : 0,
                     taking: &self.transaction)
             }
         }
@@ -102,6 +114,7 @@ package final class ScriptSequence: @unchecked Sendable {
     /// Records how the script that `next` returned has ended. `elapsed` is the time since the first script started.
     package func finish(_ session: ScriptSession, with result: Result<Reply, ReplyError>, elapsed: TimeSpan) {
         swap(&session.transaction, &self.transaction)
+        self.absentKeys += session.absentKeys
         var outcome = Outcome(result: result, bytes: 0)
         if case .success(let reply) = result {
             outcome.bytes = self.transaction.messages[self.earlierMessageCount...].reduce(reply.bytesExpected) {

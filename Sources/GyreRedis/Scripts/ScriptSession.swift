@@ -1,10 +1,15 @@
 package import GyreBase
+import GyreCausality
 package import GyreData
 package import GyreMessages
 package import NIOCore
 
 /// The node, as a script that runs on another thread sees it. Each call waits for its result.
 package protocol ScriptWorld {
+    /// What the cluster's clocks show.
+    var clusterTime: WallTime { get }
+    /// Whether the node owns a key, and its own store has no record of it, not even a tombstone.
+    func lacksRecord(of name: ObjectName) -> Bool
     /// Fetches keys that were not named.
     func read(_ names: [ObjectName]) -> Result<[KeyState], Failure>
     /// Fetches a page of names.
@@ -36,6 +41,9 @@ package final class ScriptSession: @unchecked Sendable {
     let rights: (any Rights)?
     /// The database that it has selected.
     private(set) var bucket: ByteBuffer
+    /// The undeclared keys that it has assumed absent, and how many there may be.
+    private(set) var absentKeys: [KeyState] = []
+    private let absentKeysMax: Int
     private var publishedBytes = 0
     private var hasRunWrite = false
     /// What the transaction had grown by in memory before the script.
@@ -53,13 +61,14 @@ package final class ScriptSession: @unchecked Sendable {
     /// Takes the transaction, and leaves a placeholder in `transaction`.
     init(
         _ script: Script, _ source: ScriptSource, user: UserName?, rights: (any Rights)?, isMonitored: Bool,
-        taking transaction: inout Transaction
+        absentKeysMax: Int, taking transaction: inout Transaction
     ) {
         self.script = script
         self.source = source
         self.bucket = script.bucket
         self.user = user
         self.rights = rights
+        self.absentKeysMax = absentKeysMax
         self.monitored = isMonitored ? MonitoredCalls() : nil
         self.grownBefore = transaction.growth.footprint
         swap(&self.transaction, &transaction)
@@ -142,10 +151,30 @@ package final class ScriptSession: @unchecked Sendable {
         Set(names.filter { !self.transaction.contains($0) }).sorted()
     }
 
+    /// Adds missing keys to the transaction as absent, if the node has a record of none of them. This avoids waiting
+    /// for the event loop. See `Execution.mayAssumeAbsentKeys`.
+    package func assumeAbsent(_ names: [ObjectName], in world: some ScriptWorld) -> Bool {
+        // The segments of long lists are not locked or validated.
+        guard self.absentKeys.count + names.count <= self.absentKeysMax,
+            names.allSatisfy({ $0.bucket != SegmentID.bucket && world.lacksRecord(of: $0) })
+        else { return false }
+        let now = world.clusterTime
+        for name in names {
+            guard let key = try? KeyState(.notFound(context: VersionVector()), name, at: now) else {
+                preconditionFailure("a key without a record has no state")
+            }
+            self.absentKeys.append(key)
+            self.transaction.add(key)
+        }
+        return true
+    }
+
     /// Makes these keys a part of the transaction.
     func read(_ names: [ObjectName], in world: some ScriptWorld) throws {
         guard !names.allSatisfy({ self.transaction.contains($0) }) else { return }
-        switch world.read(self.missing(names)) {
+        let missing = self.missing(names)
+        if self.assumeAbsent(missing, in: world) { return }
+        switch world.read(missing) {
         case .success(let keys): for key in keys { self.transaction.add(key) }
         case .failure(let failure): throw ReplyError(limit: Reply.text(of: failure))
         }

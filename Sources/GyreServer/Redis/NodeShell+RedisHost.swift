@@ -12,6 +12,7 @@ import NIOCore
 extension NodeShell: RedisHost {
     var instant: Instant { self.now.instant }
     var nodeID: NodeID { self.identity.node }
+    var lastFlush: Instant? { self.node.lastFlush }
     var peerCount: Int { self.links.count }
     var shedsClients: Bool { self.node.health.shedsClients }
     var isIsolated: Bool { self.node.health.fault == .isolated }

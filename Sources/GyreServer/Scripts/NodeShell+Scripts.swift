@@ -1,7 +1,9 @@
 import GyreBase
 import GyreData
 import GyreMessages
+import GyreNode
 import GyreRedis
+import GyreRing
 import GyreSecurity
 import NIOCore
 
@@ -14,11 +16,30 @@ extension NodeShell {
         let bound: NIOLoopBound<(shell: NodeShell, execution: Execution, then: () -> Void)>
         private let memory: MemoryBudget
         private let hasSubscribers: Bool
+        private let nodeID: NodeID
+        private let ring: Ring
+        private let storeLacksRecord: @Sendable (ObjectName) -> Bool
+        private let createdAt = NIODeadline.now()
+        private let clusterTimeAtCreation: WallTime
         private(set) var reserved = 0
 
         init(_ shell: NodeShell, _ execution: Execution, _ then: @escaping () -> Void) {
             self.bound = NIOLoopBound((shell, execution, then), eventLoop: shell.loop)
             (self.memory, self.hasSubscribers) = (shell.memory, shell.redis.hasSubscribers)
+            self.nodeID = shell.nodeID
+            self.ring = shell.node.ring
+            self.storeLacksRecord = shell.lacksRecord
+            self.clusterTimeAtCreation = shell.clusterTime
+        }
+
+        var clusterTime: WallTime {
+            let elapsed = TimeSpan(nanoseconds: (NIODeadline.now() - self.createdAt).nanoseconds)
+            return WallTime(milliseconds: self.clusterTimeAtCreation.milliseconds + UInt64(elapsed.wholeMilliseconds))
+        }
+
+        func lacksRecord(of name: ObjectName) -> Bool {
+            self.ring.owners(of: self.ring.partition(of: name.token)).contains(self.nodeID)
+                && self.storeLacksRecord(name)
         }
 
         private func wait<Value: Sendable>(

@@ -10,11 +10,16 @@ import NIOCore
 extension SimRedisHost {
     /// Nothing can wait here, so a key that is not named is read before the command that uses it.
     private struct World: ScriptWorld {
-        let service: RedisService
+        let host: SimRedisHost
+        /// False after a read has failed, so that the command which needs its keys fails too.
+        let mayRead: Bool
 
+        var clusterTime: WallTime { self.host.clusterTime }
+
+        func lacksRecord(of name: ObjectName) -> Bool { self.mayRead && self.host.lacksRecord(of: name) }
         func read(_ names: [ObjectName]) -> Result<[KeyState], Failure> { .failure(.overloaded) }
         func list(_ request: ListRequest) -> ClientResponse { .failed(.overloaded) }
-        func subscribers(of channel: ByteBuffer) -> Int { self.service.subscribers(of: channel) }
+        func subscribers(of channel: ByteBuffer) -> Int { self.host.service.subscribers(of: channel) }
         func reserve(_ bytes: Int) -> Bool { true }
     }
 
@@ -66,10 +71,12 @@ extension SimRedisHost {
         var (replies, span) = ([Reply](), TimeSpan.microseconds(50))
         var lines = Self.lines(of: session.source).dropFirst(session.source.function == nil ? 0 : 1)
         func runOn(mayRead: Bool) {
+            let world = World(host: self, mayRead: mayRead)
             while let words = lines.first {
                 let arguments = Arguments(words.map { Self.argument($0, keys: session.script.keys) })
                 let missing = mayRead ? session.missingKeys(of: arguments) : []
                 guard missing.isEmpty else {
+                    if session.assumeAbsent(missing, in: world) { continue }
                     return execution.read(missing) { result in
                         let keys = try? result.get()
                         for key in keys ?? [] { session.transaction.add(key) }
@@ -79,7 +86,7 @@ extension SimRedisHost {
                 lines.removeFirst()
                 if words.first == "SLEEP" {
                     span = .milliseconds(words.last.flatMap { Int64($0) } ?? 0)
-                } else if let reply = session.call(arguments, in: World(service: self.service)) {
+                } else if let reply = session.call(arguments, in: world) {
                     replies.append(reply)
                 }
             }

@@ -6,6 +6,7 @@ import GyreMessages
 import GyreNode
 import GyreRedis
 import GyreRing
+import GyreStorage
 import NIOCore
 
 /// The world of the Redis layer in one life of a simulated node. What it is asked happens as an event of its own.
@@ -226,6 +227,13 @@ final class SimRedisHost: RedisHost {
     func warn(_ message: String, reason: String) {}
 
     // MARK: - Scripts
+
+    func lacksRecord(of name: ObjectName) -> Bool {
+        guard let ring = self.machine.life?.node.ring, case .absent = self.machine.disk.engine.held(name) else {
+            return false
+        }
+        return ring.owners(of: ring.partition(of: name.token)).contains(self.nodeID)
+    }
 
     func hash(ofScript body: ByteBuffer) -> String {
         String(repeating: hexadecimal(StableHash.xxh3(body)), count: 40).prefix(40).lowercased()
