@@ -5,11 +5,6 @@ import NIOCore
 
 /// Sets.
 enum Sets {
-    private typealias Operation = @Sendable (inout Set<ByteBuffer>, Set<ByteBuffer>) -> Void
-    private static let operations: [(name: String, apply: Operation)] = [
-        ("sinter", { $0.formIntersection($1) }), ("sunion", { $0.formUnion($1) }), ("sdiff", { $0.subtract($1) }),
-    ]
-
     static let commands: [Command] =
         [
             Command("sadd", arity: -3, [.write, .denyOOM, .fast]) { arguments, transaction in
@@ -39,11 +34,13 @@ enum Sets {
             Command("smove", arity: 4, [.write, .fast], keys: .firstTwo, run: Self.move),
             Command("sintercard", arity: -3, .readOnly, keys: .counted(at: 1)) { arguments, transaction in
                 let limit = try Members.cardinalityLimit(arguments)
-                return .count(min(limit, try Self.combine(from: 0, in: &transaction, Self.operations[0].apply).count))
+                let inputs = try Self.inputs(from: 0, in: &transaction)
+                return .count(SetOperation.intersectionCount(of: inputs, limit: limit))
             },
         ]
-        + Self.operations.flatMap { name, operation in
-            [
+        + SetOperation.allCases.flatMap { operation in
+            let name = "s" + operation.rawValue
+            return [
                 Command(name, arity: -2, .readOnly, keys: .all) { _, transaction in
                     .set(try Self.combine(from: 0, in: &transaction, operation).map(Reply.bulk))
                 },
@@ -71,17 +68,21 @@ enum Sets {
         return .flag(true)
     }
 
-    /// What the keys from `first` on come to, in the order of the members' bytes.
-    private static func combine(from first: Int, in transaction: inout Transaction, _ operation: Operation) throws
+    /// The result for the keys from `first` on, in the order of the members' bytes.
+    private static func combine(from first: Int, in transaction: inout Transaction, _ operation: SetOperation) throws
         -> [ByteBuffer]
     {
-        var result: Set<ByteBuffer> = []
+        let members = operation.apply(to: try Self.inputs(from: first, in: &transaction)).map(\.member)
+        return members.sorted { Collection.order($0, $1) < 0 }
+    }
+
+    private static func inputs(from first: Int, in transaction: inout Transaction) throws -> [StoredOperand] {
+        var inputs: [StoredOperand] = []
         // A key that is named again changes nothing, unless it is the first one of a difference.
         var seen: Set<ObjectName> = []
         for key in first..<transaction.count where key == first || seen.insert(transaction[key].name).inserted {
-            let members = Set(try transaction[key].pairs(.set).map(\.key))
-            if key == first { result = members } else { operation(&result, members) }
+            inputs.append(try StoredOperand(&transaction[key], .set))
         }
-        return result.sorted { Collection.order($0, $1) < 0 }
+        return inputs
     }
 }
