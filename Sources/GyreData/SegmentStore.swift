@@ -25,20 +25,25 @@ final class SegmentStore {
     }
 
     /// Any copy will do, so one replica is asked first. `Failure.missingSegment` where most owners have none.
-    func read(_ name: ObjectName, reads: QuorumSize = .one, then: @escaping (Result<KeyState, Failure>) -> Void) {
+    func read(
+        _ name: ObjectName, reads: QuorumSize = .one, through sender: (any RequestSender)? = nil,
+        then: @escaping (Result<KeyState, Failure>) -> Void
+    ) {
         if let key = self.known[name]?.key {
             self.known[name]?.usedAt = self.store.instant
             return then(.success(key))
         }
-        self.ask(.get(GetRequest(name: name, reads: reads, primaryReads: .matching))) { response in
+        func onResponse(_ response: ClientResponse) {
             if var key = try? KeyState(response, name, at: self.store.clusterTime), key.exists {
                 key.isSegment = true
                 self.keep(key)
                 return then(.success(key))
             }
-            if reads == .one { return self.read(name, reads: .quorum, then: then) }
+            if reads == .one { return self.read(name, reads: .quorum, through: sender, then: then) }
             if case .failed(let failure) = response { then(.failure(failure)) } else { then(.failure(.missingSegment)) }
         }
+        let request = ClientRequest.get(GetRequest(name: name, reads: reads, primaryReads: .matching))
+        if let sender { sender.ask(request, then: onResponse) } else { self.ask(request, then: onResponse) }
     }
 
     func forgetIdle(at now: Instant) {

@@ -1,5 +1,7 @@
 import GyreBase
 import GyreCausality
+import GyreClient
+import GyreData
 import GyreMessages
 import GyreReports
 import GyreServer
@@ -72,9 +74,21 @@ struct BrowserRoutes: Sendable {
     func key(_ name: ObjectName, _ query: Query) async throws(Refusal) -> Answer {
         let from = try query.integer("from", in: 0...Int(Int32.max)) ?? 0
         let get = GetRequest(name: name, reads: try query.size("r"))
-        let siblings = try await self.buckets.objects.look(get, Self.timeout)
+        let page = try await self.page(get, positions: from..<from + KeyDocument.membersMax)
         let now = self.buckets.objects.local.clusterTime
-        let document = KeyDocument(name: name, siblings: siblings, from: from, now: now.milliseconds)
+        let document = KeyDocument(
+            name: name, siblings: page.siblings, from: from, now: now.milliseconds, collection: page.collection,
+            longListElements: page.elements)
         return Answer(confidential: try document.json)
+    }
+
+    private func page(_ get: GetRequest, positions: Range<Int>) async throws(Refusal) -> ValuePage {
+        let local = self.buckets.objects.local
+        let read = local.readPage(get, positions: positions, timeout: Self.timeout, trace: RequestTrace.current)
+        switch try? await read.get() {
+        case .success(let page): return page
+        case .failure(let failure): throw Refusal(GyreError(failure, isRead: true))
+        case nil: throw ObjectRoutes.unexpectedResponse
+        }
     }
 }

@@ -26,10 +26,14 @@ struct KeyDocument {
     let now: UInt64
     /// Whether nothing is left out, for programs.
     var isWhole = false
+    /// The members of the only sibling, if they are already decoded. That sibling may then be the tail of a journal.
+    var collection: Collection?
+    /// The elements from `from` on, if `collection` is a long list.
+    var longListElements: [ByteBuffer] = []
 
     private func limit(_ usual: Int) -> Int { self.isWhole ? 1 << 50 : usual }
 
-    /// - Throws: 500 for a collection that cannot be read.
+    /// - Throws: 500 for a collection that cannot be read, and 400 for a long list whose elements were not read.
     var json: JSONText {
         get throws(Refusal) {
             let versions = self.siblings.versions
@@ -56,10 +60,13 @@ struct KeyDocument {
         var fields: [(String, JSONText)] = [
             ("type", .text(type)), ("vtag", .text(EntityTags.tag(of: version))),
             ("modified_ms", .unsigned(version.time.wall.milliseconds)),
-            ("ttl_ms", self.ttl(version.expiry?.milliseconds)), ("bytes", .integer(Int64(version.value.readableBytes))),
+            ("ttl_ms", self.ttl(version.expiry?.milliseconds)), ("bytes", .integer(Int64(self.bytes(of: version)))),
         ]
         if version.collectionKind != nil {
-            guard let all = Collection(version) else { throw Refusal(.corrupt) }
+            guard let all = self.collection ?? Collection(version) else { throw Refusal(.corrupt) }
+            guard !all.isLong || self.collection != nil else {
+                throw Refusal(GyreError(Failure.longList, isRead: true))
+            }
             return all.isEmpty(at: self.now) ? nil : .object(fields + self.members(of: all, room: room))
         }
         let metadata = version.metadata.shownFields
@@ -71,6 +78,12 @@ struct KeyDocument {
         return .object(fields + value.of("value", version.value))
     }
 
+    /// The value of a journal is no measure of its size, because it may be a tail or contain obsolete entries.
+    private func bytes(of version: Version) -> Int {
+        guard version.journal != nil, let all = self.collection else { return version.value.readableBytes }
+        return all.bytes + all.sums.bytes
+    }
+
     private func ttl(_ end: UInt64?) -> JSONText { end.map { .unsigned($0 - min($0, self.now)) } ?? .null }
 
     /// A run of members, in the order in which Redis clients get them.
@@ -78,14 +91,22 @@ struct KeyDocument {
         var texts = Excerpts(bytesMax: min(room / 2, self.limit(Self.memberBytesMax)))
         var shown: [JSONText] = []
         let count = all.shownCount(at: self.now)
+        let positions = (self.from..<self.from + self.limit(Self.membersMax)).clamped(to: 0..<count)
         if all.kind == .sorted {
-            let ranking = all.ranking
-            let first = min(self.from, ranking.count)
-            for one in ranking[first..<min(ranking.count, first + self.limit(Self.membersMax))]
-            where texts.shownBytes < room {
+            for one in all.ranking[positions] where texts.shownBytes < room {
                 shown.append(.object(texts.of("member", one.member) + [("score", .text(one.score.text))]))
             }
+        } else if all.isLong {
+            for element in self.longListElements where texts.shownBytes < room {
+                shown.append(.object(texts.of("value", element)))
+            }
+        } else if !all.hasExpiringMembers {
+            for position in positions where texts.shownBytes < room {
+                let member = all[position]
+                shown.append(.object(self.member(member.key, member.value, of: all, &texts)))
+            }
         } else {
+            // Positions count only the fields that have not expired, so they can only be found by walking.
             var skipped = 0
             all.forEach(at: self.now) { key, value in
                 guard skipped == self.from else {

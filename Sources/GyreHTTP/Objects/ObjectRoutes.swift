@@ -124,11 +124,7 @@ struct ObjectRoutes: Sendable {
     ) async throws(Refusal) -> Siblings {
         let get = GetRequest(
             name: request.name, reads: reads, primaryReads: request.primaryReads, headOnly: headOnly, lock: lock)
-        return try await self.look(get, request.timeout)
-    }
-
-    func look(_ get: GetRequest, _ timeout: TimeSpan) async throws(Refusal) -> Siblings {
-        switch try await self.ask(.get(get), timeout) {
+        switch try await self.ask(.get(get), request.timeout) {
         case .found(let record):
             guard let siblings = try? Siblings(encoded: record) else {
                 throw Refusal(.corrupt)

@@ -1,5 +1,5 @@
 package import GyreBase
-import GyreData
+package import GyreData
 package import GyreInquiries
 package import GyreMessages
 import GyreNode
@@ -49,6 +49,16 @@ package final class LocalClient: Sendable {
             let caller = self.caller
             self.loop.execute { caller.value.submit(request, timeout: timeout, trace, promise) }
         }
+        return promise.futureResult
+    }
+
+    /// Reads a key through the node's cache of collections, in order to show the members at `positions`.
+    package func readPage(
+        _ get: GetRequest, positions: Range<Int>, timeout: TimeSpan, trace: TraceContext?
+    ) -> EventLoopFuture<Result<ValuePage, Failure>> {
+        let promise = self.loop.makePromise(of: Result<ValuePage, Failure>.self)
+        let caller = self.caller
+        self.loop.execute { caller.value.readPage(get, positions: positions, timeout: timeout, trace, promise) }
         return promise.futureResult
     }
 
@@ -140,6 +150,20 @@ final class LocalCaller {
             self.shell.deliver(.tracedClient(address, request, timeout: timeout, trace))
         } else {
             self.shell.take(request, for: address, timeout: timeout)
+        }
+    }
+
+    /// Each read for the page is submitted like any other request, so the same limits apply to it.
+    func readPage(
+        _ get: GetRequest, positions: Range<Int>, timeout: TimeSpan, _ trace: TraceContext?,
+        _ promise: EventLoopPromise<Result<ValuePage, Failure>>
+    ) {
+        self.shell.redis.executor.readPage(get, positions: positions) { request, then in
+            let answered = self.loop.makePromise(of: ClientResponse.self)
+            answered.futureResult.assumeIsolated().whenSuccess(then)
+            self.submit(request, timeout: timeout, trace, answered)
+        } then: { result in
+            promise.succeed(result)
         }
     }
 
