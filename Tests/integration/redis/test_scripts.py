@@ -94,6 +94,26 @@ def test_script_kill_stops_a_script(nodes):
     assert is_error(client.reply(), "ERR Script killed by user") and other("EXISTS", "killed") == 0
 
 
+def test_consecutive_scripts_have_their_own_state_and_replies(nodes):
+    client = nodes[0].client()
+    script = "local seen = rawget(_G, 'left') rawset(_G, 'left', 1) return seen or redis.call('incr', KEYS[1])"
+    commands = [["EVAL", script, 1, "sequence"]] * 300
+    failing = [["EVALSHA", "0" * 40, 0], ["EVAL", "error('failed')", 0], ["EVAL", "return {", 0]]
+    replies = client.multi(*commands, *failing, *commands)
+    assert replies[:300] + replies[303:] == list(range(1, 601))
+    assert is_error(replies[300], "NOSCRIPT") and all(is_error(reply, "ERR") for reply in replies[301:303])
+    assert client.pipeline(commands) == list(range(601, 901))
+
+
+def test_script_kill_stops_one_script_of_a_pipeline(nodes):
+    client, other = nodes[0].client(), nodes[0].client()
+    increment = ["EVAL", "return redis.call('incr', KEYS[1])", 1, "survivors"]
+    client.send([increment, increment, ["EVAL", f"redis.call('incr', KEYS[1]) {LOOP}", 1, "survivors"], increment])
+    until(lambda: other("SCRIPT", "KILL") == "OK", "the third script has run for 100 ms")
+    first, second, killed, last = (client.reply() for _ in range(4))
+    assert (first, second, last) == (1, 2, 3) and is_error(killed, "ERR Script killed by user")
+
+
 def test_script_leaves_no_state_for_the_next(nodes):
     script = """
         local seen = {rawget(_G, 'left') or 0, string.left or 0, cjson.encode(1/3), type(redis.call('get', 'none'))}
