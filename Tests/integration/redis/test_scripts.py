@@ -114,6 +114,30 @@ def test_script_kill_stops_one_script_of_a_pipeline(nodes):
     assert (first, second, last) == (1, 2, 3) and is_error(killed, "ERR Script killed by user")
 
 
+def test_only_one_script_creates_an_undeclared_key(nodes):
+    """The scripts declare different keys, so only the comparison of the undeclared key orders them."""
+    script = "return redis.call('setnx', ARGV[1], KEYS[1])"
+    clients = [node.client() for node in nodes]
+    for number in range(30):
+        for index, client in enumerate(clients):
+            client.send([["EVAL", script, 2, f"first{index}", f"second{index}", f"contested{number}"]])
+        replies = [client.reply() for client in clients]
+        assert sorted(replies) == [0, 0, 1]
+        assert clients[0]("GET", f"contested{number}") == f"first{replies.index(1)}"
+
+
+def test_absent_undeclared_keys_count_towards_the_limit(nodes):
+    script = """
+        redis.call('set', KEYS[1], 1)
+        for page = 1, 164 do
+            local keys = {}
+            for i = 1, 100 do keys[i] = 'absent:' .. page .. ':' .. i end
+            redis.call('exists', unpack(keys))
+        end"""
+    client = nodes[0].client()
+    assert is_error(client("EVAL", script, 2, "over", "limit"), "TOOLARGE") and client("EXISTS", "over") == 0
+
+
 def test_script_leaves_no_state_for_the_next(nodes):
     script = """
         local seen = {rawget(_G, 'left') or 0, string.left or 0, cjson.encode(1/3), type(redis.call('get', 'none'))}
