@@ -100,6 +100,11 @@ extension Client {
         command.joinable = joinable
         guard command.access.isWrite else { return }
         command.isDelayedWrite = true
+        if joinable != nil, command.values > 1 {
+            // Its keys are read under the memory limit of the executor. Counting each would keep groups small.
+            self.expectedValues -= command.values - 1
+            command.values = 1
+        }
         self.outliving += 1
     }
 
@@ -196,7 +201,9 @@ extension Client {
             (command.reply, command.replyBytes) = (reply, reply.bytesExpected)
             self.heldBytes += command.replyBytes
         }
-        for follower in command.followers.takeAll() {
+        // A follower that has waited for another command before may have been added after a later one.
+        let followers = command.followers.takeAll().sorted { $0.number &- command.number < $1.number &- command.number }
+        for follower in followers {
             if follower.readsEarlierWrite {
                 self.read(follower, written: reply.isError ? nil : written)
             } else {

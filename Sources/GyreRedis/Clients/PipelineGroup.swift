@@ -141,11 +141,12 @@ extension Client {
     private func end(_ group: PipelineGroup, starts: [PendingCommand.Start?], replies: [Reply]) {
         let commands = group.members.map(\.command)
         let left = zip(commands, starts).dropFirst(replies.count).filter { self.pipeline.contains($0.0) }
-        for (command, start) in left {
-            command.start = start
-            self.pipeline.touch(command, command.access)
+        // They keep the stricter access. Otherwise a new command could overtake one that is waiting for them.
+        for (command, start) in left { command.start = start }
+        for (command, reply) in zip(commands, replies) {
+            if command.values > 0 { self.pace.note(reply.bytesExpected) }
+            self.complete(command, reply)
         }
-        for (command, reply) in zip(commands, replies) { self.complete(command, reply) }
         for (command, _) in left { self.resume(command) }
     }
 }
