@@ -104,7 +104,7 @@ struct PipelineGroupTests {
         let connection = cluster.connect()
         connection.send(["INCR first", cause])
         let numbers = 1...120
-        for number in numbers {
+        for _ in numbers {
             connection.send(["INCR k"])
             try cluster.pass(.milliseconds(2))
         }
