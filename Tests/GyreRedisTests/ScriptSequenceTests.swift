@@ -52,12 +52,13 @@ struct ScriptSequenceTests {
         // Sequences of three scripts would first end with a transaction after 21 scripts.
         let transaction = ["MULTI"] + Array(repeating: "EVAL 'INCR n;SLEEP 20' 1 n", count: 7) + ["EXEC"]
         client.send(Array(repeatElement(transaction, count: 5).joined()))
-        var committed: Set<String> = []
-        for _ in 0..<40 {
+        // The transactions that were acknowledged in each interval. A read of the key could wait for its lock.
+        var counts: [Int] = []
+        for _ in 0..<60 {
             try self.cluster.pass(.milliseconds(25))
-            committed.insert(try self.cluster.ask(self.cluster.connect(1), ["GET n"]))
+            counts.append(client.take().split(separator: " ").count { $0 == "*7" })
         }
-        #expect(committed == ["$-1", "$1 7", "$2 14", "$2 21", "$2 28", "$2 35"])
+        #expect(counts.filter { $0 > 0 } == [1, 1, 1, 1, 1])
     }
 
     @Test func endWithAScriptThatIsStopped() throws {
