@@ -25,13 +25,7 @@ extension GyreClient {
     package func remove(_ names: [String], isForced: Bool) async throws(GyreError) -> LastCopies? {
         var removals: [Removal] = []
         for name in names {
-            let record: MemberRecord
-            do throws(GyreError) {
-                record = try await self.member(name)
-            } catch {
-                guard names.count > 1, error.code == .badRequest else { throw error }
-                throw GyreError(.badRequest, "\(error.message); this command has removed no node", try: error.hint)
-            }
+            let record = try await self.member(name)
             guard !removals.contains(where: { $0.record.node == record.node }) else {
                 throw GyreError(.badRequest, "\(record.name) is listed more than once", try: "list each node once")
             }
