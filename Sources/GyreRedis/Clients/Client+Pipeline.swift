@@ -116,6 +116,7 @@ extension Client {
             return nil
         }
         var access = access
+        if self.filling != nil { access.isPlainSet = false }
         // Two writes of one key may then go different ways, or one may be refused and sent again.
         if access.isBlindWrite, self.service.host.isRingChanging { access.mode = .update }
         let command = PendingCommand(access, operation, bytes: bytes, of: self)

@@ -9,6 +9,8 @@ final class ExecStages {
     private static let commandsMax = 512
 
     private var count = 0
+    /// The `PendingCommand.number` of its first command.
+    private(set) var firstNumber: UInt32?
     /// The commands of each stage that has not begun. Those of the first begin at once.
     private var stages: [[PendingCommand]] = [[]]
     private var stageOfKey: [UInt64: Int] = [:]
@@ -33,6 +35,7 @@ final class ExecStages {
     /// Gives a command its stage; true where it may begin now.
     func add(_ command: PendingCommand) -> Bool {
         let access = command.access
+        if self.count == 0 { self.firstNumber = command.number }
         self.count += 1
         if self.count.isMultiple(of: Self.commandsMax) { self.floor = self.stages.count }
         var stage = max(self.floor, access.token.map { self.stageOfKey[$0] ?? 0 } ?? self.stages.count - 1)

@@ -23,8 +23,8 @@ struct KeyAccess {
     var mode: Mode
     /// The token of its key; nil for several keys or all.
     let token: UInt64?
-    /// Whether it is a plain `SET`, also where its mode is no longer `write` because the ring changes.
-    let isPlainSet: Bool
+    /// Whether it is a plain `SET` outside `EXEC`, also where its mode is no longer `write` because the ring changes.
+    var isPlainSet: Bool
 
     /// Touches no key.
     static let none = KeyAccess(.none, [])
@@ -160,6 +160,8 @@ struct Pipeline {
     private var head: UInt32 = 0
     /// How many commands of each kind are not over.
     private var (reads, writes, updates, queued) = (0, 0, 0, 0)
+    /// How many of `writes` belong to an `EXEC`.
+    private var execWrites = 0
 
     var count: Int { self.commands.count }
     var isEmpty: Bool { self.commands.isEmpty }
@@ -170,7 +172,7 @@ struct Pipeline {
         command.number = self.head &+ UInt32(self.commands.count)
         self.commands.append(command)
         self.accesses.append(command.access)
-        self.count(command.access.mode, 1)
+        self.count(command.access, 1)
     }
 
     private func place(of command: PendingCommand) -> Int { Int(command.number &- self.head) }
@@ -179,13 +181,14 @@ struct Pipeline {
     /// Says what a command touches from now on.
     mutating func touch(_ command: PendingCommand, _ access: KeyAccess) {
         let place = self.place(of: command)
-        self.count(self.accesses[offset: place].mode, -1)
-        self.count(access.mode, 1)
+        self.count(self.accesses[offset: place], -1)
+        self.count(access, 1)
         self.accesses[offset: place] = access
     }
 
-    private mutating func count(_ mode: KeyAccess.Mode, _ change: Int) {
-        switch mode {
+    private mutating func count(_ access: KeyAccess, _ change: Int) {
+        if access.mode == .write, !access.isPlainSet { self.execWrites += change }
+        switch access.mode {
         case .none, .publish: break
         case .read: self.reads += change
         case .write: self.writes += change
@@ -197,32 +200,45 @@ struct Pipeline {
     /// The latest earlier command that must be over before this one may begin.
     @inline(__always)
     func blocker(of command: PendingCommand) -> PendingCommand? {
-        let access = command.access
+        let place = self.place(of: command)
+        guard let first = command.stages?.firstNumber else { return self.blocker(of: command.access, before: place) }
+        // The first commands of the `EXEC` may already have left the pipeline.
+        let start = max(0, Int(Int32(truncatingIfNeeded: first &- self.head)))
+        return self.blocker(of: command, withinExec: start..<place) ?? self.blocker(of: command.access, before: start)
+    }
+
+    @inline(__always)
+    private func blocker(of access: KeyAccess, before end: Int) -> PendingCommand? {
         // For pipelines of one kind, without a look at each.
         switch access.mode {
         case .none: return nil
         case .read: if self.writes + self.updates + self.queued == 0 { return nil }
-        case .write: if self.reads + self.updates + self.queued == 0 { return nil }
+        case .write: if self.reads + self.updates + self.queued + self.execWrites == 0 { return nil }
         case .queued, .update, .writeSeveral, .publish: break
         }
-        var place = self.place(of: command)
-        while place > 0 {
-            place -= 1
+        for place in (0..<end).reversed() {
             let other = self.accesses[offset: place]
-            guard access.follows(other) else {
-                // That command has begun, so no earlier write of another key is left.
-                let isClear = self.reads == 0 && access.sharesQueue(with: other)
-                if isClear, self.commands[offset: place].start == nil, self.commands[offset: place].stages == nil {
-                    return nil
-                }
-                continue
-            }
+            if access.follows(other) { return self.commands[offset: place] }
+            guard self.reads == 0, access.sharesQueue(with: other) else { continue }
+            // If that command has begun, no earlier write of another key is left.
+            if self.commands[offset: place].start == nil, self.commands[offset: place].stages == nil { return nil }
+        }
+        return nil
+    }
+
+    /// Within an `EXEC` only the keys count, because its stages order the writes and may begin a later one first.
+    private func blocker(of command: PendingCommand, withinExec places: Range<Int>) -> PendingCommand? {
+        let access = command.access
+        switch access.mode {
+        case .none: return nil
+        case .read: if self.writes + self.updates + self.queued == 0 { return nil }
+        case .write: if self.reads + self.updates + self.queued == 0 { return nil }
+        case .queued: if self.reads + self.writes + self.updates == 0 { return nil }
+        case .update, .writeSeveral, .publish: break
+        }
+        for place in places.reversed() where access.concerns(self.accesses[offset: place]) {
             let earlier = self.commands[offset: place]
-            // The stages of an `EXEC` order its commands, and may begin a later one first.
-            if command.stages != nil, command.stages === earlier.stages {
-                guard access.concerns(other) else { continue }
-                if access.isBlindWrite, other.isBlindWrite, !command.sharesKey(with: earlier) { continue }
-            }
+            if access.isBlindWrite, earlier.access.isBlindWrite, !command.sharesKey(with: earlier) { continue }
             return earlier
         }
         return nil
@@ -242,7 +258,7 @@ struct Pipeline {
 
     /// Forgets the first command, which is over.
     mutating func removeFirst() {
-        self.count(self.accesses.removeFirst().mode, -1)
+        self.count(self.accesses.removeFirst(), -1)
         self.commands.removeFirst(1)
         self.head &+= 1
     }
