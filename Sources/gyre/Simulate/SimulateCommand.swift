@@ -145,7 +145,7 @@ struct SimulateCommand: AsyncParsableCommand {
         guard isOneCluster else {
             throw ValidationError("--workload strict cannot be used with --regions, --scenario or --faults addresses")
         }
-        guard options.plantedBug?.isOfBallots ?? true else {
+        guard options.plantedBug?.needsStrictWorkload ?? true else {
             throw ValidationError("this --plant value cannot be used with --workload strict")
         }
         guard let format = options.format, format < .ballots else { return }
