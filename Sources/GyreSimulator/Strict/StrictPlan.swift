@@ -31,6 +31,8 @@ extension SimulationPlan {
         var options = options
         options.nodes = options.nodes ?? [3, 3, 5, 5, 7].randomElement(using: &random)
         self.init(options: options, random: &random)
+        // No command may fail in such a run, but a burst of writes uses up a tiny lease of dots and is refused.
+        if options.faults.isEmpty { self.leaseBlock = 4_096 }
         let replicas = [1, 2, 3, 3, 3, 3, 3, 5][Int(random.below(8))]
         self.replicas = min(replicas, self.nodeCount)
         if options.faults.contains(.replicas), !options.hasAllFaults || random.chance(1, in: 4) {
