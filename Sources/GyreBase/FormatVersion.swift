@@ -73,8 +73,12 @@ extension FormatVersion {
     package static let ballots = Self(rawValue: 20)
     /// Pub/sub messages and notifications for blocked clients go only to the nodes that need them.
     package static let directMessages = Self(rawValue: 21)
+    /// Strings can be journals, and a journal can drop its oldest entries. An older program would misread both.
+    package static let largeValues = Self(rawValue: 22)
+    /// Transactions validate their reads when they prepare, and prepare and accept in one step.
+    package static let fastCommits = Self.largeValues
     /// The format that this program reads, and writes once all members read it.
-    package static let newest = Self.directMessages
+    package static let newest = Self.largeValues
 
     /// Every format, oldest first. `FormatTableTests` compares it with docs/operating/upgrade.md.
     package static let table = [
@@ -99,6 +103,7 @@ extension FormatVersion {
         Row(.clusterIdentity, firstRelease: "0.13.0", diskUpgrade: .automatic),
         Row(.ballots, firstRelease: "0.15.0", diskUpgrade: .automatic),
         Row(.directMessages, firstRelease: "0.17.0", diskUpgrade: .never),
+        Row(.largeValues, firstRelease: "0.19.0", diskUpgrade: .automatic),
     ]
 }
 
