@@ -7,7 +7,7 @@ package import NIOCore
 ///
 /// Several commands may change it, one after the other, and lead to one write. Pure value.
 package struct KeyState: Sendable {
-    private enum Edit {
+    enum Edit {
         case none
         /// The same value with another expiry.
         case expiry
@@ -21,7 +21,7 @@ package struct KeyState: Sendable {
     }
 
     /// What was read. Boxed, as a key state is moved often.
-    private final class Stored: Sendable {
+    final class Stored: Sendable {
         /// The latest of the siblings, as a database shows it.
         let version: Version
         let journal: CollectionJournal?
@@ -31,8 +31,6 @@ package struct KeyState: Sendable {
 
     /// The longest value that a node takes.
     package static let valueBytesMax = 8 << 20
-    /// Fields of a hash are removed so many milliseconds after their expiry, so that a clock that is ahead for a moment removes none.
-    private static let expiredMargin: UInt64 = 120_000
 
     /// The key.
     package let name: ObjectName
@@ -52,27 +50,29 @@ package struct KeyState: Sendable {
     /// The lock under which it was read.
     package var lock: RequestID?
 
-    private let stored: Stored?
+    let stored: Stored?
     /// Nil where there is nothing. Empty where only the head was read, and for a collection that was changed.
-    private var value: ByteBuffer?
+    private(set) var value: ByteBuffer?
     /// The collection, as soon as somebody has looked at it.
-    private var members: Collection?
-    private var edit = Edit.none
-    /// Whether nothing of what was read goes on, and whether a command has set or removed the TTL.
-    private var (isReplaced, hasNewLife) = (false, false)
+    private(set) var members: Collection?
+    private(set) var edit = Edit.none
+    /// Whether nothing of what was read remains.
+    private(set) var isReplaced = false
+    /// Whether a command has set or removed the TTL.
+    private(set) var hasNewLife = false
     /// Whether it was read as a part of a long list.
     var isSegment = false
     /// Whether it is written for the write's sake.
-    private var isTouched = false
+    private(set) var isTouched = false
     /// Whether the expiry of a field that was read, or a new expiry, was compared with the time. One in the past can delete or replace
     /// the key, and so leaves no other trace.
     private var hasJudgedExpiry = false
     /// Whether a command has changed its members without making it smaller.
-    private var hasGrown = false
+    private(set) var hasGrown = false
     /// Whether its commands are of those that Redis runs when it is full.
     var mayUseReserve = false
     /// That of a string which was put.
-    private var metadata = VersionMetadata.none
+    private(set) var metadata = VersionMetadata.none
 
     /// Whether a client that is blocked on the stream under this key may now get another reply.
     var concernsReaders = false
@@ -321,122 +321,6 @@ package struct KeyState: Sendable {
             return false
         }
         return self.bytes > bytes ?? self.stored.flatMap { $0.journal?.all ?? Collection($0.version) }?.bytes ?? 0
-    }
-
-    // MARK: - Writing
-
-    var isChanged: Bool { if case .none = self.edit { false } else { true } }
-    /// Whether it was changed, to something else than nothing where there was nothing.
-    var needsWrite: Bool { self.isChanged && (self.exists || self.stored != nil || self.isTouched) }
-    var wasCollection: Bool { self.stored?.version.collectionKind != nil }
-    var wasJournal: Bool { self.stored?.journal != nil }
-    var journal: CollectionJournal? { self.stored?.journal }
-    var changedMembers: Collection? { self.hasOtherMembers ? self.members : nil }
-    var hasOtherMembers: Bool { if case .members = self.edit { true } else { false } }
-    /// How much of a full disk's reserve its write may use. Removing members is allowed over every protocol.
-    private var diskNeed: DiskNeed {
-        let hasShrunk = self.hasOtherMembers && !self.hasGrown
-        if hasShrunk, self.mayUseReserve || self.gainedAt == 0 { return .removal }
-        return self.mayUseReserve ? .update : .addition
-    }
-    /// Whether blocked clients should look: a list, sorted set or stream has come into being, or a stream has news or is gone.
-    package var isFilled: Bool {
-        if self.concernsReaders || self.removedAt > 0 && self.stored?.version.collectionKind == .stream { return true }
-        return self.gainedAt > 0 && (self.stamp == nil || self.isReplaced)
-            && (self.kind == .stream || self.kind?.isQueue ?? false)
-    }
-
-    /// The write that stores what was changed; nil where nothing was. Without `mayAppend` a collection is written whole. `byRules`
-    /// only within a node that merges the bucket so. A collection above `wholeBytesMax` is `deferred` rather than written whole.
-    /// Fields of a hash are removed only if they have expired by `removalTime` too.
-    package func request(
-        _ id: RequestID, writes: QuorumSize = .standard, primaryWrites: QuorumSize = .standard, mayAppend: Bool = false,
-        byRules: Bool = false, wholeBytesMax: Int = .max, removalTime: UInt64 = .max
-    ) throws(KeyError) -> ClientRequest? {
-        guard self.needsWrite else { return nil }
-        guard !self.isTooLarge() else { throw .collectionTooLarge }
-        var put = PutRequest(
-            id: id, name: self.name, seen: .given(self.context), value: self.value ?? ByteBuffer(),
-            timeToLiveMilliseconds: self.ttl.map { max(1, $0) } ?? (self.isTouched ? PutRequest.forever : nil),
-            writes: writes, primaryWrites: primaryWrites)
-        if self.exists { put.diskNeed = self.diskNeed }
-        var intent = Intent(expiry: self.expiry)
-        if !self.exists, byRules {
-            put.metadata = Counter.ending
-            // The node has only the tail of a journal.
-            if var members = self.stored?.journal?.all, members.hasNumbers {
-                members.removeAll()
-                intent.note(members)
-                (put.value, put.metadata) = (members.encodedWithHidden, Counter.ending(members.kind).intending(intent))
-            }
-            return .put(put)
-        }
-        if !self.exists, let found = self.stored?.version {
-            // Removes exactly what was read: a write that came meanwhile stays, and so does what was added elsewhere.
-            if let kind = found.collectionKind {
-                var members = Collection(found) ?? Collection(kind)
-                members.removeAll()
-                members.see(self.context)
-                (put.value, put.metadata) = (members.encoded, Counter.ending(kind))
-            } else if found.isCounter {
-                put.metadata = Counter.ending
-            } else {
-                return .delete(
-                    DeleteRequest(id: id, name: self.name, seen: put.seen, writes: writes, primaryWrites: primaryWrites)
-                )
-            }
-            return .put(put)
-        }
-        switch self.edit {
-        case .expiry where byRules:
-            put.metadata = self.stored?.version.withoutControls.metadata ?? .none
-            intent.set(.keepsValue)
-            intent.set(.endsAlone, if: self.isHollow)
-        case .expiry:
-            // The value keeps its date, so that a `SET` beside this is the later one in either order.
-            (put.metadata, put.time) = (self.stored?.version.metadata ?? .none, self.stored?.version.time.next)
-        case .sum(let change)
-        where self.isReplaced
-            ? byRules && self.lock != nil : self.stored.map({ Counter($0.version).hasRoom(for: change) }) ?? true:
-            put.metadata = Counter.adding(change)
-            // Only a lock lets the write carry the counter that was read.
-            if self.lock == nil { put.seen = .overwrite }
-        case .value: put.metadata = self.metadata
-        case .hyperLogLog where byRules:
-            put.metadata = Counter.adding(0)
-            intent.set(.hyperLogLog)
-        case .none, .sum, .hyperLogLog, .members: break
-        }
-        if let kind = self.kind {
-            try self.encode(
-                kind, into: &put, &intent, mayAppend: mayAppend, byRules: byRules, wholeBytesMax,
-                removalTime: min(self.now, removalTime))
-        }
-        guard byRules else { return .put(put) }
-        intent.set(.replaces, if: self.isReplaced || self.stored == nil && self.kind != nil)
-        intent.set(.adds, if: self.gainedAt > 0)
-        intent.set(.givesLife, if: self.hasNewLife)
-        if self.kind != nil || intent != Intent() { put.metadata = put.metadata.intending(intent) }
-        return .put(put)
-    }
-
-    private func encode(
-        _ kind: Collection.Kind, into put: inout PutRequest, _ intent: inout Intent, mayAppend: Bool, byRules: Bool,
-        _ wholeBytesMax: Int, removalTime: UInt64
-    ) throws(KeyError) {
-        guard var members = self.members ?? self.stored.flatMap({ Collection($0.version) }) else { throw .corrupt }
-        members.see(self.context)
-        defer { intent.note(members) }
-        if mayAppend, let entry = self.stored?.journal?.entry(for: members) {
-            (put.value, put.metadata) = entry
-            return
-        }
-        guard members.bytes <= wholeBytesMax else { throw .deferred }
-        if !self.isHollow { members.removeEnded(by: removalTime - min(removalTime, Self.expiredMargin)) }
-        if byRules, self.isReplaced, let old = self.stored?.journal?.all, old.kind == kind {
-            members.hideNumbers(of: old)
-        }
-        (put.value, put.metadata) = (byRules ? members.encodedWithHidden : members.encoded, kind.metadata)
     }
 }
 
