@@ -79,7 +79,8 @@ package struct Backup: Sendable {
         receipt.users = access?.users.map { UInt64($0.count { !$0.rights.isRemoved }) }
         if status.allRead(.merging) { receipt.format = status.allRead(.streams) ? 3 : 2 }
         if finished.contains(where: \.hasSegments) { receipt.format = 4 }
-        if finished.contains(where: \.hasBallots) { receipt.format = 5 }
+        if finished.contains(where: { $0.recordFormat >= .ballots }) { receipt.format = 5 }
+        if finished.contains(where: { $0.recordFormat >= .largeValues }) { receipt.format = 6 }
         receipt.silent = Set(finished.flatMap(\.silent)).sorted().map { node in
             status.members.first { $0.node == node }?.name ?? "\(node)"
         }

@@ -6,9 +6,9 @@ import NIOCore
 
 /// What a backup says of itself. Pure value.
 package struct BackupReceipt: Codable, Hashable, Sendable {
-    /// The newest format that this code writes and reads. 2 has records that merge by the rules, 3 streams with groups, 4 long lists, and
-    /// 5 records with ballots. Older programs would restore them wrongly or in part.
-    static let formatVersion = 5
+    /// The newest format that this code writes and reads. 2 has records that merge by the rules, 3 streams with groups, 4 long lists,
+    /// 5 records with ballots, and 6 the journals of `FormatVersion.largeValues`. Older programs would restore them wrongly or in part.
+    static let formatVersion = 6
 
     /// The version of the format.
     package var format = 1

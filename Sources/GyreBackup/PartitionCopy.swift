@@ -38,8 +38,8 @@ final class PartitionCopy {
     /// Objects with a version that is dated after the backup began.
     private var changed: Set<Token> = []
 
-    /// Whether a record with ballots was written, by this backup or by one that it continues.
-    private var hasBallots = false
+    /// The newest format of the records that were written by this backup or by one that it continues.
+    private var recordFormat = FormatVersion.first
     private var files: [String] = []
     private var readers: [Int: FileReader] = [:]
     private var writer: FileWriter?
@@ -66,7 +66,7 @@ final class PartitionCopy {
     func begin(with index: PartitionIndex, without damaged: Set<Int>) -> Bool {
         guard index.partitionCount == self.shape.partitionCount, index.partition == self.partition else { return false }
         self.files = index.files
-        self.hasBallots = index.hasBallots
+        self.recordFormat = index.recordFormat
         for (name, object) in index.objects where !(object.place.map { damaged.contains($0.file) } ?? false) {
             self.set(name, object)
         }
@@ -285,7 +285,7 @@ final class PartitionCopy {
     private func write(_ record: ByteBuffer) throws -> RecordPlace {
         let writer = try self.writer ?? FileWriter(self.directory.file("\(self.id)-\(self.partition).records"))
         self.writer = writer
-        if Siblings.hasBallots(record) { self.hasBallots = true }
+        self.recordFormat = max(self.recordFormat, Siblings.requiredFormat(of: record))
         let offset = try writer.append(record)
         return RecordPlace(file: self.files.count, offset: offset, length: record.readableBytes)
     }
@@ -296,7 +296,7 @@ final class PartitionCopy {
     func finish(earlier: String?) throws -> FinishedPartition {
         try self.rewriteSparseFiles()
         var index = PartitionIndex(partitionCount: self.shape.partitionCount, partition: self.partition)
-        index.hasBallots = self.hasBallots
+        index.recordFormat = self.recordFormat
         let used = Set(self.held.values.compactMap(\.place?.file)).sorted()
         for file in used where file < self.files.count { index.files.append(self.files[file]) }
         if used.last == self.files.count, let writer = self.writer {
@@ -316,7 +316,7 @@ final class PartitionCopy {
         var finished = FinishedPartition(
             partition: self.partition, files: index.files, fetched: self.fetched, written: self.writer?.bytes ?? 0,
             witness: self.witness, changed: self.changed)
-        finished.hasBallots = self.hasBallots
+        finished.recordFormat = self.recordFormat
         for (name, object) in index.objects {
             guard let place = object.place else { continue }
             if name.bucket == SegmentID.bucket { finished.hasSegments = true } else { finished.keys += 1 }
@@ -381,8 +381,8 @@ struct FinishedPartition: Sendable {
     var written: UInt64
     /// Whether it has anything of the bucket of segments, which counts as no key.
     var hasSegments = false
-    /// Whether one of its records may have ballots.
-    var hasBallots = false
+    /// The newest format that one of its records may require.
+    var recordFormat = FormatVersion.first
     var lists = LongLists()
     /// Owners that did not answer.
     var silent: [NodeID] = []

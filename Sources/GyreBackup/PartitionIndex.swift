@@ -21,9 +21,9 @@ struct KeptObject: Hashable, Sendable {
 struct PartitionIndex: Sendable {
     /// "GYRB", then the version of the format.
     static let magic: UInt32 = 0x4759_5242
-    static let version: UInt8 = 1
-    /// The version of an index whose records may have ballots. An older program must not continue an incremental backup from it.
-    static let versionWithBallots: UInt8 = 2
+    /// The `recordFormat` of each version of the index, starting with version 1. The layout is the same in all of them, but an older
+    /// program must not continue an incremental backup from records that it cannot read.
+    private static let recordFormats: [FormatVersion] = [.first, .ballots, .largeValues]
     private static let fileNameBytesMax = 255
     private static let filesMax = 1 << 20
     private static let recordBytesMax: UInt64 = 1 << 31
@@ -31,8 +31,8 @@ struct PartitionIndex: Sendable {
     /// Q of the cluster, and the partition.
     let partitionCount: Int
     let partition: Int
-    /// Whether one of the records may have ballots.
-    var hasBallots = false
+    /// The newest format that one of the records may require.
+    var recordFormat = FormatVersion.first
     /// The names of the files with the records.
     var files: [String] = []
     /// In storage order.
@@ -48,7 +48,7 @@ struct PartitionIndex: Sendable {
     var encoded: ByteBuffer {
         var out = ByteWriter()
         out.writeInteger(Self.magic)
-        out.writeInteger(self.hasBallots ? Self.versionWithBallots : Self.version)
+        out.writeInteger(UInt8(Self.recordFormats.count { $0 <= self.recordFormat }))
         out.writeInteger(UInt32(self.partitionCount))
         out.writeInteger(UInt32(self.partition))
         out.writeVarint(UInt64(self.files.count))
@@ -72,9 +72,9 @@ struct PartitionIndex: Sendable {
     init(decoding buffer: ByteBuffer, withObjects: Bool = true) throws(DecodeError) {
         var reader = ByteReader(buffer)
         guard try reader.readFixed(as: UInt32.self) == Self.magic else { throw .invalid(field: "magic") }
-        let version = try reader.readFixed(as: UInt8.self)
-        guard version == Self.version || version == Self.versionWithBallots else { throw .invalid(field: "version") }
-        self.hasBallots = version == Self.versionWithBallots
+        let version = Int(try reader.readFixed(as: UInt8.self))
+        guard Self.recordFormats.indices.contains(version - 1) else { throw .invalid(field: "version") }
+        self.recordFormat = Self.recordFormats[version - 1]
         self.partitionCount = Int(try reader.readFixed(as: UInt32.self))
         self.partition = Int(try reader.readFixed(as: UInt32.self))
         let fileCount = try reader.readVarint()

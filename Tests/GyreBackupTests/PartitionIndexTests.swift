@@ -27,16 +27,21 @@ struct PartitionIndexTests {
         #expect(hex == golden)
     }
 
-    @Test func hasVersion2OnlyIfItsRecordsHaveBallots() throws {
+    @Test(arguments: [(FormatVersion.first, UInt8(1)), (.ballots, 2), (.largeValues, 3)])
+    func hasTheVersionThatItsRecordsRequire(format: FormatVersion, version: UInt8) throws {
         var index = try Self.sample()
         var expected = index.encoded
-        #expect(try !PartitionIndex(decoding: expected).hasBallots)
-        index.hasBallots = true
-        expected.setInteger(UInt8(2), at: 4)
+        index.recordFormat = format
+        expected.setInteger(version, at: 4)
         #expect(index.encoded == expected)
-        #expect(try PartitionIndex(decoding: expected).hasBallots)
-        expected.setInteger(UInt8(3), at: 4)
-        #expect(throws: DecodeError.invalid(field: "version")) { try PartitionIndex(decoding: expected) }
+        #expect(try PartitionIndex(decoding: expected).recordFormat == format)
+    }
+
+    @Test(arguments: [UInt8(0), 4])
+    func refusesAnUnknownVersion(version: UInt8) throws {
+        var bytes = try Self.sample().encoded
+        bytes.setInteger(version, at: 4)
+        #expect(throws: DecodeError.invalid(field: "version")) { try PartitionIndex(decoding: bytes) }
     }
 
     @Test func isReadAsItWasWritten() throws {

@@ -5,7 +5,8 @@ import GyreNode
 import NIOCore
 import Testing
 
-/// A record with ballots raises the format of the data directory, so a region refuses it while any node cannot read it.
+/// A record with ballots or a string journal raises the format of the data directory, so a region refuses it while any node cannot
+/// read it.
 @Suite struct RegionBallotTests {
     /// The region `us` of `RegionDocumentTests.golden`, and its node, which is recorded there with an older format.
     private static let remoteRegion: UInt64 = 2
@@ -39,6 +40,31 @@ import Testing
             #expect(test.disk.siblings(plain.name) != nil)
             #expect(test.disk.siblings(strict.name) == nil)
             #expect(test.node.diskFormat < .ballots)
+        }
+    }
+
+    @Test func aStringJournalRaisesTheFormatOnceAllNodesReadIt() throws {
+        let cluster = try TestCluster(count: 1, replicas: 1, reads: 1, writes: 1)
+        try self.link(cluster)
+        let journal = try self.record("bitmap", hasBallot: false, isJournal: true, in: cluster)
+        #expect(try self.refusedPlaces(of: [journal], in: cluster) == [0])
+        #expect(cluster.nodes[0].node.diskFormat < .largeValues)
+
+        try self.reportUpgrade(to: cluster)
+        #expect(try self.refusedPlaces(of: [journal], in: cluster) == [])
+        #expect(cluster.nodes[0].node.diskFormat == .largeValues)
+    }
+
+    @Test func aStringJournalIsRefusedWhileAMemberCannotReadIt() throws {
+        let cluster = try TestCluster(count: 3, format: .directMessages)
+        try self.link(cluster)
+        try self.reportUpgrade(to: cluster)
+        let strict = try self.record("strict", hasBallot: true, in: cluster)
+        let journal = try self.record("bitmap", hasBallot: false, isJournal: true, in: cluster)
+        #expect(try self.refusedPlaces(of: [strict, journal], in: cluster) == [1])
+        for test in cluster.nodes {
+            #expect(test.disk.siblings(journal.name) == nil)
+            #expect(test.node.diskFormat == .ballots)
         }
     }
 
@@ -78,14 +104,16 @@ import Testing
     }
 
     /// A write of the other region to a Redis database.
-    private func record(_ key: String, hasBallot: Bool, in cluster: TestCluster) throws -> NamedRecord {
+    private func record(_ key: String, hasBallot: Bool, isJournal: Bool = false, in cluster: TestCluster) throws
+        -> NamedRecord
+    {
         let name = try ObjectName(bucket: ByteBuffer(string: "redis"), key: ByteBuffer(string: key))
         let dot = Dot(node: Self.remoteNode, counter: hasBallot ? 2 : 1)
         let time = HybridTime(wall: cluster.now.wall, logical: 0)
         var siblings = Siblings()
-        siblings.put(
-            Version(dot: dot, time: time, expiry: nil, metadata: .none, value: ByteBuffer(string: "v")),
-            seen: .overwrite)
+        let put = Version(dot: dot, time: time, expiry: nil, metadata: .none, value: ByteBuffer(string: "v"))
+        let journal = try #require(put.entry(after: .start))
+        siblings.put(isJournal ? journal : put, seen: .overwrite)
         if hasBallot {
             let remoteCluster = try #require(ClusterID(rawValue: 8))
             siblings.propose(WriteBallot(number: 1_000, proposer: 2), of: remoteCluster, adding: dot)

@@ -61,7 +61,7 @@ extension Node {
     mutating func onPromise(from node: NodeID, _ request: PromiseRequest) {
         let name = request.name
         let grant = if case .held(let number) = request.grant { number } else { request.tag }
-        if self.diskFormat < .ballots { self.keepBallotFormat() }
+        self.keepFormat(.ballots)
         if node != self.me, self.isForeign(name.token) { self.tellRing(to: node, wantsRest: true) }
         guard self.locks.grants.isGranted(grant, of: node, for: name), self.clusterID != nil,
             !self.isRebuilding(name.token), !self.isForeign(name.token),

@@ -102,12 +102,14 @@ extension Node {
         self.requestLog.finish(id, .failed(failure), at: self.now.instant)
     }
 
-    /// Records in the data directory that a record with ballots is about to reach the disk.
+    /// Records in the data directory that a record of a newer format is about to reach the disk.
     mutating func noteFormat(of record: ByteBuffer) {
-        if self.diskFormat < .ballots, Siblings.hasBallots(record) { self.keepBallotFormat() }
+        guard self.diskFormat < .largeValues else { return }
+        self.keepFormat(Siblings.requiredFormat(of: record))
     }
 
-    mutating func keepBallotFormat() {
-        self.withMembership { membership, _, out in membership.keep(.ballots, into: &out) }
+    mutating func keepFormat(_ format: FormatVersion) {
+        guard self.diskFormat < format else { return }
+        self.withMembership { membership, _, out in membership.keep(format, into: &out) }
     }
 }

@@ -44,12 +44,14 @@ extension Node {
 
     /// Whether all nodes can read `record`. If not, the sender tries again later.
     ///
-    /// A record with ballots raises the format of the data directory, which would exclude a node with an older program. The other
+    /// A record of a newer format raises the format of the data directory, which would exclude a node with an older program. The other
     /// region sends such records only if it knows no older node, but one may have joined a moment ago.
     private func isReadByAll(_ record: ByteBuffer) -> Bool {
-        guard self.diskFormat < .ballots, Siblings.hasBallots(record) else { return true }
-        return self.regionsRead(.ballots)
-            && self.membership.members.allSatisfy { $0.state == .removed || $0.format >= .ballots }
+        guard self.diskFormat < .largeValues else { return true }
+        let format = Siblings.requiredFormat(of: record)
+        guard self.diskFormat < format else { return true }
+        return self.regionsRead(format)
+            && self.membership.members.allSatisfy { $0.state == .removed || $0.format >= format }
     }
 
     mutating func onMerged(_ arrival: Arrival, _ place: Int, _ outcome: StorageOutcome) {

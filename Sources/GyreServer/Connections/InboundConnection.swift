@@ -214,7 +214,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         case .request(let tag, let timeout, let request):
             guard case .client(let format) = self.phase else { return self.refuseFrame() }
             if case .admin(.login(let user, let secret)) = request { return self.onLogin(tag, user, secret) }
-            if format < .ballots, let listing = request.asRecordListing {
+            if format < .largeValues, let listing = request.asRecordListing {
                 return self.onRequest(tag, timeout: .milliseconds(Int64(timeout)), listing, wantsDigests: true)
             }
             self.onRequest(tag, timeout: .milliseconds(Int64(timeout)), request)
@@ -339,12 +339,12 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     /// An answer without what the client may not see, or could not read.
     private func shown(_ response: ClientResponse, for entry: InFlight) -> ClientResponse {
         if entry.isFeed { return self.shell.delivered(feed: response, to: self.access, self.origin) }
-        if entry.wantsDigests, case .compared = response { return response.asDigestListing }
         if let bucket = entry.listed, case .listed(var page) = response {
             page.names = self.shell.accessSnapshot.visible(page.names, in: bucket, to: self.access.requester)
             return .listed(page)
         }
         guard case .client(let format) = self.phase, format < .newest else { return response }
+        if entry.wantsDigests, case .compared = response { return response.asDigestListing(for: format) }
         return response.downgraded(to: format)
     }
 

@@ -26,8 +26,8 @@ final class RegionRun {
     private init(_ options: SimulationOptions) {
         var random = SeededRandom(seed: options.seed).split("regions")
         var drafts = (0..<options.regions).map { Self.draft($0, options, &random) }
-        // A cluster that was founded with a cluster ID, or with ballots, cannot link with an older program.
-        for barrier in [FormatVersion.clusterIdentity, .ballots] {
+        // A cluster that was founded with one of these formats on its disks cannot link with an older program.
+        for barrier in FormatVersion.automatic where barrier > .regions {
             guard drafts.contains(where: { $0.plan.format < barrier }) else { continue }
             for region in drafts.indices where drafts[region].plan.format >= barrier {
                 var older = drafts[region].options

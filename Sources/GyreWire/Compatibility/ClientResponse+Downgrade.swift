@@ -4,10 +4,10 @@ package import GyreMessages
 extension ClientResponse {
     /// The response to send to a client that reads `format`.
     ///
-    /// Older clients get records without ballots, the ring without N or the cluster ID, buckets without their home or
-    /// strictness, users without their rules, and a denial as a bad request with the same reason.
+    /// Older clients get records without ballots or newer journals, the ring without N or the cluster ID, buckets
+    /// without their home or strictness, users without their rules, and a denial as a bad request with the same reason.
     package func downgraded(to format: FormatVersion) -> ClientResponse {
-        if format < .ballots, case .compared(let answer) = self { return .compared(answer.withoutBallots) }
+        if format < .largeValues, case .compared(let answer) = self { return .compared(answer.downgraded(to: format)) }
         if format < .ballots, case .explained(let report) = self { return .explained(report.withoutBallots) }
         if format < .clusterIdentity, case .ring(var report) = self {
             report.state = format < .replicas ? report.state.withoutReplicas : report.state.withoutClusterID

@@ -261,7 +261,7 @@ def test_restore_does_not_skip_an_unreadable_newest_backup(shared, store):
     ("name", "damage"),
     [
         pytest.param("checksums.txt", lambda text: "".join(text.splitlines(keepends=True)[:4]), id="truncated checksums"),
-        pytest.param("receipt.json", lambda text: re.sub(r'"format":\d+', '"format":6', text), id="receipt of a newer version"),
+        pytest.param("receipt.json", lambda text: re.sub(r'"format":\d+', '"format":900', text), id="receipt of a newer version"),
         pytest.param("receipt.json", lambda text: text[:40], id="truncated receipt"),
     ],
 )

@@ -1,17 +1,18 @@
-import GyreBase
+package import GyreBase
 import GyreCausality
 package import GyreMessages
 import NIOCore
 
-// A client older than `FormatVersion.ballots` cannot decode a record that has ballots. The responses to gets never have any, but
+// A client older than `FormatVersion.ballots` cannot decode a record that has ballots, and a client older than
+// `FormatVersion.largeValues` would misread the journals of that format. The responses to ordinary gets have neither, but
 // `gyre backup` and `gyre explain` receive records as they are stored.
 
 extension ClientRequest {
     /// For a backup's listing of digests, the listing of the same objects with their records; nil for any other request.
     ///
     /// An older `gyre backup` compares the listed digests with those of the records that it received. With the stored digests, it would
-    /// copy every record with ballots again in each backup and report it as changed. The node therefore executes this request instead,
-    /// and replies with `ClientResponse.asDigestListing`.
+    /// copy every converted record again in each backup and report it as changed. The node therefore executes this request instead,
+    /// and replies with `ClientResponse.asDigestListing(for:)`.
     package var asRecordListing: ClientRequest? {
         guard case .admin(.compare(let partition, .keys(let first, let last, let after))) = self.unrelayed else {
             return nil
@@ -23,11 +24,11 @@ extension ClientRequest {
 }
 
 extension ClientResponse {
-    /// For the response to `ClientRequest.asRecordListing`, the digests that its records have without their ballots.
-    package var asDigestListing: ClientResponse {
+    /// For the response to `ClientRequest.asRecordListing`, the digests that its records have for a client of `format`.
+    package func asDigestListing(for format: FormatVersion) -> ClientResponse {
         guard case .compared(.objects(let entries, let isComplete)) = self else { return self }
         let digests = entries.map { entry in
-            let digest = Siblings.hash(Siblings.withoutBallots(entry.record), seed: entry.name.token.rawValue)
+            let digest = Siblings.hash(entry.downgraded(to: format).record, seed: entry.name.token.rawValue)
             return NamedDigest(name: entry.name, digest: digest)
         }
         return .compared(.keys(digests, isComplete: isComplete))
@@ -35,10 +36,11 @@ extension ClientResponse {
 }
 
 extension ExchangeAnswer {
-    var withoutBallots: ExchangeAnswer {
+    func downgraded(to format: FormatVersion) -> ExchangeAnswer {
         switch self {
-        case .records(let entries): .records(entries.map(\.withoutBallots))
-        case .objects(let entries, let isComplete): .objects(entries.map(\.withoutBallots), isComplete: isComplete)
+        case .records(let entries): .records(entries.map { $0.downgraded(to: format) })
+        case .objects(let entries, let isComplete):
+            .objects(entries.map { $0.downgraded(to: format) }, isComplete: isComplete)
         case .same, .inners, .notReady, .leaves, .keys, .merged, .mergedInPart, .overloaded: self
         }
     }
@@ -58,7 +60,7 @@ extension ExplainReport {
 }
 
 extension NamedRecord {
-    fileprivate var withoutBallots: NamedRecord {
-        NamedRecord(name: self.name, record: Siblings.withoutBallots(self.record))
+    fileprivate func downgraded(to format: FormatVersion) -> NamedRecord {
+        NamedRecord(name: self.name, record: Siblings.downgraded(self.record, to: format))
     }
 }
