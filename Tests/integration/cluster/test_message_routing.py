@@ -256,10 +256,12 @@ def test_no_listener_misses_a_message_during_an_upgrade_and_a_rollback(cluster):
         node.restart(binary=binary)
         wait_until_healthy(nodes)
 
-    upgrade = [(node, cluster.binary) for node in nodes]
+    # A rollback is possible only while one node still runs the old version.
+    upgrade = [(node, cluster.binary) for node in nodes[1:]]
     rollback = [(node, old) for node in nodes[-2:]]
+    completion = [(node, cluster.binary) for node in [*nodes[-2:], nodes[0]]]
     with ThreadPoolExecutor(1) as pool:
-        for node, binary in upgrade + rollback:
+        for node, binary in upgrade + rollback + completion:
             traffic.disconnect(node)
             restarted = pool.submit(restart, node, binary)
             while not restarted.done():
@@ -269,4 +271,4 @@ def test_no_listener_misses_a_message_during_an_upgrade_and_a_rollback(cluster):
             for _ in range(NODE_COUNT * NODE_COUNT):
                 traffic.run_round()
     print(f"{traffic.round} rounds")
-    assert [member["format"] for member in nodes[0].json("status")["nodes"]].count(20) == len(rollback)
+    assert len({member["version"] for member in nodes[0].json("status")["nodes"]}) == 1
