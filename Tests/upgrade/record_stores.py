@@ -8,14 +8,18 @@ This replaces NAME.tar.xz. The function of the same name says which version made
 import base64
 import contextlib
 import json
+import shutil
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import Launcher, is_error, until
 from integration.upgrade.stores import (
     RECORDINGS,
     YEAR_2100,
+    add_to_ledger,
+    change_large_values,
     cluster_id,
     describe,
     extract,
@@ -101,22 +105,61 @@ def format20(node):
     write_every_type(node.client())
 
 
-def store(cluster):
-    """8569ea5: one of three nodes, killed in the middle of a write. Also replaces store.json, which has that version's answers.
-
-    This needs root. The nodes listen on port 9, so that nothing answers when the recorded node later looks for its peers.
-    """
+def three_nodes(cluster):
+    """This needs root. The nodes listen on port 9, so that nothing answers when a recorded node later looks for its peers."""
     hosts = ["127.0.0.11", "127.0.0.12", "127.0.0.13"]
     nodes = cluster(0, partitions=8, seed=[f"{host}:9" for host in hosts])
     for host in hosts:
         nodes.add(host=host, start=False).ports["listen"] = 9
     nodes.start(wait=False)
     until(lambda: nodes[0].json("status", "--timeout=10s")["healthy"], "the cluster is healthy")
+    return nodes
+
+
+def format21(cluster):
+    """0.18.0: three nodes with a large string and journals, killed while a transaction is prepared on all of them."""
+
+    def write_until_killed(client):
+        with contextlib.suppress(ConnectionError):
+            while True:
+                add_to_ledger(client)
+
+    def has_open_transaction(node):
+        copy = shutil.copytree(node.data, cluster.directory / "copy", ignore=shutil.ignore_patterns("*.sock"))
+        alone = serve(cluster, copy, name=node.name, replicas=None)
+        # Metrics are sampled once a second.
+        time.sleep(1.5)
+        is_open = alone.metric("gyre_transactions_open") > 0
+        alone.kill()
+        shutil.rmtree(copy)
+        return is_open
+
+    nodes = three_nodes(cluster)
+    wait_for_ballots(nodes[0])
+    write_every_type(nodes[0].client())
+    change_large_values(nodes[1].client(), range(300))
+    for count in range(1, 101):
+        assert add_to_ledger(nodes[2].client()) == [count] * 3
+    while True:
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(write_until_killed, nodes[0].client())
+            time.sleep(0.2)
+            for node in nodes:
+                node.pause()
+            nodes.kill()
+        if all(map(has_open_transaction, nodes)):
+            return pack(nodes, "format21")
+        nodes.start()
+
+
+def store(cluster):
+    """8569ea5: one of three nodes, killed in the middle of a write. Also replaces store.json, which has that version's answers."""
+    nodes = three_nodes(cluster)
     names = write_sample(nodes)
     acknowledged = kill_while_writing(nodes[0])
     names += [("redis", f"busy{number}") for number in range(8)]
     nodes.kill()
-    pack(nodes[0], "store")
+    pack(nodes[:1], "store")
 
     found = describe(serve_without_peers(cluster, extract("store", cluster.directory)), names)
     assert found["hints"]["n3"][0] > 0, f"no hints: {found['hints']}"
@@ -179,25 +222,27 @@ def kill_while_writing(node):
     return replies.count("OK")
 
 
-def pack(node, name):
+def pack(nodes, name):
     options = ["--create", "--xz", "--owner=0", "--group=0", "--exclude=*.sock"]
-    subprocess.run(["tar", *options, "--file", RECORDINGS / f"{name}.tar.xz", "--directory", node.data.parent, "n1"], check=True)
+    paths = ["--directory", nodes[0].data.parent, *(node.data.name for node in nodes)]
+    subprocess.run(["tar", *options, "--file", RECORDINGS / f"{name}.tar.xz", *paths], check=True)
 
 
 def main():
     writers = (format6, format11, format13, format14, format15, format16, format18, format19, format20)
     single_nodes = {write.__name__: write for write in writers}
-    if len(sys.argv) != 3 or sys.argv[1] not in [*single_nodes, "store"]:
+    clusters = {write.__name__: write for write in (store, format21)}
+    if len(sys.argv) != 3 or sys.argv[1] not in single_nodes | clusters:
         sys.exit(__doc__)
     name, binary = sys.argv[1:]
     with Launcher(binary) as cluster:
-        if name == "store":
-            store(cluster)
+        if name in clusters:
+            clusters[name](cluster)
         else:
             node = serve(cluster, cluster.directory / "n1")
             single_nodes[name](node)
             node.kill()
-            pack(node, name)
+            pack([node], name)
 
 
 if __name__ == "__main__":

@@ -9,11 +9,14 @@ from harness.cli import ROOT
 
 RECORDINGS = ROOT / "Tests/upgrade"
 # The newest format that a data directory takes automatically.
-DISK_FORMAT = 20
+DISK_FORMAT = 22
+BALLOTS_FORMAT = 20
 
 # The values that the recordings hold.
 TEXT = "0123456789" * 10
 YEAR_2100 = 4_102_444_800
+BITMAP_BYTES = 100_000
+TABLE_FIELDS = 200
 
 
 def extract(recording, directory):
@@ -88,6 +91,27 @@ def check_every_type(client, count=200):
     assert sorted(client("SMEMBERS", "set")) == names
     assert client("ZRANGE", "sorted", 0, -1) == names[::-1]
     assert sorted(client("HVALS", "hash")) == names
+
+
+def change_large_values(client, numbers):
+    """For each number, sets a bit of the string `bitmap`, appends to it, and replaces a field of the hash `table`."""
+    for number in numbers:
+        assert client("SETBIT", "bitmap", 8 * (BITMAP_BYTES - number) - 1, 1) == 0
+        assert client("APPEND", "bitmap", "+") == BITMAP_BYTES + number + 1
+        assert client("HSET", "table", number % TABLE_FIELDS, f"{number}{TEXT * 5}") == int(number < TABLE_FIELDS)
+
+
+def check_large_values(client, count):
+    """Checks what `change_large_values` wrote for the numbers below `count`."""
+    assert client("GET", "bitmap") == "\0" * (BITMAP_BYTES - count) + "\1" * count + "+" * count
+    fields = client("HGETALL", "table")
+    expected = {str(number % TABLE_FIELDS): f"{number}{TEXT * 5}" for number in range(count)}
+    assert dict(zip(fields[::2], fields[1::2], strict=True)) == expected
+
+
+def add_to_ledger(client):
+    """Changes two counters and a journal in one transaction, and returns the three results."""
+    return client.pipeline([["MULTI"], ["INCR", "debit"], ["INCR", "credit"], ["RPUSH", "ledger", TEXT], ["EXEC"]])[-1]
 
 
 def serve_without_peers(cluster, data):

@@ -9,8 +9,11 @@ from stores import (
     RECORDINGS,
     TEXT,
     YEAR_2100,
+    add_to_ledger,
     ballots,
+    change_large_values,
     check_every_type,
+    check_large_values,
     cluster_id,
     describe,
     disk_format,
@@ -188,3 +191,27 @@ def test_format_20_ballots_continue_above_the_stored_ones(cluster):
     ((after,),) = ballots(node, "list")
     assert after["cluster_id"] == before["cluster_id"]
     assert after["ballot"] > before["ballot"]
+
+
+def test_format_21_open_transaction_is_finished_and_large_values_are_changed(cluster):
+    extract("format21", cluster.directory)
+    nodes = cluster(0, partitions=8)
+    first = nodes.add(data=cluster.directory / "n1", wait=False)
+    until(lambda: first.metric("gyre_transactions_open") > 0, "the node has found the prepared transaction")
+    for name in "n2", "n3":
+        nodes.add(data=cluster.directory / name, wait=False)
+    nodes.wait_until_healthy()
+    until(lambda: {disk_format(node.data) for node in nodes} == {DISK_FORMAT}, "all nodes have raised their format")
+    debit, credit, length = add_to_ledger(first.client())
+    assert debit == credit == length > 100
+    check_every_type(first.client())
+    check_large_values(first.client(), 300)
+
+    # Each field of the hash is replaced often enough to make its old journal obsolete.
+    for number, node in enumerate(nodes):
+        change_large_values(node.client(), range(300 + 100 * number, 400 + 100 * number))
+    nodes.kill()
+    nodes.start()
+    for number, node in enumerate(nodes, 1):
+        check_large_values(node.client(), 600)
+        assert add_to_ledger(node.client()) == [length + number] * 3

@@ -1,4 +1,4 @@
-"""Uses the command line of an earlier version with a current cluster whose records have ballots. GYRE_OLD_BINARY is that version."""
+"""Uses the command line of an earlier version with a current cluster whose records have newer formats. GYRE_OLD_BINARY is that version."""
 
 import pytest
 from harness import gyre, until
@@ -81,7 +81,7 @@ def test_old_program_restores_into_a_strict_database(cluster, old):
     check_every_type(client)
 
 
-def test_old_program_refuses_a_backup_with_ballots_and_does_not_build_on_it(cluster, old):
+def test_old_program_refuses_a_newer_backup_and_does_not_build_on_it(cluster, old):
     node = filled(cluster)
     store = cluster.directory / "backups"
     current = node.json("backup", store)["backup"]

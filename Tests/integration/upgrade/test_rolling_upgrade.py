@@ -8,8 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness import StartupError, gyre, is_error, until
-from stores import DISK_FORMAT, cluster_id, disk_format
-from upgrade_clients import HTTP, Bank, Counter, Heritage, Members, Pairs, Redis, Shell, Wrong
+from stores import BALLOTS_FORMAT, DISK_FORMAT, cluster_id, disk_format
+from upgrade_clients import HTTP, Bank, Counter, Heritage, Members, Pairs, Ranges, Redis, Shell, Wrong
 
 TRANSACTIONS_FORMAT = 10
 REGIONS_FORMAT = 16
@@ -19,12 +19,12 @@ LOAD_SECONDS = 3
 
 
 class Upgrade:
-    """A cluster of three nodes, each of which runs the old or the new program."""
+    """A cluster of three or more nodes, each of which runs the old or the new program."""
 
-    def __init__(self, cluster, old):
+    def __init__(self, cluster, old, count):
         self.old = old
         self.new = cluster.binary
-        self.nodes = cluster(3, binary=old, wait=False)
+        self.nodes = cluster(count, binary=old, wait=False, strict_redis="on" if count > 3 else None)
         self.nodes[0].configure(seed=[node.address for node in self.nodes[1:]])
         self.wait_until_healthy(old)
         # Nodes of 8569ea5 have neither scripts nor MULTI.
@@ -103,16 +103,24 @@ class Upgrade:
 
 def upgrade_with_rollbacks(upgrade, heritage):
     old, new = upgrade.old, upgrade.new
+
+    def move_others(binary):
+        for node in upgrade.nodes[3:]:
+            upgrade.move(node.name, binary)
+
     time.sleep(LOAD_SECONDS)
     # Every version can be rolled back while one member still runs it.
     upgrade.move("n1", new)
     upgrade.move("n2", new)
+    move_others(new)
     heritage.expect_same()
     upgrade.move("n1", old, signal.SIGKILL)
     upgrade.move("n3", new)
     upgrade.move("n2", old)
     upgrade.move("n3", old)
+    move_others(old)
     upgrade.move("n2", new, signal.SIGKILL)
+    move_others(new)
     upgrade.move("n3", new)
     upgrade.move("n1", new)
     upgrade.move("n1", new, signal.SIGKILL)
@@ -139,12 +147,18 @@ def check_rollback_is_refused(upgrade):
 @pytest.mark.long
 @pytest.mark.timeout(1200)
 @pytest.mark.skipif(not os.environ.get("GYRE_OLD_BINARY"), reason="needs GYRE_OLD_BINARY; run by Tests/long/50-rolling-upgrade")
-def test_rolling_upgrade_and_rollback_lose_no_write(cluster):
-    upgrade = Upgrade(cluster, os.path.abspath(os.environ["GYRE_OLD_BINARY"]))
+@pytest.mark.parametrize("node_count", [3, 5])
+def test_rolling_upgrade_and_rollback_lose_no_write(cluster, node_count):
+    old = os.path.abspath(os.environ["GYRE_OLD_BINARY"])
+    if node_count > 3 and "--strict-redis" not in gyre("serve", "--help", binary=old).stdout:
+        pytest.skip("needs 0.15.0 or later as GYRE_OLD_BINARY")
+    upgrade = Upgrade(cluster, old, node_count)
     # There are so many banks that a kill interrupts some of them in the middle of a transfer.
     counts = {Redis: 2, HTTP: 2, Shell: 1, Pairs: 2, Bank: 12}
     if upgrade.old_has_collections:
         counts |= {Counter: 1, Members: 1}
+    if upgrade.old_format >= BALLOTS_FORMAT:
+        counts |= {Ranges: 2}
     clients = [kind(upgrade, f"{kind.__name__.lower()}{number}") for kind, count in counts.items() for number in range(count)]
     heritage = Heritage(upgrade, "heritage")
     heritage.leave()

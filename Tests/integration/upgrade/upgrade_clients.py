@@ -179,6 +179,25 @@ class Bank(Redis):
         self.expect(sum(int(balance or 0) for balance in balances), 0, f"the sum of {balances}")
 
 
+class Ranges(Redis):
+    """Overwrites parts of one large string, which becomes a journal during the upgrade."""
+
+    SLOT_BYTES = 1_000
+
+    def offset(self, key):
+        return int(key.rpartition("-")[2]) * self.SLOT_BYTES
+
+    def step(self, key, value):
+        padded = value.ljust(self.SLOT_BYTES)
+        self.write(key, padded, lambda node: self.ask(node, "SETRANGE", self.name, self.offset(key), padded))
+        self.check(random.choice(list(self.kept)))
+
+    def check(self, key):
+        first = self.offset(key)
+        _, answer = self.attempt(lambda node: self.ask(node, "GETRANGE", self.name, first, first + self.SLOT_BYTES - 1))
+        self.expect(answer.rstrip(), self.kept[key].rstrip(), f"the range of {key}")
+
+
 class Heritage(Redis):
     """Keys that the old program writes, and that nobody changes until the upgrade is over."""
 
