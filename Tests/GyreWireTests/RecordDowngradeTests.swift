@@ -62,6 +62,7 @@ struct RecordDowngradeTests {
         let shown = format < .largeValues ? older : stored
         #expect(Siblings.requiredFormat(of: stored.record) == .largeValues)
         #expect(ClientResponse.compared(.records([stored])).downgraded(to: format) == .compared(.records([shown])))
+        #expect(ClientResponse.found(record: stored.record).downgraded(to: format) == .found(record: shown.record))
 
         let digest = Siblings.hash(shown.record, seed: shown.name.token.rawValue)
         let listing = ClientResponse.compared(.objects([stored], isComplete: true)).asDigestListing(for: format)

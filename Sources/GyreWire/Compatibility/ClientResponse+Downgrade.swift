@@ -1,4 +1,5 @@
 package import GyreBase
+import GyreCausality
 package import GyreMessages
 
 extension ClientResponse {
@@ -8,6 +9,9 @@ extension ClientResponse {
     /// without their home or strictness, users without their rules, and a denial as a bad request with the same reason.
     package func downgraded(to format: FormatVersion) -> ClientResponse {
         if format < .largeValues, case .compared(let answer) = self { return .compared(answer.downgraded(to: format)) }
+        if format < .largeValues, case .found(let record) = self {
+            return .found(record: Siblings.downgraded(record, to: format))
+        }
         if format < .ballots, case .explained(let report) = self { return .explained(report.withoutBallots) }
         if format < .clusterIdentity, case .ring(var report) = self {
             report.state = format < .replicas ? report.state.withoutReplicas : report.state.withoutClusterID

@@ -5,7 +5,7 @@ import NIOCore
 
 // A client older than `FormatVersion.ballots` cannot decode a record that has ballots, and a client older than
 // `FormatVersion.largeValues` would misread the journals of that format. The responses to ordinary gets have neither, but
-// `gyre backup` and `gyre explain` receive records as they are stored.
+// `gyre backup` and `gyre explain` receive records as they are stored, and `gyre export` asks for journals.
 
 extension ClientRequest {
     /// For a backup's listing of digests, the listing of the same objects with their records; nil for any other request.
