@@ -150,7 +150,7 @@ package final class RedisService {
         self.links.add(node, isCurrent: self.host.hasLink(to: node, format: .directMessages))
         self.notifications.onPeerUp(node)
         self.subscriptionExchange.onPeerUp(node)
-        self.blocked.reviewRouting(relinked: node)
+        self.blocked.onPeerUp(node)
         self.sentinel.onPeerUp(node)
     }
 

@@ -2,6 +2,7 @@
 
 import random
 import re
+import select
 import time
 
 import pytest
@@ -129,9 +130,18 @@ def test_blocked_clients_are_served_in_order_across_nodes(nodes):
         until(lambda count=count: blocked_clients(nodes) == count, "the client is blocked")
         time.sleep(0.1)
     pusher = nodes[0].client()
-    for number, client in enumerate(waiting):
+    has_missed_a_turn = False
+    for number in range(len(waiting)):
+        pushed_at = time.monotonic()
         pusher("RPUSH", "turns", number)
+        (ready,), _, _ = select.select([client.socket for client in waiting], [], [], 30)
+        (client,) = [client for client in waiting if client.socket is ready]
+        if client is not waiting[0] and not has_missed_a_turn:
+            # The first client has priority for only 200 ms, and a busy machine can pause its node for longer.
+            assert time.monotonic() - pushed_at >= 0.2, f"element {number} went to a later client"
+            has_missed_a_turn = True
         assert client.reply() == ["turns", str(number)]
+        waiting.remove(client)
         time.sleep(0.05)
 
 

@@ -9,8 +9,6 @@ import NIOCore
 final class BlockedClient: Work {
     /// How often it looks though nobody has reported anything.
     static let interval = TimeSpan.seconds(10)
-    /// How long it leaves what has come to a client of another node that has waited longer.
-    static let courtesy = TimeSpan.milliseconds(200)
     /// How long it waits for the memory that its reply needs, and how often it asks for that.
     private static let memoryWaitMost = TimeSpan.seconds(10)
     private static let memoryWaitStep = TimeSpan.milliseconds(20)
@@ -43,8 +41,8 @@ final class BlockedClient: Work {
     private var hasLeft = false
     /// What `CLIENT UNBLOCK` has it reply.
     private var dismissal: Reply?
-    /// Until then it leaves something for the clients of other nodes.
-    private var courtesyEnd: Instant?
+    /// When to look again, if its latest look has left an element to a client of another node.
+    private var retryAt: Instant?
     /// The source that is being tried, and what came of it.
     private var source = 0
     private var reply: Reply?
@@ -98,11 +96,16 @@ final class BlockedClient: Work {
     /// There may be something to take.
     func wake() { if self.isLooking { self.isWoken = true } else if self.done != nil { self.look() } }
 
+    /// Whether its timeout has expired.
+    func isDue(at now: Instant) -> Bool { self.deadline.map { now >= $0 } ?? false }
+
     // MARK: - Looking
 
     private func look() {
         self.cancelTimer.take()?()
-        (self.isLooking, self.isWoken) = (true, false)
+        self.isLooking = true
+        self.isWoken = false
+        self.retryAt = nil
         self.replyBytes = 0
         self.lookedAt = self.service.host.instant
         self.service.blocked.beginLook(of: self)
@@ -131,7 +134,7 @@ final class BlockedClient: Work {
     private func look(from first: Int) {
         guard first < self.sources.count, self.done != nil else { return self.rest() }
         guard self.sources.count > 1 else { return self.take(from: 0) }
-        self.service.blocked.findFilled(self.sources[first...]) { result in
+        self.service.blocked.lengths.findFilled(self.sources[first...]) { result in
             switch result {
             case .success(let source): if let source { self.take(from: source) } else { self.rest() }
             case .failure(let failure): self.end(Reply(failure))
@@ -154,7 +157,7 @@ final class BlockedClient: Work {
         let length = Self.length(of: &transaction.key)
         if let refusal = self.call.refusal {
             self.reply = refusal
-        } else if length == 0 || self.mayTake(from: names[0], length: length) {
+        } else if self.mayPop(transaction.key, length: length) {
             let outcome = self.reservation.run(in: &transaction, isWrite: true) { transaction in
                 self.call.command.apply(self.call.arguments, on: names, in: &transaction)
             }
@@ -166,7 +169,7 @@ final class BlockedClient: Work {
             case .paused(let pause): return .paused(pause)
             }
         }
-        self.service.blocked.note(names[0], length: Self.length(of: &transaction.key))
+        self.service.blocked.lengths.note(names[0], length: Self.length(of: &transaction.key))
         return self.reply?.isError == true && !names.isOneKey && transaction.isChangedByCommand ? .abandoned : .done
     }
 
@@ -175,29 +178,26 @@ final class BlockedClient: Work {
         key.kind.flatMap { $0.isQueue ? try? key.collection($0, byName: true).length : nil } ?? 0
     }
 
-    /// Those who have waited longer get a member each: on this node in any case, on others if they come for it in time.
-    private func mayTake(from name: ObjectName, length: Int) -> Bool {
-        let (here, elsewhere) = self.service.blocked.ahead(of: self, on: name, most: length)
-        guard length > here else { return false }
-        guard length <= here + elsewhere else { return true }
-        let now = self.service.host.instant
-        let end = min(self.courtesyEnd ?? now.advanced(by: Self.courtesy), self.deadline ?? .distantFuture)
-        self.courtesyEnd = end
-        guard now >= end else { return false }
-        self.service.blocked.forgetOtherNodes(on: name)
-        return true
+    private func mayPop(_ key: KeyState, length: Int) -> Bool {
+        switch self.service.blocked.permission(for: self, toPop: key, length: length) {
+        case .granted: return true
+        case .refused: return false
+        case .deferred(let end):
+            self.retryAt = min(end, self.retryAt ?? end)
+            return false
+        }
     }
 
     /// What it has noted of a pop is not true any more.
     func restart() {
         self.reservation.release()
-        self.service.blocked.note(self.sources[self.source], length: 1)
+        self.service.blocked.lengths.note(self.sources[self.source], length: 1)
     }
 
     func finish(_ error: ExecutionError?) {
         let name = self.sources[self.source]
         if let error, error != .abandoned {
-            self.service.blocked.note(name, length: 1)
+            self.service.blocked.lengths.note(name, length: 1)
             self.end(Reply(error))
         } else if let reply = self.reply {
             self.conclude(reply)
@@ -238,11 +238,14 @@ final class BlockedClient: Work {
         if let dismissal = self.dismissal { return self.end(dismissal) }
         if self.isWoken { return self.look() }
         let now = self.service.host.instant
-        if let deadline = self.deadline, now >= deadline { return self.isForever ? self.end(nil) : self.timeOut() }
-        if self.courtesyEnd.map({ now >= $0 }) ?? false { self.courtesyEnd = nil }
+        if self.isDue(at: now) {
+            // The timeout has expired during a look that left an element, which the client may now take.
+            guard self.retryAt == nil else { return self.look() }
+            return self.isForever ? self.end(nil) : self.timeOut()
+        }
         // Its first look may have trusted what another client had seen.
-        let span = self.hasWaited || self.sources.count <= 1 ? Self.interval : BlockedClients.trustSpan
-        let next = min(self.courtesyEnd ?? now.advanced(by: span), self.deadline ?? .distantFuture)
+        let span = self.hasWaited || self.sources.count <= 1 ? Self.interval : QueueLengths.trustSpan
+        let next = min(max(now, self.retryAt ?? now.advanced(by: span)), self.deadline ?? .distantFuture)
         self.hasWaited = true
         self.service.blocked.announce(self)
         self.cancelTimer = self.service.host.schedule(after: next.since(now)) { [weak self] in self?.look() }
@@ -252,7 +255,9 @@ final class BlockedClient: Work {
     /// not only before it.
     private func timeOut() {
         let isStrict = self.sources.count > 1 && self.service.host.usesBallots(in: self.sources[0].bucket)
-        if isStrict, self.service.blocked.forgetEmpty(self.sources, lookedAtBefore: self.beganAt) { return self.look() }
+        if isStrict, self.service.blocked.lengths.forgetEmpty(self.sources, lookedAtBefore: self.beganAt) {
+            return self.look()
+        }
         self.end(.nullArray)
     }
 

@@ -4,51 +4,45 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// The clients of a node that wait for something to take, each key's in their order, and what is known of those keys.
+/// The blocked clients of a node, in their order for each key, and the decision which of them to wake.
 ///
 /// In a small cluster, a node that fills an empty list or sorted set reports that to all nodes, each of which wakes its
-/// first client. Nodes also tell each other since when their first client waits. In a large cluster, both reports go
-/// to the key's owners, which choose the node to wake (`WaiterRegistry`). A client that leaves something wakes the next
-/// ones. A message may be lost, so each client also reads its keys from time to time.
+/// first client. Nodes also tell each other since when their first client waits (`RemoteWaiters`). In a large cluster,
+/// both reports go to the key's owners, which choose the node to wake (`WaiterRegistry`). A client that leaves elements
+/// wakes the next clients. A message may be lost, so each client also reads its keys from time to time.
 final class BlockedClients {
-    /// For so long a key counts as empty, or as filled, without another read. A client with many keys would otherwise read all for each job.
-    static let trustSpan = TimeSpan.seconds(1)
-    /// The most keys of which anything is remembered.
-    private static let keysMax = 65_536
+    /// Whether a client may take an element that it has found.
+    enum Permission {
+        case granted
+        /// The elements are for earlier clients of this node, which wake the client if they leave any.
+        case refused
+        /// The elements are for clients of other nodes. The client must look again at that time.
+        case deferred(until: Instant)
+    }
+
     /// A client with more keys is not announced to other nodes, which would take a message for each key and job.
     private static let announcedKeysMax = 8
 
-    /// The first client of another node: since when it waits, in the cluster's milliseconds.
-    private struct Rival {
-        let node: UInt64
-        let since: UInt64
-        let heardAt: Instant
-    }
-
     private unowned let service: RedisService
     private var waiting: [ObjectName: [BlockedClient]] = [:]
-    /// Those that read streams. One entry may be for all of them, so all are woken.
+    /// The clients that read streams. One entry may be for all of them, so all are woken.
     private var readers: [ObjectName: [BlockedClient]] = [:]
-    /// How many members a key had at least when it was last looked at, and when that look began.
-    private var lengths: [ObjectName: (length: Int, lookedAt: Instant, until: Instant)] = [:]
-    /// Who waits for the read of a key that is under way.
-    private var reads: [ObjectName: (beganAt: Instant, waiters: [(Result<Bool, Failure>) -> Void])] = [:]
-    private var rivals: [ObjectName: [Rival]] = [:]
-    /// How many wait.
+    /// How many clients are blocked.
     private(set) var count = 0
+    let lengths: QueueLengths
+    private var remoteWaiters = RemoteWaiters()
     private let registrations: WaiterRegistrations
-    /// Whether reports go to the owners of a key instead of to all nodes.
-    private var usesOwners = false
-    /// Whether clients register at the owners. They do whenever another node may be using the owners, even if this node
-    /// does not: it may have a link to an older node, or be the first to learn that the cluster has become small.
-    private var registers = false
-    private var registersUntil = Instant.start
-    private var routingStamp: UInt64 = 0
 
     init(_ service: RedisService) {
         self.service = service
+        self.lengths = QueueLengths(service)
         self.registrations = WaiterRegistrations(service)
     }
+
+    // MARK: - The waiting lines
+
+    /// Whether a client waits to pop from the key.
+    func isAwaited(_ name: ObjectName) -> Bool { self.waiting[name] != nil }
 
     func add(_ client: BlockedClient) {
         self.count += 1
@@ -60,7 +54,7 @@ final class BlockedClients {
         }
     }
 
-    /// A client waits no more, and passes on what it has left.
+    /// Removes a client, and wakes others for the elements that it has left.
     func remove(_ client: BlockedClient) {
         self.count -= 1
         for name in client.streams {
@@ -74,119 +68,71 @@ final class BlockedClients {
             let wasAnnounced = client.sources.count <= Self.announcedKeysMax && self.announced(on: name) === client
             self.waiting[name]?.removeAll { $0 === client }
             if self.waiting[name]?.isEmpty ?? false { self.waiting[name] = nil }
-            let isFilled = self.lengths[name]?.length ?? 0 > 0
+            let isFilled = self.lengths.length(of: name) > 0
             if wasAnnounced { self.report(name, isFilled: isFilled) }
             // The owner that has just got the report wakes the other clients when it is their turn.
-            let sinceMax = wasAnnounced && self.usesOwners ? self.registrations.nextSince(for: name) : .max
+            let sinceMax =
+                wasAnnounced && self.registrations.usesOwners ? self.registrations.nextSince(for: name) : .max
             if isFilled { filled.append((name, sinceMax)) }
         }
         for (name, sinceMax) in filled { self.wake(name, sinceMax: sinceMax) }
     }
 
-    /// How many clients have waited longer for a key than this one, here and on other nodes.
-    func ahead(of client: BlockedClient, on name: ObjectName, most: Int) -> (here: Int, elsewhere: Int) {
-        let here = (self.waiting[name] ?? []).lazy.prefix { $0 !== client }.filter(\.hasWaited).prefix(most).count
-        return (
-            here,
-            (self.rivals[name] ?? []).count { $0.since < client.since || $0.since == client.since && !client.hasWaited }
-        )
+    /// Decides whether a client may pop from a key that it has read under its lock and found with `length` elements.
+    ///
+    /// The clients that have waited longer get one element each. Those of other nodes must take it within their turn.
+    func permission(for client: BlockedClient, toPop key: KeyState, length: Int) -> Permission {
+        let name = key.name
+        guard length > 0 else {
+            self.remoteWaiters.onEmpty(name)
+            return .granted
+        }
+        let earlier = (self.waiting[name] ?? []).lazy.prefix { $0 !== client }.filter(\.hasWaited).prefix(length).count
+        guard length > earlier else { return .refused }
+        let now = self.service.host.instant
+        // The reply to a timeout would claim that the key is empty.
+        guard !client.isDue(at: now) else { return .granted }
+        // A client that has just arrived also yields to those that began to wait in the same millisecond.
+        let since = client.hasWaited ? client.since : client.since + 1
+        let end = self.remoteWaiters.reservedUntil(
+            name, version: key.version, available: length - earlier, before: since, at: now)
+        return end.map { .deferred(until: $0) } ?? .granted
     }
 
-    /// Wakes as many clients as the key is known to have members.
+    /// Wakes as many clients as the key is known to have elements.
     func wake(_ name: ObjectName, before client: BlockedClient? = nil, sinceMax: UInt64 = .max) {
         let clients = (self.waiting[name] ?? []).lazy.prefix { $0 !== client && $0.since <= sinceMax }
-        for client in Array(clients.prefix(self.lengths[name]?.length ?? 0)) { client.wake() }
-    }
-
-    // MARK: - Which keys have something
-
-    /// A key was seen with so many members, by a read that began at `lookedAt` or now.
-    func note(_ name: ObjectName, length: Int, lookedAt: Instant? = nil) {
-        let now = self.service.host.instant
-        let entry = (length, lookedAt ?? now, now.advanced(by: Self.trustSpan))
-        if let place = self.lengths.index(forKey: name) {
-            self.lengths.values[place] = entry
-        } else if self.lengths.count < Self.keysMax || length > 0 && self.waiting[name] != nil {
-            self.lengths[name.copied] = entry
-        }
-    }
-
-    /// Forgets that these keys are empty where only a look before `instant` has shown it; returns whether there was
-    /// such a key.
-    func forgetEmpty(_ names: [ObjectName], lookedAtBefore instant: Instant) -> Bool {
-        let stale = names.filter { self.lengths[$0].map { $0.length == 0 && $0.lookedAt < instant } ?? false }
-        for name in stale { self.lengths[name] = nil }
-        return !stale.isEmpty
-    }
-
-    /// Finds the first of these keys that may have something; reads those before it of which nothing is known, all at once.
-    func findFilled(_ names: ArraySlice<ObjectName>, then: @escaping (Result<Int?, Failure>) -> Void) {
-        let now = self.service.host.instant
-        var (unknown, first, failure) = ([Int](), Int?.none, Failure?.none)
-        for place in names.indices where first == nil {
-            guard let (length, _, until) = self.lengths[names[place]], now < until,
-                length > 0 || self.hearsOfEveryFill(of: names[place], at: now)
-            else {
-                unknown.append(place)
-                continue
-            }
-            if length > 0 { first = place }
-        }
-        Fanout.run(unknown.count) { part, fanout in
-            self.read(names[unknown[part]]) { result in
-                switch result {
-                case .success(let isFilled): if isFilled { first = min(first ?? .max, unknown[part]) }
-                case .failure(let error): failure = error
-                }
-                if result != .success(false) { fanout.stop() }
-                fanout.end()
-            }
-        } finish: {
-            then(failure.map { .failure($0) } ?? .success(first))
-        }
-    }
-
-    private func read(_ name: ObjectName, then: @escaping (Result<Bool, Failure>) -> Void) {
-        let lookedAt = self.service.host.instant
-        self.reads[name, default: (lookedAt, [])].waiters.append(then)
-        guard self.reads[name]?.waiters.count == 1 else { return }
-        self.lengths[name] = nil
-        self.service.executor.read(name, headOnly: true) { result in
-            // What was reported meanwhile is newer.
-            if self.lengths[name] == nil, case .success(let key) = result {
-                self.note(name, length: key.exists ? 1 : 0, lookedAt: lookedAt)
-            }
-            let isFilled = result.map { $0.exists || self.lengths[name]?.length ?? 0 > 0 }
-            for then in self.reads.removeValue(forKey: name)?.waiters ?? [] { then(isFilled) }
-        }
+        for client in Array(clients.prefix(self.lengths.length(of: name))) { client.wake() }
     }
 
     /// A client of this node has filled these keys in one commit.
     func onFilled(_ names: [ObjectName]) {
-        // Who is woken for one of them must not pass another that it has named first.
-        for name in names where self.lengths[name]?.length == 0 { self.note(name, length: 1) }
+        // A client that is woken for one of them must not skip another that it has named first.
+        for name in names where self.lengths.isKnownEmpty(name) { self.lengths.note(name, length: 1) }
         for name in names {
-            if self.usesOwners, self.service.fillReports.report(name) {
-                self.noteFilled(name)
+            if self.registrations.usesOwners, self.service.fillReports.report(name) {
+                self.lengths.noteFilled(name)
             } else {
-                self.broadcast(name, isFilled: true)
+                self.sendAnnouncement(for: name, isFilled: true)
                 self.wakeAfterFill(name)
             }
         }
     }
 
-    private func noteFilled(_ name: ObjectName) {
-        guard self.waiting[name] != nil || self.lengths[name] != nil || self.reads[name] != nil else { return }
-        self.note(name, length: max(1, self.lengths[name]?.length ?? 0))
-    }
-
     private func wakeAfterFill(_ name: ObjectName) {
         for client in self.readers[name] ?? [] { client.wake() }
-        self.noteFilled(name)
+        self.lengths.noteFilled(name)
         self.wake(name)
     }
 
-    // MARK: - Other nodes
+    /// Forgets what is out of date.
+    func sweep(at now: Instant) {
+        self.registrations.sweep(at: now)
+        self.lengths.sweep(at: now)
+        self.remoteWaiters.sweep(at: now)
+    }
+
+    // MARK: - Reports to other nodes
 
     private func announced(on name: ObjectName) -> BlockedClient? {
         self.waiting[name]?.first { $0.hasWaited && $0.sources.count <= Self.announcedKeysMax }
@@ -197,56 +143,57 @@ final class BlockedClients {
         guard client.sources.count <= Self.announcedKeysMax else { return }
         for name in client.sources where self.announced(on: name) === client {
             // The client may have used the result of a read that began before its own.
-            let lookedAt = min(client.lookedAt, self.lengths[name]?.lookedAt ?? client.lookedAt)
+            let lookedAt = min(client.lookedAt, self.lengths.lookedAt(name) ?? client.lookedAt)
             self.report(name, isFilled: false, lookedAt: lookedAt)
         }
     }
 
-    /// Reports who waits here for a key, and whether there may be something to take.
+    /// Reports which client waits here for a key, and whether the key may have an element.
     private func report(_ name: ObjectName, isFilled: Bool, lookedAt: Instant? = nil) {
-        if self.registers { self.register(name, watches: false, lookedAt: lookedAt ?? self.service.host.instant) }
-        if self.usesOwners, !isFilled || self.service.fillReports.report(name) { return }
-        self.broadcast(name, isFilled: isFilled)
+        if self.registrations.isActive {
+            self.register(name, watches: false, lookedAt: lookedAt ?? self.service.host.instant)
+        }
+        if self.registrations.usesOwners, !isFilled || self.service.fillReports.report(name) { return }
+        self.sendAnnouncement(for: name, isFilled: isFilled)
     }
 
-    private func broadcast(_ name: ObjectName, isFilled: Bool) {
+    /// Sends an announcement to one peer, or by default to all.
+    private func sendAnnouncement(for name: ObjectName, isFilled: Bool, to node: NodeID? = nil) {
         guard self.service.host.peerCount > 0 else { return }
-        var writer = ByteWriter()
-        name.encode(into: &writer)
-        writer.writeInteger(self.service.host.nodeID.rawValue)
-        writer.writeInteger(self.announced(on: name)?.since ?? 0)
-        writer.writeInteger(isFilled ? 1 as UInt8 : 0)
-        self.service.send(writer.finish(), on: .filled)
+        let waiter = WaiterAnnouncement.Waiter(
+            node: self.service.host.nodeID.rawValue, since: self.announced(on: name)?.since ?? 0)
+        self.service.send(WaiterAnnouncement(name, waiter: waiter, isFilled: isFilled).encoded, on: .filled, to: node)
     }
 
-    /// What another node has reported. Older programs say no more than the name of what was filled.
+    /// Handles the announcement of another node.
     func receive(_ message: ByteBuffer) {
-        var reader = ByteReader(message)
-        guard let name = try? ObjectName(decoding: &reader) else { return }
-        var hasRivalGone = false
-        if let node = try? reader.readFixed(as: UInt64.self), let since = try? reader.readFixed(as: UInt64.self) {
-            var rivals = self.rivals.removeValue(forKey: name) ?? []
-            hasRivalGone = rivals.contains { $0.node == node && $0.since != since }
-            rivals.removeAll { $0.node == node }
-            if since > 0, rivals.count <= self.service.host.peerCount {
-                rivals.append(Rival(node: node, since: since, heardAt: self.service.host.instant))
-            }
-            if !rivals.isEmpty, self.rivals.count < Self.keysMax { self.rivals[name.copied] = rivals }
+        guard let announcement = WaiterAnnouncement(decoding: message) else { return }
+        let host = self.service.host
+        var hasWaiterLeft = false
+        if let waiter = announcement.waiter {
+            hasWaiterLeft = self.remoteWaiters.update(
+                waiter, on: announcement.name, peerCount: host.peerCount, at: host.instant)
         }
-        if (try? reader.readFixed(as: UInt8.self)) != 0 {
-            self.wakeAfterFill(name)
-        } else if hasRivalGone {
-            self.wake(name)
+        if announcement.isFilled {
+            self.wakeAfterFill(announcement.name)
+        } else if hasWaiterLeft {
+            self.wake(announcement.name)
         }
     }
 
-    /// Their clients have not come for what was left to them.
-    func forgetOtherNodes(on name: ObjectName) { self.rivals[name] = nil }
+    /// A link has opened. The peer may have restarted, or may have missed announcements.
+    func onPeerUp(_ node: NodeID) {
+        self.reviewRouting(relinked: node)
+        guard !self.registrations.usesOwners else { return }
+        for name in self.waiting.keys.sorted() where self.announced(on: name) != nil {
+            self.sendAnnouncement(for: name, isFilled: false, to: node)
+        }
+    }
 
-    // MARK: - Owners
+    // MARK: - Registrations at the owners
 
-    private func hearsOfEveryFill(of name: ObjectName, at now: Instant) -> Bool {
-        !self.registers || self.registrations.watches(name, at: now)
+    func hearsOfEveryFill(of name: ObjectName, at now: Instant) -> Bool {
+        !self.registrations.isActive || self.registrations.watches(name, at: now)
     }
 
     private func register(_ name: ObjectName, watches: Bool, lookedAt: Instant) {
@@ -261,11 +208,11 @@ final class BlockedClients {
 
     /// A client is about to read its keys.
     func beginLook(of client: BlockedClient) {
-        guard self.registers else { return }
+        guard self.registrations.isActive else { return }
         let now = self.service.host.instant
         for name in Self.watchedKeys(of: client) where self.registrations.needsRenewal(ofWatch: name, at: now) {
-            if !self.registrations.watches(name, at: now), self.lengths[name]?.length == 0 { self.lengths[name] = nil }
-            self.register(name, watches: true, lookedAt: self.reads[name]?.beganAt ?? now)
+            if !self.registrations.watches(name, at: now), self.lengths.isKnownEmpty(name) { self.lengths.forget(name) }
+            self.register(name, watches: true, lookedAt: self.lengths.readBeganAt(name) ?? now)
         }
     }
 
@@ -283,21 +230,10 @@ final class BlockedClients {
     /// The clients do not read their keys again, because all nodes would lock them at the same moment. The new owners
     /// report the fills that the clients may have missed.
     func reviewRouting(relinked node: NodeID? = nil) {
-        let now = self.service.host.instant
-        let isLarge = self.service.isLargeCluster
-        let usesOwners = isLarge && self.service.links.older.isEmpty
-        if usesOwners, !self.usesOwners { self.rivals = [:] }
-        self.usesOwners = usesOwners
-        if isLarge { self.registersUntil = now.advanced(by: WaiterRegistry.lease) }
-        let registers = now < self.registersUntil
-        if registers != self.registers {
-            self.registers = registers
-            self.registrations.removeAll(except: [])
-        } else if !registers || node == nil && self.routingStamp == self.service.host.routingStamp {
-            return
-        }
-        guard registers else { return }
-        self.routingStamp = self.service.host.routingStamp
+        let usedOwners = self.registrations.usesOwners
+        let mustRegisterAgain = self.registrations.review(hasNewLink: node != nil)
+        if self.registrations.usesOwners, !usedOwners { self.remoteWaiters.removeAll() }
+        guard mustRegisterAgain else { return }
         let names = Set(self.waiting.keys).union(self.readers.keys)
         self.registrations.removeAll(except: names)
         for name in names.sorted() { self.registerAgain(name, relinked: node) }
@@ -311,17 +247,5 @@ final class BlockedClients {
         guard since > 0 || watches, let lookedAt = clients.map(\.lookedAt).min() else { return }
         self.registrations.repeatAtNewOwners(
             .init(since: since, watches: watches, lookedAt: lookedAt), for: name, relinked: node)
-    }
-
-    /// Forgets what is out of date.
-    func sweep(at now: Instant) {
-        self.registrations.sweep(at: now)
-        self.lengths = self.lengths.filter {
-            now < $0.value.until || $0.value.length > 0 && self.waiting[$0.key] != nil
-        }
-        self.rivals = self.rivals.compactMapValues { all in
-            let left = all.filter { now.since($0.heardAt) < BlockedClient.interval * 2 }
-            return left.isEmpty ? nil : left
-        }
     }
 }

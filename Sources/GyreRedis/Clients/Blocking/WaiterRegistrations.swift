@@ -23,8 +23,30 @@ final class WaiterRegistrations {
 
     private unowned let service: RedisService
     private var registered: [ObjectName: Registered] = [:]
+    /// Whether reports go to the owners of a key instead of to all nodes.
+    private(set) var usesOwners = false
+    /// Whether clients register at the owners. They do whenever another node may be using the owners, even if this node
+    /// does not: it may have a link to an older node, or be the first to learn that the cluster has become small.
+    private(set) var isActive = false
+    private var activeUntil = Instant.start
+    private var routingStamp: UInt64 = 0
 
     init(_ service: RedisService) { self.service = service }
+
+    /// Follows the size of the cluster and its links. Returns whether an owner may lack the registrations of this node.
+    func review(hasNewLink: Bool) -> Bool {
+        let host = self.service.host
+        let now = host.instant
+        let isLarge = self.service.isLargeCluster
+        self.usesOwners = isLarge && self.service.links.older.isEmpty
+        if isLarge { self.activeUntil = now.advanced(by: WaiterRegistry.lease) }
+        let wasActive = self.isActive
+        self.isActive = now < self.activeUntil
+        if self.isActive != wasActive { self.registered = [:] }
+        guard self.isActive, !wasActive || hasNewLink || self.routingStamp != host.routingStamp else { return false }
+        self.routingStamp = host.routingStamp
+        return true
+    }
 
     /// Whether the owners report every fill of the key to this node.
     func watches(_ name: ObjectName, at now: Instant) -> Bool {

@@ -116,7 +116,7 @@ final class WaiterRegistry {
             guard self.turns[token]?.node != entry.node else { break }
             // Without a deadline, nothing would wake the next node if this one failed.
             guard self.turns.count < Self.turnsMax else { continue }
-            let deadline = now.advanced(by: BlockedClient.courtesy)
+            let deadline = now.advanced(by: RemoteWaiters.turnSpan)
             self.turns[token] = Turn(name: name.copied, node: entry.node, deadline: deadline)
             break
         }

@@ -1,0 +1,48 @@
+import GyreBase
+import GyreCausality
+import NIOCore
+
+/// What a node of a small cluster broadcasts about a key for which clients may be blocked (docs/internals/wire.md).
+struct WaiterAnnouncement {
+    /// The longest-waiting client of the sender.
+    struct Waiter {
+        let node: UInt64
+        /// When it began to wait, in the cluster's milliseconds; 0 if the sender has no such client.
+        let since: UInt64
+    }
+
+    let name: ObjectName
+    /// Nil in the announcements of early versions, which consist of the name of a filled key.
+    let waiter: Waiter?
+    /// Whether the key may have an element.
+    let isFilled: Bool
+
+    init(_ name: ObjectName, waiter: Waiter, isFilled: Bool) {
+        self.name = name
+        self.waiter = waiter
+        self.isFilled = isFilled
+    }
+
+    init?(decoding message: ByteBuffer) {
+        var reader = ByteReader(message)
+        guard let name = try? ObjectName(decoding: &reader) else { return nil }
+        self.name = name
+        if let node = try? reader.readFixed(as: UInt64.self), let since = try? reader.readFixed(as: UInt64.self) {
+            self.waiter = Waiter(node: node, since: since)
+        } else {
+            self.waiter = nil
+        }
+        self.isFilled = (try? reader.readFixed(as: UInt8.self)) != 0
+    }
+
+    var encoded: ByteBuffer {
+        var writer = ByteWriter()
+        self.name.encode(into: &writer)
+        if let waiter = self.waiter {
+            writer.writeInteger(waiter.node)
+            writer.writeInteger(waiter.since)
+            writer.writeInteger(self.isFilled ? 1 as UInt8 : 0)
+        }
+        return writer.finish()
+    }
+}
