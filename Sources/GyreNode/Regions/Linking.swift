@@ -135,7 +135,7 @@ extension Node {
             self.refuse(connection, obstacle)
             return false
         } else if let record, record.isRemoved {
-            reason = "region \(record.region) was removed"
+            reason = LinkHello.objection(toRemoved: record.region)
         } else if self.regions[hello.region] == nil || self.regions.kept == nil || self.isBanned {
             reason = "\(self.membership.me.name) has no record of this region link"
         } else if record?.banned.contains(hello.node) ?? false {

@@ -367,7 +367,7 @@ def test_a_removed_region_stays_out(cluster, keys):
     (empty,) = linked.network.region("eu", 1, replicas=1)
     assert "has the removed region eu as its home" in admin(us[0], "region", "add", "eu", remote_address(empty), code=64)
     admin(us[0], "bucket", "set", "jobs", "home=us")
-    until(lambda: eu[2].json("region", "list")["regions"] == [], "eu knows that it was removed")
+    until(lambda: all(node.json("region", "list")["regions"] == [] for node in [*eu, *us]), "every node knows that eu was removed")
     for node, other, name in (us[1], eu[0], "eu"), (eu[1], us[0], "us"):
         assert "with empty data directories" in admin(node, "region", "add", name, remote_address(other), code=64)
         assert node.client()("DEL", "own") == 1
