@@ -47,6 +47,15 @@ struct ScriptSequenceTests {
         #expect(self.cluster.scriptSequenceCount(of: 0) == 2)
     }
 
+    @Test func reserveMemoryForWhatEarlierScriptsHaveWritten() throws {
+        let client = self.cluster.connect()
+        let scripts = (0..<3).map { "EVAL 'SETRANGE s\($0) 500000 x' 1 s\($0)" }
+        client.send(["MULTI"] + scripts + ["EVAL 'SLEEP 1000' 0", "EXEC"])
+        try self.cluster.pass(.milliseconds(600))
+        #expect(self.cluster.memory(of: 0) >= 1_500_000)
+        #expect(try self.cluster.ask(client, []).hasSuffix("*4 *1 :500001 *1 :500001 *1 :500001 *0"))
+    }
+
     @Test func letALongPipelineCommitBetweenItsTransactions() throws {
         let client = self.cluster.connect()
         // Sequences of three scripts would first end with a transaction after 21 scripts.

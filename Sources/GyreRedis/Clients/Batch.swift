@@ -36,6 +36,8 @@ final class Batch: Work {
     /// The texts of the scripts, or the replies in their place.
     private var sources: [ScriptStore.Found] = []
     private var scriptsRun = 0
+    /// Whether scripts have run since the execution last reserved memory for the growth of the transaction.
+    private var hasUnreservedGrowth = false
     private var replies: [Reply] = []
     /// The reply in place of all, where nothing is written.
     private var refusal: Reply?
@@ -143,6 +145,11 @@ final class Batch: Work {
 
     /// Runs one command.
     func apply(to transaction: inout Transaction) -> Progress {
+        if self.hasUnreservedGrowth {
+            // The execution reserves that memory after every step, but not before a pause.
+            self.hasUnreservedGrowth = false
+            return .unfinished
+        }
         let now = self.service.host.instant
         if self.beganAt == nil {
             if let refusal = self.calls.refusal { return self.abandon(refusal) }
@@ -225,6 +232,7 @@ final class Batch: Work {
         ScriptSequence.run(self.scripts[places], self.sources[places], for: self.user, in: execution, self.service) {
             outcomes in
             self.scriptsRun += outcomes.count
+            self.hasUnreservedGrowth = true
             for outcome in outcomes where self.refusal == nil {
                 switch outcome.result {
                 case .failure(let error): self.refusal = .error(error.text)
@@ -236,7 +244,12 @@ final class Batch: Work {
     }
 
     func restart() {
-        (self.replies, self.refusal, self.scriptsRun, self.beganAt, self.reservation.bytes) = ([], nil, 0, nil, 0)
+        self.replies = []
+        self.refusal = nil
+        self.scriptsRun = 0
+        self.hasUnreservedGrowth = false
+        self.beganAt = nil
+        self.reservation.bytes = 0
     }
 
     func finish(_ error: ExecutionError?) {

@@ -24,8 +24,8 @@ package final class ScriptSequence: @unchecked Sendable {
     /// No script starts after this time. It is below the time after which `SCRIPT KILL` applies, so a script that can
     /// be killed is always the last of its sequence.
     private static let timeMax = TimeSpan.milliseconds(50)
-    /// No script starts once replies, messages and monitor lines take this much, because only the event loop reserves
-    /// memory for them.
+    /// No script starts once replies, messages, monitor lines and the growth of keys take this much, because only the
+    /// event loop reserves memory for them beyond the end of a script.
     private static let bytesMax = 256 << 10
     /// The most keys that its scripts assume absent. The execution counts them only when the sequence has ended.
     private static let absentKeysMax = 1_024
@@ -46,6 +46,8 @@ package final class ScriptSequence: @unchecked Sendable {
     private var ended: [(session: ScriptSession?, outcome: Outcome)] = []
     /// How many messages the transaction had when the current script started.
     private var earlierMessageCount = 0
+    /// How much the keys of the transaction had grown in memory by then.
+    private var earlierFootprint = 0
     private var bytes = 0
     private var mayContinue = true
 
@@ -102,6 +104,7 @@ package final class ScriptSequence: @unchecked Sendable {
                 self.refuse("ERR Can not execute a script with write flag using *_ro command.")
             case .success(let source):
                 self.earlierMessageCount = self.transaction.messages.count
+                self.earlierFootprint = self.transaction.growth.footprint
                 return ScriptSession(
                     script, source, user: self.user, rights: self.rights, isMonitored: self.isMonitored,
                     absentKeysMax: self.mayAssumeAbsentKeys ? Self.absentKeysMax - self.absentKeys.count : 0,
@@ -123,6 +126,7 @@ package final class ScriptSequence: @unchecked Sendable {
         }
         self.ended.append((session, outcome))
         self.bytes += outcome.bytes + session.monitoredBytes
+        self.bytes += max(0, self.transaction.growth.footprint - self.earlierFootprint)
         self.mayContinue = session.isFinal(result) && elapsed < Self.timeMax && self.bytes < Self.bytesMax
     }
 
