@@ -57,6 +57,8 @@ final class Batch: Work {
     struct Refusal: Error {
         let reply: Reply
         var cause: ExecutionError?
+        /// The place of the part at which the batch was abandoned, if it was abandoned before its end.
+        var failedPart: Int?
     }
 
     init(
@@ -258,7 +260,9 @@ final class Batch: Work {
         if error != .tooLarge { self.noteTraffic() }
         let replies = self.replies.takeAll()
         let refusal = error == nil || error == .abandoned ? self.refusal : error.map(Reply.init)
-        self.done.take()?(refusal.map { .failure(Refusal(reply: $0, cause: error)) } ?? .success(replies))
+        let failedPart = error == .abandoned && replies.count < self.parts.count ? replies.count : nil
+        self.done.take()?(
+            refusal.map { .failure(Refusal(reply: $0, cause: error, failedPart: failedPart)) } ?? .success(replies))
     }
 
     /// Adds the buckets that it may have written, once it has run.

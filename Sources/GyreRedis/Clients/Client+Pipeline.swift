@@ -130,6 +130,15 @@ extension Client {
     /// Begins a command, or lets it wait; returns the command that it waits for.
     @discardableResult
     func schedule(_ command: PendingCommand, _ start: PendingCommand.Start) -> PendingCommand? {
+        if let held = self.heldWrite {
+            // Waiting gains nothing unless the next write would otherwise need a commit of its own.
+            let needsOwnCommit = command.access.isWrite && command.access.follows(held.access)
+            if held.followers.isEmpty, !needsOwnCommit { self.releaseHeldWrite() }
+        } else if self.hasMoreInput, self.pipeline.count == 1, command.mayLeadGroup {
+            command.start = start
+            self.heldWrite = command
+            return nil
+        }
         if let stages = command.stages, !stages.add(command) {
             command.start = start
             return nil
@@ -141,6 +150,16 @@ extension Client {
         command.start = start
         blocker.followers.append(command)
         return blocker
+    }
+
+    /// The connection has run all commands that it has, or may run no more for now.
+    package func endInput() {
+        self.hasMoreInput = false
+        self.releaseHeldWrite()
+    }
+
+    private func releaseHeldWrite() {
+        if let held = self.heldWrite.take() { self.resume(held) }
     }
 
     private func start(_ command: PendingCommand, _ start: PendingCommand.Start) {
@@ -202,19 +221,20 @@ extension Client {
             (command.reply, command.replyBytes) = (reply, reply.bytesExpected)
             self.heldBytes += command.replyBytes
         }
-        // A follower that has waited for another command before may have been added after a later one.
-        let followers = command.followers.takeAll().sorted { $0.number &- command.number < $1.number &- command.number }
-        for follower in followers {
-            if follower.readsEarlierWrite {
-                self.read(follower, written: reply.isError ? nil : written)
-            } else {
-                self.resume(follower)
-            }
-        }
+        if !command.followers.isEmpty { self.resumeFollowers(of: command, written: reply.isError ? nil : written) }
         guard command.outlivesClient, self.outliving > 0 else { return }
         self.outliving -= 1
         if let stages = command.stages.take() { self.noteEnd(of: command, reply, in: stages) }
         if self.outliving == 0, !self.isConnected { self.dropPending() }
+    }
+
+    private func resumeFollowers(of command: PendingCommand, written: ByteBuffer?) {
+        var followers = command.followers.takeAll()
+        // A follower that has waited for another command before may have been added after a later one.
+        followers.sort { $0.number &- command.number < $1.number &- command.number }
+        for follower in followers {
+            if follower.readsEarlierWrite { self.read(follower, written: written) } else { self.resume(follower) }
+        }
     }
 
     /// The `SET` before a `GET` of its key is over.

@@ -49,6 +49,10 @@ package final class Client {
     private(set) var dispatched: (Command, Arguments)?
     /// The `EXEC` whose commands are being entered, where each runs by itself.
     var filling: ExecStages?
+    /// Whether the connection has more input, and will call `endInput` once it has run the commands in it.
+    package var hasMoreInput = false
+    /// The first write of a pipeline, while it waits for the commands that may share its transaction.
+    var heldWrite: PendingCommand?
     /// Commands that are not over and are done though the client is gone.
     package internal(set) var outliving = 0 { didSet { self.service.outliving += self.outliving - oldValue } }
     /// What it waits for with a command such as `BLPOP`.
@@ -300,6 +304,7 @@ package final class Client {
     /// Forgets the commands whose replies are not sent.
     package func dropPending() {
         self.pipeline.removeAll()
+        self.heldWrite = nil
         (self.expectedValues, self.heldBytes, self.outliving) = (0, 0, 0)
     }
 }

@@ -108,7 +108,9 @@ final class PendingCommand {
     var call: Call?
     /// How it runs in a transaction with other commands; nil if it cannot, or has begun.
     var joinable: Joinable?
-    /// Whether it is a write that had to wait for an earlier command.
+    /// How many groups have failed while it was a member.
+    var failedGroups: UInt8 = 0
+    /// Whether it is a write that had to wait for another command.
     var isDelayedWrite = false
     /// Commands that wait until this one is over.
     var followers: [PendingCommand] = []
@@ -130,6 +132,9 @@ final class PendingCommand {
     /// Whether it is done though its client is gone by its turn: the rest of an `EXEC`, a message, and a write. Some
     /// clients send writes and close the connection without reading the replies.
     var outlivesClient: Bool { self.stages != nil || self.access.mode == .publish || self.isDelayedWrite }
+
+    /// Whether it is a write that gains from sharing a transaction with the writes behind it.
+    var mayLeadGroup: Bool { self.access.isWrite && !self.access.isPlainSet && self.stages == nil }
 
     init(
         _ access: KeyAccess, _ operation: OperationKind, bytes: Int, version: ProtocolVersion? = nil, of client: Client

@@ -18,6 +18,13 @@ struct Joinable {
 
 /// Waiting commands of one connection that run as one transaction, which keeps their order without a commit for each.
 struct PipelineGroup {
+    struct Member {
+        let command: PendingCommand
+        let joinable: Joinable
+        /// How the command begins by itself, if the group ends without having run it.
+        let start: PendingCommand.Start
+    }
+
     /// The most keys that the commands may declare together.
     private static let keysMax = 1_024
     private static let partsMax = 2_048
@@ -25,8 +32,11 @@ struct PipelineGroup {
     private static let bytesMax = 4 << 20
     /// If more plain `SET`s than this follow one another, they are left out, because they are cheaper by themselves.
     private static let plainSetsMax = 16
+    /// A command runs by itself once so many of its groups have failed. Otherwise each failing command of a pipeline
+    /// would cost a transaction on the keys of all later ones.
+    private static let failedGroupsMax: UInt8 = 3
 
-    private(set) var members: [(command: PendingCommand, joinable: Joinable)] = []
+    private(set) var members: [Member] = []
     private var tokens: Set<UInt64> = []
     private var partCount = 0
     private var bytes = 0
@@ -51,7 +61,7 @@ struct PipelineGroup {
 
     /// Adds a command if it can begin now as a part of the group.
     private mutating func admit(_ command: PendingCommand, _ access: KeyAccess, besides outside: [KeyAccess]) -> Bool {
-        guard command.start != nil, let joinable = command.joinable else { return false }
+        guard let start = command.start, let joinable = command.joinable else { return false }
         if let first = self.members.first, first.joinable.calls[0].user !== joinable.calls[0].user { return false }
         guard !outside.contains(where: access.concerns) else { return false }
         let tokens = joinable.names.map(\.token.rawValue)
@@ -61,7 +71,7 @@ struct PipelineGroup {
         guard self.tokens.count + new <= Self.keysMax, self.partCount + joinable.parts.count <= Self.partsMax,
             self.bytes + command.request.bytes <= Self.bytesMax
         else { return false }
-        self.members.append((command, joinable))
+        self.members.append(Member(command: command, joinable: joinable, start: start))
         self.tokens.formUnion(tokens)
         self.partCount += joinable.parts.count
         self.bytes += command.request.bytes
@@ -73,8 +83,9 @@ struct PipelineGroup {
     /// share the queue of that key.
     var isWorthwhile: Bool {
         guard self.members.count > 1, let first = self.members.first?.command.access else { return false }
-        return self.members.dropFirst().contains { command, _ in
-            command.access.mode == .read || command.access.isWrite && command.access.follows(first)
+        return self.members.dropFirst().contains { member in
+            let access = member.command.access
+            return access.mode == .read || access.isWrite && access.follows(first)
         }
     }
 
@@ -90,6 +101,19 @@ struct PipelineGroup {
         }
         return batch
     }
+
+    /// Decides which commands run by themselves, after the transaction has failed without effect. If it has failed at a
+    /// certain part, the other commands may form new groups.
+    func dissolve(failedPart: Int?) {
+        var start = 0
+        for member in self.members {
+            let places = start..<start + member.joinable.parts.count
+            start = places.upperBound
+            member.command.failedGroups += 1
+            let isSuspect = failedPart.map { places.contains($0) } ?? true
+            if isSuspect || member.command.failedGroups == Self.failedGroupsMax { member.command.joinable = nil }
+        }
+    }
 }
 
 extension Client {
@@ -100,8 +124,9 @@ extension Client {
         guard group.isWorthwhile else { return false }
         let batch = group.batch(self.service)
         let beganAt = self.service.host.instant
-        let starts = group.members.map { $0.command.start.take() }
-        for (command, _) in group.members {
+        for member in group.members {
+            let command = member.command
+            command.start = nil
             command.startedAt = beganAt
             // A later write of the same key must not enter that key's queue beside the transaction.
             if command.access.isWrite { self.pipeline.touch(command, KeyAccess(.update, token: command.access.token)) }
@@ -109,7 +134,7 @@ extension Client {
         batch.run { result in
             batch.noteWrites(in: &self.written)
             let replies = self.replies(of: group, result, took: self.service.host.instant.since(beganAt))
-            self.end(group, starts: starts, replies: replies)
+            self.end(group, replies: replies)
         }
         return true
     }
@@ -120,7 +145,8 @@ extension Client {
         case .success(let all):
             var rest = all[...]
             var replies: [Reply] = []
-            for (_, joinable) in group.members where !rest.isEmpty {
+            for member in group.members where !rest.isEmpty {
+                let joinable = member.joinable
                 let own = Array(rest.prefix(joinable.parts.count))
                 precondition(own.count == joinable.parts.count, "a batch has ended within a command")
                 rest = rest.dropFirst(own.count)
@@ -132,21 +158,20 @@ extension Client {
             guard refusal.cause?.mayBeCausedByOneCommand(after: took) ?? true else {
                 return group.members.map { _ in refusal.reply }
             }
-            for member in group.members { member.command.joinable = nil }
+            group.dissolve(failedPart: refusal.failedPart)
             return []
         }
     }
 
     /// Completes the commands that have replies. The others wait again.
-    private func end(_ group: PipelineGroup, starts: [PendingCommand.Start?], replies: [Reply]) {
-        let commands = group.members.map(\.command)
-        let left = zip(commands, starts).dropFirst(replies.count).filter { self.pipeline.contains($0.0) }
+    private func end(_ group: PipelineGroup, replies: [Reply]) {
+        let left = group.members.dropFirst(replies.count).filter { self.pipeline.contains($0.command) }
         // They keep the stricter access. Otherwise a new command could overtake one that is waiting for them.
-        for (command, start) in left { command.start = start }
-        for (command, reply) in zip(commands, replies) {
-            if command.values > 0 { self.pace.note(reply.bytesExpected) }
-            self.complete(command, reply)
+        for member in left { member.command.start = member.start }
+        for (member, reply) in zip(group.members, replies) {
+            if member.command.values > 0 { self.pace.note(reply.bytesExpected) }
+            self.complete(member.command, reply)
         }
-        for (command, _) in left { self.resume(command) }
+        for member in left { self.resume(member.command) }
     }
 }

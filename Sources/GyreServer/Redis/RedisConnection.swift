@@ -196,7 +196,10 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     func readOn() {
         // What is begun now is charged by itself.
         self.unparsed.bytes = 0
-        defer { self.chargeCommands() }
+        defer {
+            self.client.endInput()
+            self.chargeCommands()
+        }
         do throws(ParseError) {
             while !self.isClosing {
                 guard self.hasRoom else { return self.pauseReading() }
@@ -239,6 +242,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         }
         let arguments = self.parser.arguments
         self.parser.consume()
+        client.hasMoreInput = self.parser.bytesHeld > 0
         client.run(command, arguments)
     }
 

@@ -93,8 +93,10 @@ package final class SimConnection {
                 let (command, arguments) = (CommandTable.find(self.parser.name), self.parser.arguments)
                 self.parser.consume()
                 self.client.begin(command, at: self.host.instant)
+                self.client.hasMoreInput = self.parser.bytesHeld > 0
                 self.client.run(command, arguments)
             }
+            self.client.endInput()
             // An `EXEC` that runs key by key has several replies, of which the client takes only the header.
             guard let awaited = self.awaited, self.replies.count >= awaited.count else { return }
             self.awaited = nil

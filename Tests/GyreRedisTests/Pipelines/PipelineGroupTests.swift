@@ -35,7 +35,7 @@ struct PipelineGroupTests {
     // MARK: - Cost
 
     @Test(arguments: [PipelineMode.strict, .available])
-    func aHundredWritesTakeAtMostTwoCommits(mode: PipelineMode) throws {
+    func aHundredWritesTakeOneCommit(mode: PipelineMode) throws {
         let cluster = try mode.cluster()
         // Storing a new script is a write of its own.
         try converse("EVAL 'INCR KEYS[1];INCR total' 1 first\nwait 100", in: cluster)
@@ -47,15 +47,14 @@ struct PipelineGroupTests {
         for template in templates {
             let commands = (0..<100).flatMap { pipelineCommands(template, "\($0)", "") }
             let commits = try self.commits(of: commands, in: cluster)
-            #expect((1...2).contains(commits), "\(template)")
+            #expect(commits == 1, "\(template)")
         }
         try converse("MGET total right one | HGET hash99 f -> *3 $3 101 $3 100 $3 100 $1 v", in: cluster)
     }
 
     @Test func aTransactionHasAtMost1024Keys() throws {
         let cluster = try RedisCluster(nodes: 3)
-        // The first command starts before the others have arrived.
-        #expect(try self.commits(of: (0..<1_030).map { "INCR k\($0)" }, in: cluster) == 3)
+        #expect(try self.commits(of: (0..<1_025).map { "INCR k\($0)" }, in: cluster) == 2)
     }
 
     @Test(arguments: [PipelineMode.strict, .available])
@@ -95,6 +94,34 @@ struct PipelineGroupTests {
         #expect(cluster.memory(of: 0) < 1_024)
     }
 
+    @Test func theCommandsAroundAFailingOneStillShareCommits() throws {
+        let cluster = try RedisCluster(nodes: 3)
+        let before = (0..<20).map { "INCR a\($0)" }
+        let after = (0..<20).map { "INCR b\($0)" }
+        let replies = try cluster.ask(cluster.connect(), before + ["SETRANGE large 90000000 x"] + after)
+        let outcomes = replies.split(separator: " ").filter { $0.hasPrefix(":") || $0.hasPrefix("-") }.map(String.init)
+        let successes = Array(repeating: ":1", count: 20)
+        #expect(outcomes == successes + ["-TOOLARGE"] + successes)
+        try cluster.wait(.milliseconds(100))
+        #expect(try cluster.statusCounter("transactions_committed", of: 0) == 2)
+    }
+
+    @Test func aPipelineOfFailingCommandsIsRegroupedOnlyTwice() throws {
+        let cluster = try RedisCluster(nodes: 3)
+        _ = cluster.takeRequests()
+        let replies = try cluster.ask(cluster.connect(), (0..<20).map { "SETRANGE k\($0) 90000000 x" })
+        #expect(replies.split(separator: " ").count { $0 == "-TOOLARGE" } == 20)
+        // Each key is read by at most three groups, and once for its own command.
+        #expect(cluster.takeRequests().count <= 4 * 20)
+    }
+
+    @Test func aWriteDoesNotWaitForTheRestOfTheNextCommand() throws {
+        let cluster = try RedisCluster(nodes: 3)
+        let connection = cluster.connect()
+        connection.send(["INCR a", "*2\r\n$4\r\nINCR"])
+        #expect(try cluster.receive(on: connection, within: .seconds(1)) == ":1")
+    }
+
     /// The commands arrive one by one: before their transaction starts, while it runs, and after it has failed or has
     /// ended early.
     @Test(arguments: [PipelineMode.strict, .available], ["SETRANGE large 9000000 x", "EVAL 'SLEEP 110' 1 slow"])
@@ -121,7 +148,9 @@ struct PipelineGroupTests {
         connection.client.user = User { rights }
         let script = "EVAL 'SLEEP 90' 1 slow"
         try converse(script, in: cluster)
-        connection.send((isRunning ? ["INCR a", script] : [script, "INCR a"]) + ["INCR secret", "INCR b"])
+        connection.send([isRunning ? "INCR a" : script])
+        try cluster.pass(.microseconds(1))
+        connection.send([isRunning ? script : "INCR a", "INCR secret", "INCR b"])
         try cluster.pass(.milliseconds(70))
         rights = WithoutSecret()
         #expect(try cluster.ask(connection, []) == (isRunning ? ":1 *0" : "*0 :1") + " -NOPERM :1")
