@@ -67,11 +67,13 @@ package final class Execution {
     /// Its number among those that renew their locks.
     private var number: UInt64?
     private(set) var (attempts, extensions) = (0, 0)
+    /// Whether its transaction may read a key from one replica. An attempt after a conflict reads and repairs all of them.
+    private(set) var defersValidation = true
     /// Whether its first write has begun.
     var isCommitting = false
     private var beganAt = Instant.start
     /// Nil unless it reads several keys without locks.
-    private var readStart: ReadStart?
+    private(set) var readStart: ReadStart?
     private var appliedAt = Instant.start
     var forwardAt = Instant.start
     var renewAt = Instant.start
@@ -134,7 +136,7 @@ package final class Execution {
         }
         let id = self.executor.nextID()
         self.way = .atomic(id)
-        store.ask(.begin(id, self.names)) { failure in
+        store.ask(.begin(id, self.names, defersValidation: self.defersValidation)) { failure in
             if failure == .timeout { return self.end(.busy) }
             if let failure { return self.fail(failure) }
             self.fetch(self.names, under: id) { result in
@@ -154,7 +156,8 @@ package final class Execution {
         (self.number, self.executor.renewing[number]) = (number, self)
     }
 
-    private func fail(_ failure: Failure) {
+    func fail(_ failure: Failure) {
+        self.defersValidation = false
         if failure.isRetryableConflict { self.retry() } else { self.end(.failed(failure)) }
     }
 
@@ -357,7 +360,7 @@ package final class Execution {
                 self.forwardAt = self.executor.store.instant
                 return elsewhere(self)
             }
-            if !self.isPlain, let error = self.reserveGrowth() { return self.end(error) }
+            if !self.isPlain, let error = self.reserveGrowth() { return self.endAfterValidation(error) }
             if self.applied < self.jobs.count, self.executor.store.isTurnOver { return self.resumeLater() }
         }
         if self.undeclared.isEmpty { self.commit() } else { self.validate(then: self.commit) }
@@ -367,7 +370,7 @@ package final class Execution {
     ///
     /// The lock may have been lost before they arrived, and another node may have written since. Only a write would
     /// reveal that.
-    private var leavesLateJobs: Bool {
+    var leavesLateJobs: Bool {
         self.jobs.count > self.earlyCount && !self.transaction.hasWrites
             && self.executor.store.usesBallots(in: self.names[0].bucket)
     }
@@ -385,59 +388,12 @@ package final class Execution {
         invariant(self.mode.contains(.exclusive), "work that is abandoned cannot begin again")
         switch self.interruption.take() {
         case .again: self.retry()
-        case .tooLarge: self.end(.tooLarge)
-        case nil: self.validate { self.end(.abandoned) }
+        case .tooLarge: self.endAfterValidation(.tooLarge)
+        case nil: self.validate { self.endAfterValidation(.abandoned) }
         }
     }
 
-    // MARK: - Committing
-
-    /// All writes leave through here.
-    private func commit() {
-        // A late job has undone the change of an earlier one.
-        if self.leavesLateJobs { return self.beginAgain() }
-        if self.executor.store.isTimeDisputed, self.transaction.keys.contains(where: \.dependsOnTime) {
-            return self.end(.failed(.clocksDisagree))
-        }
-        if self.way != .unlocked { self.transaction.allowReserve() }
-        if !self.preparesLists(then: self.write) { self.write() }
-    }
-
-    private func write() {
-        switch self.way {
-        case .unlocked: self.confirm()
-        case .leases: if self.mode.contains(.exclusive) { self.commitInStages() } else { self.commitOnlyKey() }
-        case .atomic(let id):
-            self.executor.cache.requests(for: self.transaction.keys, id) { self.commit($0, as: id) }
-        }
-    }
-
-    private func commit(_ writes: Result<[WriteRequest], KeyError>, as id: RequestID) {
-        do {
-            self.isCommitting = true
-            self.executor.store.ask(.commit(id, try writes.get())) { failure in
-                guard let failure else { return self.end(nil) }
-                if failure == .tooLarge(limit: UInt64(TransactionLimits.bytesMax)) { return self.end(.tooLarge) }
-                self.fail(failure)
-            }
-        } catch { self.end(.key(error)) }
-    }
-
-    /// Work that may have read half of a transaction runs again under locks.
-    private func confirm() {
-        invariant(!self.transaction.hasWrites, "work without locks has changed a key")
-        guard self.transaction.keys.count > 1, let start = self.readStart else { return self.end(nil) }
-        let names = self.names + self.undeclared
-        let seen = Dictionary(uniqueKeysWithValues: self.transaction.keys.map { ($0.name, $0.version) })
-        self.executor.confirm(names, seen: seen, since: start, lastReadAlone: self.lastReadAlone) { mayStand in
-            guard !mayStand else { return self.end(nil) }
-            self.unlock()
-            for job in self.jobs {
-                job.work.restart()
-                self.executor.run(job.work, on: names, job.mode.subtracting(.readOnly).union(.exclusive))
-            }
-        }
-    }
+    // MARK: - Ending
 
     func end(_ error: ExecutionError?) {
         if let number = self.number { self.executor.renewing[number] = nil }
@@ -485,7 +441,7 @@ package final class Execution {
         return []
     }
 
-    private func unlock() {
+    func unlock() {
         (self.reservation.bytes, self.journalBytes, self.grownBytes, self.isCommitting) = (0, 0, 0, false)
         for lock in self.locks.takeAll() { self.executor.store.release(lock.id) }
         guard case .atomic(let id) = self.way else { return }

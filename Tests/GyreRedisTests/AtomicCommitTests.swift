@@ -125,12 +125,12 @@ struct AtomicCommitTests {
     }
 
     @Test(arguments: [2, 10])
-    func takeAtMostFiveRoundTrips(count: Int) throws {
+    func takeTwoRoundTripsOnThreeNodes(count: Int) throws {
         let cluster = try RedisCluster(nodes: 3)
         cluster.setLatency(.milliseconds(25))
         let (keys, began) = ((0..<count).map { "k\($0)" }, cluster.now)
         #expect(try cluster.ask(cluster.connect(), ["MULTI"] + keys.map { "INCR \($0)" } + ["EXEC"]).hasSuffix(":1 :1"))
-        #expect(cluster.now.since(began).wholeMilliseconds / 50 == (count == 2 ? 4 : 5))
+        #expect(cluster.now.since(began).wholeMilliseconds / 50 == 2)
     }
 
     @Test func thatWaitForTheSameKeysRunAsOneAndFailAlone() throws {

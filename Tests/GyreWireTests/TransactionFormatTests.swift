@@ -61,6 +61,32 @@ struct TransactionFormatTests {
         }
     }
 
+    @Test func votesHaveTheirBytesAndReachOnlyPeersWithFastCommits() throws {
+        let read = VoteRequest.Read(position: 1, digest: 2, ballot: WriteBallot(number: 3, proposer: 4))
+        let start = "12 0000000000000007 01 00000001 0000000000000002 0000000000000003 0000000000000004"
+        let preparation = VoteRequest.Preparation(
+            parties: Self.parties, records: [try Self.record()], need: .update, completesQuorum: true)
+        let all: [(TransactionMessage, String)] = [
+            (.vote(VoteRequest(grant: 7, reads: [read], preparation: nil)), "\(start) 00"),
+            (
+                .vote(VoteRequest(grant: 7, reads: [read], preparation: preparation)),
+                "\(start) 01 \(Self.partyBytes) 01 0162016b 0172 01 01"
+            ),
+            (.validated, "13"),
+            (.declined(hasOtherRecords: true), "14 01"),
+        ]
+        for (said, payload) in all {
+            let message = PeerMessage.transaction(Self.id, said)
+            var bytes = ByteBuffer()
+            try FrameEncoder.encode(message, into: &bytes)
+            #expect(Self.hex(bytes.readableBytesView.dropFirst(16)) == (Self.idBytes + payload).filter { $0 != " " })
+            var decoder = FrameDecoder(handshakeDone: true)
+            decoder.append(bytes)
+            #expect(try decoder.next() == .peer(message))
+            #expect(message.downgraded(to: .directMessages) == nil)
+        }
+    }
+
     @Test func recordsHaveTheirBytesAndShowAnyDamage() throws {
         let one = try Self.record()
         let records: [(TransactionRecord, String)] = [

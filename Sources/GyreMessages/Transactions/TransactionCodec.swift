@@ -40,6 +40,7 @@ extension TransactionMessage {
         case lock = 1
         case locked, refused, renew, release, check, prepare, yes, recover, promised, accept, accepted, outcome, done
         case forget, probe, probed
+        case vote, validated, declined
     }
 
     private var kind: Kind {
@@ -61,6 +62,9 @@ extension TransactionMessage {
         case .forget: .forget
         case .probe: .probe
         case .probed: .probed
+        case .vote: .vote
+        case .validated: .validated
+        case .declined: .declined
         }
     }
 
@@ -68,7 +72,7 @@ extension TransactionMessage {
     package func encode(into writer: inout ByteWriter) {
         writer.writeInteger(self.kind.rawValue)
         switch self {
-        case .refused, .renew, .release, .yes, .done, .forget: break
+        case .refused, .renew, .release, .yes, .done, .forget, .validated: break
         case .lock(let round, let keep, let names, let waits):
             writer.writeInteger(round)
             writer.writeInteger(keep)
@@ -102,6 +106,8 @@ extension TransactionMessage {
         case .accepted(let ballot): writer.put(ballot)
         case .outcome(let outcome): writer.writeInteger(outcome.rawValue)
         case .probe(let slots): writer.list(slots) { $0.writeInteger($1) }
+        case .vote(let request): writer.put(request)
+        case .declined(let hasOtherRecords): writer.writeInteger(hasOtherRecords ? 1 : 0 as UInt8)
         }
     }
 
@@ -138,6 +144,9 @@ extension TransactionMessage {
         case .forget: self = .forget
         case .probe: self = try .probe(reader.list { reader throws(DecodeError) in try reader.readFixed() })
         case .probed: self = try .probed(microseconds: reader.readFixed())
+        case .vote: self = try .vote(reader.voteRequest())
+        case .validated: self = .validated
+        case .declined: self = try .declined(hasOtherRecords: reader.flag())
         }
     }
 }
@@ -223,6 +232,21 @@ extension ByteWriter {
         }
     }
 
+    fileprivate mutating func put(_ request: VoteRequest) {
+        self.writeInteger(request.grant)
+        self.list(request.reads) { writer, read in
+            writer.writeInteger(read.position)
+            writer.writeInteger(read.digest)
+            read.ballot.encode(into: &writer)
+        }
+        self.writeInteger(request.preparation == nil ? 0 : 1 as UInt8)
+        guard let preparation = request.preparation else { return }
+        self.put(preparation.parties)
+        self.put(preparation.records)
+        self.writeInteger(preparation.need.rawValue)
+        self.writeInteger(preparation.completesQuorum ? 1 : 0 as UInt8)
+    }
+
     fileprivate mutating func put(_ ballot: Ballot) {
         self.writeInteger(ballot.round)
         self.writeInteger(ballot.nonce)
@@ -281,6 +305,21 @@ extension ByteReader {
     fileprivate mutating func parties() throws(DecodeError) -> Parties {
         let holders = try self.list { reader throws(DecodeError) in try reader.node() }
         return Parties(holders: holders, deciders: try self.list { reader throws(DecodeError) in try reader.node() })
+    }
+
+    fileprivate mutating func voteRequest() throws(DecodeError) -> VoteRequest {
+        let grant = try self.readFixed(as: UInt64.self)
+        let reads = try self.list { reader throws(DecodeError) in
+            try VoteRequest.Read(
+                position: reader.readFixed(), digest: reader.readFixed(), ballot: WriteBallot(decoding: &reader))
+        }
+        guard try self.flag() else { return VoteRequest(grant: grant, reads: reads, preparation: nil) }
+        let parties = try self.parties()
+        let records = try self.records()
+        guard let need = DiskNeed(rawValue: try self.readFixed()) else { throw .invalid(field: "disk need") }
+        let preparation = VoteRequest.Preparation(
+            parties: parties, records: records, need: need, completesQuorum: try self.flag())
+        return VoteRequest(grant: grant, reads: reads, preparation: preparation)
     }
 
     fileprivate mutating func ballot() throws(DecodeError) -> Ballot {

@@ -102,6 +102,13 @@ package enum TransactionMessage: Hashable, Sendable {
     case probe([UInt16])
     /// So many microseconds ago, at least; 0 while one is prepared.
     case probed(microseconds: UInt64)
+    /// Compare these digests, and then prepare if there is something to write. The answer is `declined`, `validated`, `yes`
+    /// or `accepted`.
+    indirect case vote(VoteRequest)
+    /// The records match and the locks stand. This answers a `vote` without a preparation.
+    case validated
+    /// The sender has never prepared the transaction, and never will. Unlike `refused`, this also holds after a restart.
+    case declined(hasOtherRecords: Bool)
 }
 
 /// What a node keeps on its disk about a transaction.

@@ -14,12 +14,15 @@ package enum TransactionLimits {
 /// The reply is `stored` or a failure. After `exists` nothing has happened, and another attempt may succeed.
 package enum TransactionRequest: Sendable {
     /// Begins a transaction, and locks these sorted keys. A get whose `lock` is this name then reads one of them. Fails with `timeout` where a key
-    /// stays locked by others.
-    case begin(RequestID, [ObjectName])
+    /// stays locked by others. With `defersValidation`, a read may return a stale record, and the commit then fails with
+    /// `conflict`.
+    case begin(RequestID, [ObjectName], defersValidation: Bool = false)
     /// Locks further keys. They are out of order, so it waits for nobody who might wait for it.
     case extend(RequestID, [ObjectName])
     /// Does all writes or none, if the locks still stand.
     case commit(RequestID, [WriteRequest])
+    /// Confirms the reads of a transaction that will not commit, if their validation was deferred.
+    case validate(RequestID)
     /// Confirms that no transaction has written these keys since they began to be read without locks.
     case confirm([ObjectName], since: Instant)
 }

@@ -56,6 +56,12 @@ struct PendingWrites {
         !self.isEmpty && self.counts[self.slot(of: name)] > 0 && self.names.contains(name)
     }
 
+    /// The tags of the writes to this key.
+    func tags(of name: ObjectName) -> [UInt64] {
+        guard self.contains(name) else { return [] }
+        return zip(self.tags, self.names).compactMap { tag, other in other == name ? tag : nil }
+    }
+
     /// The tags of the writes to keys with these tokens.
     func tags(in tokens: ClosedRange<Token>) -> [UInt64] {
         zip(self.tags, self.names).compactMap { tag, name in name.flatMap { tokens.contains($0.token) ? tag : nil } }

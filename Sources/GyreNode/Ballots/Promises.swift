@@ -63,8 +63,7 @@ extension Node {
         let grant = if case .held(let number) = request.grant { number } else { request.tag }
         self.keepFormat(.ballots)
         if node != self.me, self.isForeign(name.token) { self.tellRing(to: node, wantsRest: true) }
-        guard self.locks.grants.isGranted(grant, of: node, for: name), self.clusterID != nil,
-            !self.isRebuilding(name.token), !self.isForeign(name.token),
+        guard self.locks.grants.isGranted(grant, of: node, for: name), self.mayPromise(for: name),
             node == self.me || self.inFlight < self.options.inFlightMax
         else { return self.refuse(request, of: node) }
 
@@ -89,6 +88,25 @@ extension Node {
             promise.reads.append(request)
         }
         self.ballots.promises[name] = promise
+    }
+
+    /// Whether this node is an owner that has every record which it has accepted for the key.
+    func mayPromise(for name: ObjectName) -> Bool {
+        self.clusterID != nil && !self.isRebuilding(name.token) && !self.isForeign(name.token)
+    }
+
+    /// Promises a ballot to a transaction that holds the lock and is about to vote. Returns false if the ballot is too low.
+    ///
+    /// The promise needs no lease on disk. A restart before the vote ends the lock, and a prepared lock survives it.
+    mutating func promiseTentatively(_ ballot: WriteBallot, for name: ObjectName, to part: Participation) -> Bool {
+        var promise = self.ballots.promises[name] ?? Promise()
+        if let current = promise.current { return current.ballot == ballot }
+        guard ballot > max(promise.earlier, self.ballots.counter.floor) else { return false }
+        promise.current = Promise.Current(
+            holder: part.id.coordinator, grant: part.id.number, tag: part.id.number, ballot: ballot, isFirm: false)
+        self.ballots.promises[name] = promise
+        self.ballots.counter.observe(ballot.number, at: self.now.instant)
+        return true
     }
 
     /// Whether the lock stands to which this node has promised the ballot.

@@ -89,7 +89,7 @@ struct LockOperation {
     /// Whether it stands in line where somebody else was first.
     let waits: Bool
     /// R and PR: so many replicas must have been read, as for a get.
-    let needs: (all: Int, primaries: Int)
+    var needs: (all: Int, primaries: Int)
     let began: Instant
     /// Until then the client waits.
     var deadline: Instant
@@ -132,6 +132,8 @@ struct LockOperation {
     var followers: [ReplyTarget] = []
     /// The transaction whose locks it reads under, if it takes none itself.
     var transaction: Coordination?
+    /// Whether it reads one holder of that transaction, and the others compare their records at the commit.
+    var defersValidation = false
     /// What the node itself has locked the object for.
     var chore: Chore?
     /// Owners that lack something of what was read.

@@ -202,8 +202,8 @@ extension Node {
             self.repairStale(index)
         }
         if let transaction {
-            self.noteRead(index, in: transaction)
-            return self.endLock(index, response)
+            let isValid = self.noteRead(index, in: transaction)
+            return self.endLock(index, isValid ? response : .failed(.conflict))
         }
         self.useLock(index, response)
     }

@@ -22,16 +22,31 @@ extension Node {
         own.phase = .voting
         own.deadline = self.now.instant.advanced(by: Self.waitMost).advanced(by: own.transferTime * 2)
         guard !own.holders.isEmpty else { return self.end(own, .transacted) }
-        for holder in own.holders {
-            let records = own.records(of: holder)
-            let grant = holder.grant ?? 0
-            if let name = records.first?.name, own.bytes <= Self.timedBytesMax {
-                self.time(.write, own.id.number, of: name, at: holder.node)
-            }
-            self.ask(
-                holder, own,
-                own.parties.map { .prepare(grant: grant, $0, records, need: own.diskNeed) } ?? .check(grant: grant))
+        guard let parties = own.parties else {
+            if own.hasDeferredReads { return self.validateReads(of: own) }
+            for holder in own.holders { self.ask(holder, own, .check(grant: holder.grant ?? 0)) }
+            return
         }
+        if self.mayCombineCommit(of: own) { own.combined = CombinedCommit() }
+        for holder in own.holders where own.combined == nil || holder.node == self.me {
+            self.askToPrepare(holder, own, parties)
+        }
+    }
+
+    mutating func askToPrepare(_ holder: Coordination.Holder, _ own: Coordination, _ parties: Parties) {
+        let records = own.records(of: holder)
+        let grant = holder.grant ?? 0
+        if let name = records.first?.name, own.bytes <= Self.timedBytesMax {
+            self.time(.write, own.id.number, of: name, at: holder.node)
+        }
+        let reads = self.readsToValidate(at: holder, in: own)
+        let completesQuorum = own.combined != nil && holder.node != self.me
+        guard completesQuorum || !reads.isEmpty else {
+            return self.ask(holder, own, .prepare(grant: grant, parties, records, need: own.diskNeed))
+        }
+        let preparation = VoteRequest.Preparation(
+            parties: parties, records: records, need: own.diskNeed, completesQuorum: completesQuorum)
+        self.ask(holder, own, .vote(VoteRequest(grant: grant, reads: reads, preparation: preparation)))
     }
 
     /// Whether a holder's disk takes its records, as far as this node knows.
@@ -84,13 +99,19 @@ extension Node {
         }
     }
 
-    mutating func onYes(_ own: Coordination, from node: NodeID) {
+    /// A holder has prepared, or its locks still stand. With `hasAccepted`, it needs no proposal.
+    mutating func onYes(_ own: Coordination, from node: NodeID, hasAccepted: Bool = false) {
         guard [.voting, .deciding, .committed].contains(own.phase), let holder = own.holder(node), !holder.hasVoted
         else { return }
         (holder.hasVoted, holder.question) = (true, nil)
         if own.phase == .committed { return self.hintMissing(own) }
         if own.phase == .deciding, let parties = own.parties, parties.deciders.contains(node) {
-            self.tell(node, own.id, .accept(parties, .first))
+            if !hasAccepted { self.tell(node, own.id, .accept(parties, .first)) }
+            self.onCombinedVote(own)
+        }
+        if own.phase == .voting, own.combined != nil, let parties = own.parties {
+            invariant(node == self.me, "a holder has voted before it was asked")
+            return self.proposeCombinedCommit(own, parties)
         }
         guard own.phase == .voting, own.isCarried(by: { own.holder($0)?.hasVoted ?? false }) else { return }
         guard let parties = own.parties else {
@@ -99,6 +120,17 @@ extension Node {
         }
         (own.phase, own.deadline) = (.deciding, self.now.instant.advanced(by: Self.waitMost))
         self.proposeCommit(of: own.id, parties, to: parties.deciders.filter { own.holder($0)?.hasVoted ?? false })
+    }
+
+    /// A holder will never prepare the transaction.
+    mutating func onDeclined(_ own: Coordination, from node: NodeID, hasOtherRecords: Bool) {
+        if hasOtherRecords, let holder = own.holder(node) { self.noteDifference(at: holder, in: own) }
+        if self.abortIfAllDeclined(own, latest: node) { return }
+        // The next attempt repairs the holder, so it need not pause as it does for missing owners.
+        if hasOtherRecords, own.phase == .voting, !own.isCarried(by: { $0 != node && own.holder($0) != nil }) {
+            return self.abort(own, .conflict)
+        }
+        self.passBy(node, in: own)
     }
 
     mutating func onDecided(_ own: Coordination, _ outcome: TransactionOutcome) {

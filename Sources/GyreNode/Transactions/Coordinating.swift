@@ -6,12 +6,15 @@ import NIOCore
 
 /// The coordinator's side of a transaction until its commit: locks at all owners that answer.
 extension Node {
-    mutating func beginTransaction(_ request: RequestID, _ names: [ObjectName], _ target: ReplyTarget) {
+    mutating func beginTransaction(
+        _ request: RequestID, _ names: [ObjectName], defersValidation: Bool, _ target: ReplyTarget
+    ) {
         let id = TransactionID(coordinator: self.me, number: self.transactions.nextTag())
         let own = Coordination(id, generation: self.ringChange.generation, at: self.now.instant)
         (self.transactions.coordinated[id.number], self.transactions.requests[request]) = (own, own)
         self.transactions.underWay.insert(id.number)
         own.target = target
+        own.defersValidation = defersValidation
         self.lock(names, for: own, waits: true)
     }
 
@@ -106,6 +109,7 @@ extension Node {
         own.holders.removeAll { $0 === holder }
         own.passed.append(node)
         self.tell(node, own.id, .release)
+        if self.acceptCombinedCommit(own) { return }
         guard [.locking, .locked, .voting].contains(own.phase) else { return }
         guard own.isCarried(by: { own.holder($0) != nil }) else { return self.failForOwners(own) }
         if own.phase == .locking { self.continueLocking(own) }
@@ -149,6 +153,7 @@ extension Node {
             }
             return self.abort(own, own.phase == .locking ? .timeout : .unavailable(needed: needed, got: 0))
         }
+        if self.acceptCombinedCommit(own) { return }
         for holder in own.holders where own.holder(holder.node) != nil {
             if holder.question != nil, self.isTooSlow(holder, own) {
                 self.passBy(holder.node, in: own)

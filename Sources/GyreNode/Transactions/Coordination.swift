@@ -28,6 +28,8 @@ final class Coordination {
         var least: Needed
         /// What was read, when, and the date of the value that was shown. Long values are left out.
         var read: (record: ByteBuffer, at: WallTime, latest: HybridTime?)?
+        /// Nil unless it was read from one holder only.
+        var deferredRead: DeferredRead?
         /// The ballot of its write, if the key is strict.
         var proposal: WriteProposal?
         /// What is written.
@@ -52,6 +54,8 @@ final class Coordination {
         var askedAt = Instant.start
         var repeatAt = Instant.start
         var hasVoted = false
+        /// In a transaction that writes nothing: whether it is known to have the records that were read.
+        var isValidated = false
 
         init(_ node: NodeID) { self.node = node }
     }
@@ -81,12 +85,20 @@ final class Coordination {
     /// Nil until it is prepared, and where it writes nothing.
     var parties: Parties?
     var bytes = 0
+    /// Whether its strict keys may be read from one holder.
+    var defersValidation = false
+    /// Whether it writes nothing, and waits for holders to compare their records.
+    var isValidating = false
+    /// Nil unless the other holders prepare and accept in one step.
+    var combined: CombinedCommit?
 
     init(_ id: TransactionID, generation: UInt64, at now: Instant) {
         (self.id, self.generation, self.lookAt) = (id, generation, now.advanced(by: TransactionState.repeatInterval))
     }
 
     func holder(_ node: NodeID) -> Holder? { self.holders.first { $0.node == node } }
+
+    var hasDeferredReads: Bool { self.keys.contains { $0.deferredRead != nil } }
 
     /// The first key from that place on of which too few owners count.
     func lacking(from place: Int = 0, _ counts: (NodeID) -> Bool) -> Key? {

@@ -113,6 +113,7 @@ extension Node {
         guard part.rest.isEmpty else { return self.askDisk(part) }
         switch part.phase {
         case .locking:
+            if let request = part.voteRequest { return self.continueValidation(of: request, in: part) }
             guard let dot = self.dots.issue() else { return self.refuse(part) }
             let answer = TransactionMessage.locked(
                 round: part.round, count: UInt32(part.names.count), grant: part.grant, dot: dot,
@@ -148,11 +149,15 @@ extension Node {
     mutating func onPrepare(_ part: Participation, _ parties: Parties, _ records: [NamedRecord], need: DiskNeed) {
         self.noteCoordinator(of: part)
         switch part.phase {
-        case .locking: break
-        case .checking: return
-        case .prepared, .merging: return self.tellWhenDurable(part.id.coordinator, part.id, .yes)
-        case .unlocked: return self.tell(part.id.coordinator, part.id, .refused)
+        case .locking: self.prepare(part, parties, records, need: need)
+        case .checking: break
+        case .prepared, .merging: self.tellVote(of: part, withAcceptance: false)
+        case .unlocked: self.tell(part.id.coordinator, part.id, .refused)
         }
+    }
+
+    /// Checks that the records can be merged, and then writes the entry.
+    mutating func prepare(_ part: Participation, _ parties: Parties, _ records: [NamedRecord], need: DiskNeed) {
         guard part.answer != nil, self.transactions.preparedBytes < self.options.recordBytesMax,
             self.hasRoom(for: records, need: need), self.disk.fits(transaction: records),
             records.allSatisfy({ self.locks.grants.holder(of: $0.name) === part })
@@ -180,12 +185,14 @@ extension Node {
         guard let parties = part.parties else { return }
         part.phase = .prepared
         self.log(.entry(parties, names: part.names, records: part.records), of: part.id)
-        if parties.all == [part.id.coordinator] {
-            // Nobody else has a say, so the entry and the decision are one write.
+        let completesQuorum = part.voteRequest?.preparation?.completesQuorum ?? false
+        let mayAccept = completesQuorum && part.promised == .zero && part.outcome == nil
+        if mayAccept || parties.all == [part.id.coordinator] {
+            // The transaction needs no further vote, so the entry and the acceptance are one write.
             part.accepted = .first
             self.logDecision(of: part)
         }
-        self.tellWhenDurable(part.id.coordinator, part.id, .yes)
+        self.tellVote(of: part, withAcceptance: completesQuorum)
         if let outcome = part.outcome { self.apply(outcome, to: part) }
     }
 
@@ -199,12 +206,15 @@ extension Node {
             part.isBypassed = false
             self.proceed(part)
         case (.checking, .commit), (.merging, _): break
+        // The others have decided while it compares its records. It applies the commit when it has prepared.
+        case (.locking, .commit) where part.voteRequest != nil: break
         case (.locking, _), (.unlocked, _), (_, .abort): self.unlock(part)
         }
     }
 
     /// Ends locks that are not prepared, and tells their coordinator.
     mutating func refuse(_ part: Participation) {
+        guard part.voteRequest == nil else { return self.decline(part, hasOtherRecords: false) }
         self.unlock(part)
         self.tell(part.id.coordinator, part.id, .refused)
     }
@@ -244,6 +254,8 @@ extension Node {
         part.records = []
         part.rest = []
         part.wanted = []
+        part.voteRequest = nil
+        part.uncompared = []
         part.isInLine = false
         self.resumeDiskRequests(of: part)
         self.releaseLocks(of: part, from: 0)

@@ -60,6 +60,9 @@ extension Coordination {
             try require(!self.passed.contains(holder.node), "an owner that was passed by still takes part")
             try require(holder.count <= holder.places.count, "an owner has locked more keys than it was asked for")
         }
+        if let combined = self.combined {
+            try require(combined.hasQuorum || !combined.hasOwnAcceptance, "a commit was accepted without enough votes")
+        }
         switch self.phase {
         case .locking: break
         case .locked, .voting:

@@ -4,7 +4,7 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Reading a key of a transaction from all its holders, as a `LockOperation` without grants of its own.
+/// Reading a key of a transaction from its holders, as a `LockOperation` without grants of its own.
 extension Node {
     /// Of a longer record the values are not kept until the commit.
     private static let keptBytesMax = 1_024
@@ -28,6 +28,11 @@ extension Node {
         }
         operation.readers = self.slowestLast(operation.readers)
         if let mine = operation.readers.firstIndex(of: self.me) { operation.readers.swapAt(0, mine) }
+        if operation.strict != nil, self.mayDeferValidation(ofKeyAt: place, in: own, reads: operation.needs.all) {
+            operation.defersValidation = true
+            operation.readers.removeLast(operation.readers.count - 1)
+            operation.needs = (all: 1, primaries: 0)
+        }
         self.readLocked(self.locks.place(operation))
     }
 
@@ -36,6 +41,12 @@ extension Node {
         let now = self.now.instant
         guard own.holder(node) != nil, self.peers.quiet.silence(of: node, at: now) < QuietPeers.most else {
             return true
+        }
+        // Another attempt reads the other holders.
+        if self.locks[index].defersValidation {
+            if self.stopsWaiting(for: node, in: own) { return true }
+            return self.locks[index].hasWaited(TransactionState.silenceMost, at: now)
+                && own.isCarried { $0 != node && own.holder($0) != nil }
         }
         if self.locks[index].shortage == nil, self.stopsWaiting(for: node, in: own) { return true }
         guard self.locks[index].hasWaited(TransactionState.silenceMost, at: now), self.locks[index].shortage == nil,
@@ -50,13 +61,24 @@ extension Node {
         {
             self.passBy(node, in: own)
         }
+        if self.locks[index].defersValidation, own.holder(self.locks[index].readers[0]) == nil { return false }
         return own.phase == .locked
     }
 
-    /// Keeps what the record of a write is made from.
-    mutating func noteRead(_ index: Int, in own: Coordination) {
-        guard let place = own.places[self.locks[index].name] else { return }
+    /// Keeps what the record of a write is made from. Returns false if an earlier read of the key can no longer be validated.
+    mutating func noteRead(_ index: Int, in own: Coordination) -> Bool {
+        let name = self.locks[index].name
+        guard let place = own.places[name] else { return true }
         var record = self.locks[index].read.record
+        if let earlier = own.keys[place].deferredRead, earlier.digest != DeferredRead.digest(of: record, name: name) {
+            return false
+        }
+        own.keys[place].deferredRead = nil
+        if self.locks[index].defersValidation, let ballot = self.locks[index].strict?.ballot {
+            own.keys[place].deferredRead = DeferredRead(
+                reader: self.locks[index].readers[0], digest: DeferredRead.digest(of: record, name: name),
+                ballot: ballot)
+        }
         if record.readableBytes > Self.keptBytesMax, let siblings = try? Siblings(encoded: record),
             !siblings.versions.contains(where: \.mayHaveNumbers)
         {
@@ -69,5 +91,6 @@ extension Node {
         own.keys[place].proposal = self.locks[index].strict.flatMap { strict in
             strict.ballot.map { WriteProposal(cluster: strict.cluster, ballot: $0.second, isPlainSet: false) }
         }
+        return true
     }
 }

@@ -30,6 +30,8 @@ struct TransactionState {
     var flushedAt: Instant?
     /// Until then, transactions also use slow owners.
     var includesSlowOwnersUntil = Instant.start
+    /// Keys of which a holder had another record than the one that was read.
+    var differingKeys: Set<ObjectName> = []
     /// Those that this node coordinates, by their number, and by the executor's name until it releases them.
     var coordinated: [UInt64: Coordination] = [:]
     var requests: [RequestID: Coordination] = [:]
@@ -94,6 +96,8 @@ enum TransactionWork {
     case log(TransactionLog)
     /// Reading the end of the journal that a record appends to.
     case check(Participation, NamedRecord)
+    /// Reading the digest of a record that the coordinator has read from another holder.
+    case compare(Participation, ObjectName, digest: UInt64)
     /// Merging a record that is committed.
     case merge(ObjectName)
 }
@@ -129,6 +133,10 @@ final class Participation {
     /// The coordinator's latest question, and the answer once there is one.
     var round: UInt32 = 0
     var answer: TransactionMessage?
+
+    /// The request that it is working on, and the reads of that request which the disk has not been asked for.
+    var voteRequest: VoteRequest?
+    var uncompared: ArraySlice<VoteRequest.Read> = []
 
     var records: [NamedRecord] = []
     /// Records that are still to be checked or merged, and how many requests to the disk it waits for.

@@ -58,7 +58,7 @@ extension Node {
     /// The executor asks.
     mutating func onTransactionRequest(_ request: TransactionRequest, _ target: ReplyTarget, deadline: Instant? = nil) {
         switch request {
-        case .begin(let id, let names):
+        case .begin(let id, let names, let defersValidation):
             self.enableTransactions()
             self.enableMerging()
             let hasWaited = deadline != nil
@@ -69,7 +69,7 @@ extension Node {
                 self.counters.overloaded += 1
                 self.answer(target, .failed(.overloaded))
             } else if self.transactions.isEnabled {
-                self.beginTransaction(id, names, target)
+                self.beginTransaction(id, names, defersValidation: defersValidation, target)
             } else if self.expectsTransactions || !hasWaited {
                 self.transactions.early.append((request, target, deadline))
             } else {
@@ -79,6 +79,11 @@ extension Node {
             if let own = self.takeUp(id, target) { self.lock(names, for: own, waits: false) }
         case .commit(let id, let writes):
             if let own = self.takeUp(id, target) { self.commit(own, writes) }
+        case .validate(let id):
+            guard self.transactions.requests[id]?.hasDeferredReads ?? true else {
+                return self.answer(target, .transacted)
+            }
+            if let own = self.takeUp(id, target) { self.commit(own, []) }
         case .confirm(let names, let since): self.beginProbe(names, since: since, target)
         }
     }
@@ -116,6 +121,11 @@ extension Node {
         case .yes:
             self.stopTimer(.write, id.number, at: node)
             if let own { self.onYes(own, from: node) }
+        case .vote(let request): self.onVote(id, request)
+        case .validated: if let own { self.onValidated(own, from: node) }
+        case .declined(let hasOtherRecords):
+            self.stopTimer(.write, id.number, at: node, isServed: false)
+            if let own { self.onDeclined(own, from: node, hasOtherRecords: hasOtherRecords) }
         case .recover(let parties, let ballot):
             self.onRecover(part ?? self.participate(in: id, .unlocked), from: node, parties, ballot)
         case .promised(let ballot, let accepted): if let part { self.onPromised(part, from: node, ballot, accepted) }
@@ -123,7 +133,11 @@ extension Node {
             // Without the entry this node may have forgotten an abort.
             guard proposal.ballot > .zero || part?.phase == .prepared || part?.outcome != nil else { return }
             self.onAccept(part ?? self.participate(in: id, .unlocked), from: node, parties, proposal)
-        case .accepted(let ballot): if let part { self.onAccepted(part, from: node, ballot) }
+        case .accepted(let ballot):
+            // Ballot 0 is accepted only with the entry, so in a combined commit this is also the vote.
+            if ballot == .zero { self.stopTimer(.write, id.number, at: node) }
+            if ballot == .zero, let own { self.onYes(own, from: node, hasAccepted: true) }
+            if let part { self.onAccepted(part, from: node, ballot) }
         case .outcome(let outcome):
             if let own { self.onDecided(own, outcome) }
             if let part { self.onOutcome(part, outcome, from: node) } else { self.tellWhenDurable(node, id, .done) }
@@ -221,6 +235,7 @@ extension Node {
                 return
             }
             self.refuse(part)
+        case .compare(let part, let name, let digest): self.onCompared(name, in: part, expected: digest, outcome)
         case .merge(let name): _ = self.replicateOutcome(outcome, name)
         }
     }

@@ -11,6 +11,8 @@ extension PeerMessage {
         case .forward(_, _, let request): request.valueBytes < WaitingValues.bytesLeast
         case .transaction(_, .prepare(_, _, let records, _)):
             records.reduce(0) { $0 + $1.bytes } < WaitingValues.bytesLeast
+        case .transaction(_, .vote(let request)):
+            (request.preparation?.records ?? []).reduce(0) { $0 + $1.bytes } < WaitingValues.bytesLeast
         case .traced(_, let message): message.isShort
         case .replicated, .fetch, .fetchTail, .fetchHint, .behind, .fetched, .forwarded, .lock, .membership,
             .transaction:

@@ -26,6 +26,15 @@ extension SimWorld {
         }
         switch (bug, said) {
         case (.voteWithoutEntry, .prepare): answer(.yes)
+        case (.voteWithoutEntry, .vote(let request)) where request.preparation != nil: answer(.yes)
+        case (.voteWithoutComparison, .vote(let request)):
+            return .transaction(
+                id, .vote(VoteRequest(grant: request.grant, reads: [], preparation: request.preparation)))
+        case (.declineAfterAccept, .vote(let request)) where request.preparation?.completesQuorum == true:
+            answer(.declined(hasOtherRecords: false))
+        case (.commitWithoutDecision, .vote(let request)) where request.preparation?.completesQuorum == true:
+            answer(.accepted(.zero))
+            return nil
         case (.forgetBeforeDone, .outcome): answer(.done)
         case (.commitWithoutDecision, .accept(_, .first)):
             answer(.accepted(.zero))

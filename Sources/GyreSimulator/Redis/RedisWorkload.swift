@@ -223,7 +223,7 @@ extension PlantedBug {
     var isOfBank: Bool {
         [
             .commitKeyByKey, .readWithoutProbe, .voteWithoutEntry, .forgetEntry, .forgetDecision,
-            .commitWithoutDecision, .recoverToAbort, .forgetBeforeDone,
+            .commitWithoutDecision, .recoverToAbort, .forgetBeforeDone, .voteWithoutComparison, .declineAfterAccept,
         ].contains(self)
     }
 }

@@ -32,6 +32,10 @@ extension PeerMessage {
             .region(.backlog) where format < .clusterIdentity:
             return nil
         case .transaction where format < .transactions: return nil
+        case .transaction(_, .vote) where format < .fastCommits,
+            .transaction(_, .validated) where format < .fastCommits,
+            .transaction(_, .declined) where format < .fastCommits:
+            return nil
         case .transaction(let id, .locked(let round, let count, let grant, _, _?))
         where format < .safeguards:
             return .transaction(id, .locked(round: round, count: count, grant: grant, dot: nil))

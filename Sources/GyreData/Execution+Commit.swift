@@ -1,0 +1,61 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+
+/// Writing what the work has changed, or confirming what it has read.
+extension Execution {
+    /// All writes leave through here.
+    func commit() {
+        // A late job has undone the change of an earlier one.
+        if self.leavesLateJobs { return self.beginAgain() }
+        if self.executor.store.isTimeDisputed, self.transaction.keys.contains(where: \.dependsOnTime) {
+            return self.end(.failed(.clocksDisagree))
+        }
+        if self.way != .unlocked { self.transaction.allowReserve() }
+        if !self.preparesLists(then: self.write) { self.write() }
+    }
+
+    private func write() {
+        switch self.way {
+        case .unlocked: self.confirm()
+        case .leases: if self.mode.contains(.exclusive) { self.commitInStages() } else { self.commitOnlyKey() }
+        case .atomic(let id):
+            self.executor.cache.requests(for: self.transaction.keys, id) { self.commit($0, as: id) }
+        }
+    }
+
+    private func commit(_ writes: Result<[WriteRequest], KeyError>, as id: RequestID) {
+        do {
+            self.isCommitting = true
+            self.executor.store.ask(.commit(id, try writes.get())) { failure in
+                guard let failure else { return self.end(nil) }
+                if failure == .tooLarge(limit: UInt64(TransactionLimits.bytesMax)) { return self.end(.tooLarge) }
+                self.fail(failure)
+            }
+        } catch { self.endAfterValidation(.key(error)) }
+    }
+
+    /// Work that may have read half of a transaction runs again under locks.
+    private func confirm() {
+        invariant(!self.transaction.hasWrites, "work without locks has changed a key")
+        guard self.transaction.keys.count > 1, let start = self.readStart else { return self.end(nil) }
+        let names = self.names + self.undeclared
+        let seen = Dictionary(uniqueKeysWithValues: self.transaction.keys.map { ($0.name, $0.version) })
+        self.executor.confirm(names, seen: seen, since: start, lastReadAlone: self.lastReadAlone) { mayStand in
+            guard !mayStand else { return self.end(nil) }
+            self.unlock()
+            for job in self.jobs {
+                job.work.restart()
+                self.executor.run(job.work, on: names, job.mode.subtracting(.readOnly).union(.exclusive))
+            }
+        }
+    }
+
+    /// Ends with an error that depends on what was read. If that proves to be stale, the work runs again instead.
+    func endAfterValidation(_ error: ExecutionError) {
+        guard self.defersValidation, case .atomic(let id) = self.way else { return self.end(error) }
+        self.executor.store.ask(.validate(id)) { failure in
+            if let failure { self.fail(failure) } else { self.end(error) }
+        }
+    }
+}

@@ -1,0 +1,84 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+
+/// A holder's side of a `VoteRequest`: it promises the ballots, compares its records, and then votes.
+extension Node {
+    mutating func onVote(_ id: TransactionID, _ request: VoteRequest) {
+        guard let part = self.transactions.parts[id] else {
+            return self.tell(id.coordinator, id, .declined(hasOtherRecords: false))
+        }
+        self.noteCoordinator(of: part)
+        switch part.phase {
+        case .locking: if part.voteRequest == nil { self.beginValidation(of: request, in: part) }
+        case .checking: break
+        case .prepared, .merging:
+            self.tellVote(of: part, withAcceptance: request.preparation?.completesQuorum ?? false)
+        case .unlocked:
+            // The coordinator may abort on `declined`, so a holder that may have accepted the commit must not say it.
+            if let outcome = part.outcome {
+                self.tell(id.coordinator, id, .outcome(outcome))
+            } else if part.accepted == nil {
+                self.tell(id.coordinator, id, .declined(hasOtherRecords: false))
+            }
+        }
+    }
+
+    /// Tells the coordinator that the entry is on disk, as soon as it is.
+    mutating func tellVote(of part: Participation, withAcceptance: Bool) {
+        let vote: TransactionMessage = withAcceptance && part.accepted == .first ? .accepted(.zero) : .yes
+        self.tellWhenDurable(part.id.coordinator, part.id, vote)
+    }
+
+    private mutating func beginValidation(of request: VoteRequest, in part: Participation) {
+        guard part.grant == request.grant, part.answer != nil,
+            request.reads.allSatisfy({ $0.position < part.names.count })
+        else { return self.decline(part, hasOtherRecords: false) }
+        part.voteRequest = request
+        part.uncompared = request.reads[...]
+        for read in request.reads {
+            let name = part.names[Int(read.position)]
+            guard self.mayPromise(for: name) else { return self.decline(part, hasOtherRecords: false) }
+            guard self.promiseTentatively(read.ballot, for: name, to: part) else {
+                if part.id.coordinator != self.me { self.tellBallotCounter(to: part.id.coordinator) }
+                return self.decline(part, hasOtherRecords: true)
+            }
+            // The comparison must see every write that was accepted before the promise.
+            for tag in self.ballots.pendingWrites.tags(of: name) { self.wait(for: tag, part) }
+        }
+        if part.pending == 0 { self.continueValidation(of: request, in: part) }
+    }
+
+    /// Reads the next digests, or votes if all have matched.
+    mutating func continueValidation(of request: VoteRequest, in part: Participation) {
+        invariant(part.phase == .locking && part.pending == 0, "a validation continues before the disk has answered")
+        for read in part.uncompared.prefix(TransactionState.pieceMax) {
+            let name = part.names[Int(read.position)]
+            let tag = self.diskTag(.transaction(.compare(part, name, digest: read.digest)))
+            self.wait(for: tag.rawValue, part)
+            self.effects.append(.store(.read(tag, name, .digest)))
+        }
+        part.uncompared = part.uncompared.dropFirst(TransactionState.pieceMax)
+        guard part.pending == 0 else { return }
+        guard let preparation = request.preparation else {
+            part.voteRequest = nil
+            return self.tell(part.id.coordinator, part.id, .validated)
+        }
+        self.prepare(part, preparation.parties, preparation.records, need: preparation.need)
+    }
+
+    /// The disk has returned the digest of a record that the coordinator has read elsewhere.
+    mutating func onCompared(_ name: ObjectName, in part: Participation, expected: UInt64, _ outcome: StorageOutcome) {
+        let found = self.fetchOutcome(outcome, name)
+        guard part.phase == .locking, found != (expected == 0 ? .absent : .digest(expected)) else { return }
+        self.decline(part, hasOtherRecords: true)
+    }
+
+    /// Ends the locks of a holder that has never prepared the transaction, and tells the coordinator that it never will.
+    mutating func decline(_ part: Participation, hasOtherRecords: Bool) {
+        precondition(part.phase == .locking || part.phase == .checking, "a prepared transaction is declined")
+        self.unlock(part)
+        self.tell(part.id.coordinator, part.id, .declined(hasOtherRecords: hasOtherRecords))
+    }
+}
