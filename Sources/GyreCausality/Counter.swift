@@ -280,7 +280,7 @@ package struct Counter: Hashable, Sendable {
             value: counter.value.map {
                 $0 == Self.number(version.value) ? version.value : ByteBuffer(string: String($0))
             }
-                ?? siblings.showingLatest().versions.first?.value ?? version.value)
+                ?? siblings.showingLatest().versions.first?.withoutStringJournal?.value ?? version.value)
     }
 
     /// `latest` with the sum of all `versions`, if they are a counter.

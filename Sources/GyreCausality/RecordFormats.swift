@@ -30,5 +30,5 @@ extension Siblings {
 }
 
 extension Version {
-    fileprivate var needsLargeValues: Bool { self.journal != nil && self.collectionKind == nil }
+    fileprivate var needsLargeValues: Bool { self.isStringJournal }
 }

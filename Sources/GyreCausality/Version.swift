@@ -16,7 +16,7 @@ package struct Version: Hashable, Sendable {
     /// The value itself, at most `valueBytesMax` bytes.
     package let value: ByteBuffer
 
-    /// The longest value that is decoded. What clients may store is configured lower (8 MiB unless told).
+    /// The longest value that is decoded. What clients may store is configured lower (32 MiB by default).
     package static let valueBytesMax = 256 << 20
 
     /// Names what one put stored.

@@ -6,7 +6,9 @@ import NIOCore
 extension Executor {
     /// Runs a client's commit. The reply is `stored`, `exists` for a conflict, or another failure.
     package func commit(_ commit: ClientCommit, then: @escaping (ClientResponse) -> Void) {
-        if let failure = ClientCommitWork.objection(to: commit) { return then(.failed(failure)) }
+        if let failure = ClientCommitWork.objection(to: commit, in: self.store.diskFormat) {
+            return then(.failed(failure))
+        }
         self.run(ClientCommitWork(commit, then: then), on: commit.names, [.exclusive, .atomic, .headOnly])
     }
 }
@@ -23,15 +25,14 @@ private final class ClientCommitWork: Work {
     }
 
     /// What is refused before any key is locked.
-    static func objection(to commit: ClientCommit) -> Failure? {
+    static func objection(to commit: ClientCommit, in format: FormatVersion) -> Failure? {
         let count = Set(commit.names).count
         guard count > 0 else { return .badRequest("a transaction must include at least one key") }
         guard count <= TransactionLimits.keysMax else { return .tooLarge(limit: UInt64(TransactionLimits.keysMax)) }
+        let valueBytesMax = StringJournal.bytesMax(in: format)
         for write in commit.writes {
             guard let value = write.value else { continue }
-            guard value.readableBytes <= KeyState.valueBytesMax else {
-                return .tooLarge(limit: UInt64(KeyState.valueBytesMax))
-            }
+            guard value.readableBytes <= valueBytesMax else { return .tooLarge(limit: UInt64(valueBytesMax)) }
             let hasControls = write.metadata.fields.contains { $0.name.readableBytesView.first == 0 }
             guard !hasControls, Collection.Kind(write.metadata) == nil else {
                 return .badRequest("the content type or a metadata field name is reserved for internal use")

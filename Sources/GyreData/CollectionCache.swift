@@ -3,19 +3,22 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// Reads and writes keys for the executor. Large collections stay here as commands work with them, so the replicas are asked only for what was
+/// Reads and writes keys for the executor. Large collections and strings stay here as commands work with them, so the replicas are asked only for what was
 /// appended since; they are asked each time, and so nothing here is ever out of date.
 final class CollectionCache {
     typealias Reader = (Result<KeyState, Failure>) -> Void
 
     private struct Known {
-        let journal: CollectionJournal
+        let journal: CachedJournal
         let usedAt: Instant
 
         /// About what it takes in memory: members are slices of the entries that were read.
         var bytes: Int {
-            let all = self.journal.all
-            return 1_024 + self.journal.mark.length * 2 + all.count(at: 0) * all.memberFootprint
+            switch self.journal {
+            case .collection(let journal):
+                1_024 + journal.mark.length * 2 + journal.all.count(at: 0) * journal.all.memberFootprint
+            case .string(let journal): 1_024 + journal.string.count + PagedString.pageBytes
+            }
         }
     }
 
@@ -109,11 +112,13 @@ final class CollectionCache {
         get.journal = before?.mark ?? .start
         self.ask(.get(get), through: sender, timeout: self.timeout(lock)) { response in
             if case .found(let record) = response, record.readableBytes > Self.quickBytes,
-                (try? Siblings(encoded: record))?.versions.contains(where: { $0.collectionKind != nil }) ?? false
+                (try? Siblings(encoded: record))?.versions.contains(where: {
+                    $0.collectionKind != nil || $0.isStringJournal
+                }) ?? false
             {
                 return self.load(response, get, from: before.take(), then: then)
             }
-            if let old = before, case .found(let record) = response, old.all.bytes > Self.quickBytes,
+            if let old = before?.collection, case .found(let record) = response, old.all.bytes > Self.quickBytes,
                 Siblings(journal: record)?.versions.first?.journal?.name != old.mark.name
             {
                 self.discard(old.all)
@@ -130,31 +135,31 @@ final class CollectionCache {
     }
 
     private func follow(
-        _ name: ObjectName, to version: Version, _ mark: JournalMark, from before: consuming CollectionJournal?
-    ) -> CollectionJournal? {
+        _ name: ObjectName, to version: Version, _ mark: JournalMark, from before: consuming CachedJournal?
+    ) -> CachedJournal? {
         let latest = self.known[name]?.journal.mark
         if latest == mark { before = self.known[name]?.journal }
         let isOvertaken = latest.map { $0.name == mark.name && $0.length > mark.length && $0 != before?.mark } ?? false
         // Without another copy it is changed in place.
         if !isOvertaken { self.set(name, to: nil) }
-        let journal = before == nil ? CollectionJournal(version) : before.take()?.following(version)
+        let journal = before == nil ? CachedJournal(version) : before.take()?.following(version)
         if !isOvertaken { self.set(name, to: journal) }
         return journal
     }
 
     /// Decodes a long record aside.
     private func load(
-        _ response: ClientResponse, _ get: GetRequest, from before: CollectionJournal?, then: @escaping Reader
+        _ response: ClientResponse, _ get: GetRequest, from before: CachedJournal?, then: @escaping Reader
     ) {
         self.store.doAside { [now = self.store.clusterTime] in
             Result { () throws(Failure) in
-                var key = try KeyState(response, get.name, at: now) { before?.following($0) ?? CollectionJournal($0) }
+                var key = try KeyState(response, get.name, at: now) { before?.following($0) ?? CachedJournal($0) }
                 key.lock = get.lock
                 return key
             }
         } then: { result in
-            if let before { self.discard(before.all) }
-            self.set(get.name, to: (try? result.get())?.journal)
+            if let old = before?.collection { self.discard(old.all) }
+            self.set(get.name, to: (try? result.get())?.cachedJournal)
             then(result)
         }
     }
@@ -222,9 +227,9 @@ final class CollectionCache {
 
     /// A page of that collection was asked for, so further ones will be.
     func noteScan(of name: ObjectName) {
-        guard var journal = self.known[name]?.journal else { return }
+        guard var journal = self.known[name]?.journal.collection else { return }
         journal.keepHashOrder()
-        self.set(name, to: journal)
+        self.set(name, to: .collection(journal))
     }
 
     // MARK: - Memory
@@ -239,8 +244,8 @@ final class CollectionCache {
     private func freeOldest() { self.store.freeAside(self.discarded.removeFirst().all) }
 
     private func forget(_ name: ObjectName) {
-        guard let old = self.known[name]?.journal.all else { return }
-        self.discard(old)
+        guard let old = self.known[name]?.journal else { return }
+        if let all = old.collection?.all { self.discard(all) }
         self.set(name, to: nil)
     }
 
@@ -255,7 +260,7 @@ final class CollectionCache {
     }
 
     /// Collections take up to half of the memory, and those go first that were used longest ago. The latest stays in any case.
-    private func set(_ name: ObjectName, to journal: CollectionJournal?) {
+    private func set(_ name: ObjectName, to journal: CachedJournal?) {
         self.bytes -= self.known.removeValue(forKey: name)?.bytes ?? 0
         if let journal {
             let new = Known(journal: journal, usedAt: self.store.instant)

@@ -6,8 +6,8 @@ package enum KeyError: Error, Hashable, Sendable {
     case notInteger
     /// The sum would leave 64 bits.
     case overflow
-    /// The value would have more than `KeyState.valueBytesMax`.
-    case valueTooLarge
+    /// The value would have more than `limit` bytes.
+    case valueTooLarge(limit: Int)
     /// The collection would grow beyond `Collection.bytesMax`.
     case collectionTooLarge
     /// Its collection cannot be read.

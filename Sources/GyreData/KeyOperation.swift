@@ -151,7 +151,7 @@ extension Failure {
             case .wrongType: .badRequest("the key holds a value of a different type")
             case .notInteger: .badRequest("cannot increment: the value is not a 64-bit integer")
             case .overflow: .badRequest("the sum would overflow 64 bits; nothing was added")
-            case .valueTooLarge: .tooLarge(limit: UInt64(KeyState.valueBytesMax))
+            case .valueTooLarge(let limit): .tooLarge(limit: UInt64(limit))
             case .collectionTooLarge: .tooLarge(limit: UInt64(Collection.bytesMax))
             case .listTooLarge, .longList, .needsOwners: .longList
             case .corrupt, .deferred: .corrupt

@@ -12,8 +12,11 @@ extension KeyState {
     /// Whether it was changed, to something else than nothing where there was nothing.
     var needsWrite: Bool { self.isChanged && (self.exists || self.stored != nil || self.isTouched) }
     var wasCollection: Bool { self.stored?.version.collectionKind != nil }
-    var wasJournal: Bool { self.stored?.journal != nil }
+    var wasJournal: Bool { self.stored?.journal != nil || self.stored?.stringJournal != nil }
     var journal: CollectionJournal? { self.stored?.journal }
+    var cachedJournal: CachedJournal? {
+        self.stored?.journal.map { .collection($0) } ?? self.stored?.stringJournal.map { .string($0) }
+    }
     var changedMembers: Collection? { self.hasOtherMembers ? self.members : nil }
     var hasOtherMembers: Bool { if case .members = self.edit { true } else { false } }
     /// How much of a full disk's reserve its write may use. Removing members is allowed over every protocol.
@@ -29,8 +32,8 @@ extension KeyState {
             && (self.kind == .stream || self.kind?.isQueue ?? false)
     }
 
-    /// The write that stores what was changed; nil where nothing was. Without `mayAppend` a collection is written whole. `byRules`
-    /// only within a node that merges the bucket so. A collection above `wholeBytesMax` is `deferred` rather than written whole.
+    /// The write that stores what was changed; nil where nothing was. Without `mayAppend` a journal is written whole. `byRules`
+    /// only within a node that merges the bucket so. A journal above `wholeBytesMax` is `deferred` rather than written whole.
     /// Fields of a hash are removed only if they have expired by `removalTime` too.
     package func request(
         _ id: RequestID, writes: QuorumSize = .standard, primaryWrites: QuorumSize = .standard, mayAppend: Bool = false,
@@ -94,6 +97,8 @@ extension KeyState {
             try self.encode(
                 kind, into: &put, &intent, mayAppend: mayAppend, byRules: byRules, wholeBytesMax,
                 removalTime: min(self.now, removalTime))
+        } else if let pages = self.pages {
+            try self.encode(pages, into: &put, mayAppend: mayAppend, wholeBytesMax)
         }
         guard byRules else { return .put(put) }
         intent.set(.replaces, if: self.isReplaced || self.stored == nil && self.kind != nil)
@@ -101,6 +106,21 @@ extension KeyState {
         intent.set(.givesLife, if: self.hasNewLife)
         if self.kind != nil || intent != Intent() { put.metadata = put.metadata.intending(intent) }
         return .put(put)
+    }
+
+    private func encode(_ pages: PagedString, into put: inout PutRequest, mayAppend: Bool, _ wholeBytesMax: Int)
+        throws(KeyError)
+    {
+        if mayAppend, let journal = self.stored?.stringJournal, let ranges = self.writtenRanges,
+            let entry = journal.entry(for: pages, ranges: ranges)
+        {
+            put.value = entry
+            put.metadata = VersionMetadata.none.appending(to: journal.mark)
+            return
+        }
+        guard pages.count <= wholeBytesMax else { throw .deferred }
+        put.value = pages.bytes
+        put.metadata = self.format >= .largeValues ? VersionMetadata.none.appending(to: .start) : .none
     }
 
     private func encode(

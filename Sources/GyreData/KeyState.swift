@@ -25,12 +25,17 @@ package struct KeyState: Sendable {
         /// The latest of the siblings, as a database shows it.
         let version: Version
         let journal: CollectionJournal?
+        let stringJournal: StringJournal?
 
-        init(_ version: Version, _ journal: CollectionJournal?) { (self.version, self.journal) = (version, journal) }
+        init(_ version: Version, _ journal: CachedJournal?) {
+            self.version = version
+            self.journal = journal?.collection
+            self.stringJournal = journal?.string
+        }
     }
 
-    /// The longest value that a node takes.
-    package static let valueBytesMax = 8 << 20
+    /// The longest string, once the cluster has adopted `FormatVersion.largeValues`.
+    package static let valueBytesMax = StringJournal.bytesMax
 
     /// The key.
     package let name: ObjectName
@@ -49,10 +54,16 @@ package struct KeyState: Sendable {
     private(set) var isScanned = false
     /// The lock under which it was read.
     package var lock: RequestID?
+    /// The newest format that its write may use.
+    var format = FormatVersion.first
 
     let stored: Stored?
-    /// Nil where there is nothing. Empty where only the head was read, and for a collection that was changed.
+    /// Nil where there is nothing. Empty where only the head was read, for a collection that was changed, and for `pages`.
     private(set) var value: ByteBuffer?
+    /// The string, if it was read from a journal or is large and was changed in part.
+    private(set) var pages: PagedString?
+    /// The bytes of `pages` that were written since its journal was read; nil if the string does not continue a journal.
+    private(set) var writtenRanges: [Range<Int>]?
     /// The collection, as soon as somebody has looked at it.
     private(set) var members: Collection?
     private(set) var edit = Edit.none
@@ -88,7 +99,7 @@ package struct KeyState: Sendable {
     /// What a node has replied to a get. `journal` reads a journal on from what the caller knows of it.
     package init(
         _ response: ClientResponse, _ name: ObjectName, at now: WallTime, isHead: Bool = false,
-        journal: (Version) -> CollectionJournal? = { _ in nil }
+        journal: (Version) -> CachedJournal? = { $0.isStringJournal ? CachedJournal($0) : nil }
     ) throws(Failure) {
         (self.name, self.now) = (name, now.milliseconds)
         switch response {
@@ -97,11 +108,17 @@ package struct KeyState: Sendable {
             guard let siblings = try? Siblings(encoded: record), let latest = siblings.showingLatest().versions.first
             else { throw .corrupt }
             self.kind = latest.collectionKind
-            let stored = Stored(latest, self.kind == nil || isHead ? nil : journal(latest))
+            let stored = Stored(latest, isHead || latest.journal == nil ? nil : journal(latest))
             (self.context, self.stored, self.members) = (siblings.context, stored, stored.journal?.all)
             // A delete of a counter or a collection is stored as a value that has expired, which a clock that is far behind shows.
             guard !latest.metadata.isEnding else { return }
             (self.value, self.expiry) = (latest.value, latest.expiry?.milliseconds)
+            if !isHead, latest.isStringJournal {
+                guard let string = stored.stringJournal?.string else { throw .corrupt }
+                self.value = ByteBuffer()
+                self.pages = string
+                self.writtenRanges = []
+            }
             guard self.kind != nil, !isHead, (try? self.load(byName: true)) != nil else { return }
             self.hasJudgedExpiry = self.members?.hasExpiringMembers ?? false
             guard self.members?.isEmpty(at: self.now) ?? false else { return }
@@ -118,9 +135,17 @@ package struct KeyState: Sendable {
     /// Its TTL in milliseconds; nil for none.
     package var ttl: UInt64? { self.expiry.map { $0 - min($0, self.now) } }
     /// About how many bytes the value is stored in.
-    package var bytes: Int { self.exists ? self.members?.bytes ?? self.value?.readableBytes ?? 0 : 0 }
+    package var bytes: Int {
+        guard let value = self.value else { return 0 }
+        return self.members?.bytes ?? self.pages?.count ?? value.readableBytes
+    }
+    /// The longest string that may be stored.
+    package var stringBytesMax: Int { StringJournal.bytesMax(in: self.format) }
     /// About what the value takes in memory.
-    var footprint: Int { self.bytes + (self.members?.count(at: 0) ?? 0) * Reservation.itemBytes }
+    var footprint: Int {
+        let items = self.members?.count(at: 0) ?? self.writtenRanges?.count ?? 0
+        return self.bytes + items * Reservation.itemBytes
+    }
 
     /// Returns `bytes` and `footprint`. It is `mutating` so that an element of an array is not copied for the call.
     mutating func measure() -> (bytes: Int, footprint: Int) { (self.bytes, self.footprint) }
@@ -139,19 +164,6 @@ package struct KeyState: Sendable {
     /// Whether the key was written since `earlier` was read, also by a write that is deleted, hidden or not stored yet.
     package func isChanged(since earlier: KeyVersion) -> Bool {
         self.isChanged || self.stamp != earlier.stamp || !earlier.context.descends(from: self.context)
-    }
-
-    /// The value of a key that holds no collection.
-    package func string() throws(KeyError) -> ByteBuffer? {
-        guard self.kind == nil else { throw .wrongType }
-        return self.value
-    }
-
-    /// The value of a counter.
-    package func integer() throws(KeyError) -> Int64? {
-        guard let text = try self.string() else { return nil }
-        guard let number = Counter.number(text) else { throw .notInteger }
-        return number
     }
 
     /// The collection of that type, without members where there is nothing. `byName` where no place or rank is looked at.
@@ -190,8 +202,10 @@ package struct KeyState: Sendable {
     package mutating func put(_ value: ByteBuffer, expiry: UInt64? = nil, metadata: VersionMetadata = .none)
         throws(KeyError)
     {
-        guard value.readableBytes <= Self.valueBytesMax else { throw .valueTooLarge }
+        guard value.readableBytes <= self.stringBytesMax else { throw .valueTooLarge(limit: self.stringBytesMax) }
         self.metadata = metadata
+        self.pages = nil
+        self.writtenRanges = nil
         (self.value, self.expiry, self.kind, self.members) = (value, expiry, nil, nil)
         (self.edit, self.changedAt) = (.value, self.access)
     }
@@ -207,21 +221,38 @@ package struct KeyState: Sendable {
     @discardableResult
     package mutating func write(_ bytes: ByteBuffer, at offset: Int64) throws(KeyError) -> Int {
         guard self.kind == nil else { throw .wrongType }
-        guard offset <= Self.valueBytesMax - bytes.readableBytes, self.bytes <= Self.valueBytesMax else {
-            throw .valueTooLarge
+        guard offset <= self.stringBytesMax - bytes.readableBytes, self.bytes <= self.stringBytesMax else {
+            throw .valueTooLarge(limit: self.stringBytesMax)
         }
-        // No other copy, or each change would make one.
+        let range = Int(offset)..<Int(offset) + bytes.readableBytes
+        let isLarge = max(self.bytes, range.upperBound) > StringJournal.thresholdBytes
+        // The value is taken out, because a second reference would make each change copy it.
         var value = self.value.take() ?? ByteBuffer()
-        value.writeRepeatingByte(0, count: max(0, Int(offset) + bytes.readableBytes - value.readableBytes))
-        value.setBuffer(bytes, at: value.readerIndex + Int(offset))
-        try self.put(value, expiry: self.expiry)
-        return value.readableBytes
+        guard isLarge else {
+            value.overwrite(with: bytes, at: range.lowerBound)
+            try self.put(value, expiry: self.expiry)
+            return value.readableBytes
+        }
+        if self.pages == nil { self.pages = PagedString(value) }
+        self.pages?.overwrite(with: bytes, at: range.lowerBound)
+        self.writtenRanges?.append(range)
+        self.value = ByteBuffer()
+        self.metadata = .none
+        self.edit = .value
+        self.changedAt = self.access
+        return self.bytes
     }
 
     /// Takes over the value and the expiry of another key, which exists.
     package mutating func put(copyOf other: KeyState) throws(KeyError) {
         var other = other
-        guard let kind = other.kind else { return try self.put(other.value ?? ByteBuffer(), expiry: other.expiry) }
+        guard let kind = other.kind else {
+            try self.put(other.value ?? ByteBuffer(), expiry: other.expiry)
+            self.pages = other.pages
+            return
+        }
+        self.pages = nil
+        self.writtenRanges = nil
         self.members = try other.collection(kind, byName: true).copied
         self.hasGrown = true
         (self.value, self.expiry, self.kind) = (ByteBuffer(), other.expiry, kind)
@@ -291,6 +322,8 @@ package struct KeyState: Sendable {
     package mutating func remove() {
         guard self.exists else { return }
         (self.value, self.expiry, self.kind, self.members) = (nil, nil, nil, nil)
+        self.pages = nil
+        self.writtenRanges = nil
         (self.edit, self.changedAt, self.removedAt) = (.value, self.access, self.access)
         (self.isReplaced, self.hasNewLife) = (true, false)
     }

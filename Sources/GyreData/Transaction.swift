@@ -82,6 +82,7 @@ package struct Transaction: Sendable {
             return
         }
         invariant(!self.contains(key.name), "a key was read twice")
+        key.format = self.format
         self.keys.append(key)
         guard self.keys.count > Self.fewKeys else { return }
         for place in self.places.count..<self.keys.count { self.places[self.keys[place].name] = place }

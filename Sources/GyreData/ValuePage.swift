@@ -9,6 +9,8 @@ package struct ValuePage: Sendable {
     package let siblings: Siblings
     /// The members, if the key has a single version and that is a collection. They are shared with the node's cache.
     package let collection: Collection?
+    /// The string, if the key has a single version and that is the journal of a string.
+    package fileprivate(set) var string: PagedString?
     /// The requested elements of a long list, or the first of them if they are large. Empty for any other value.
     package fileprivate(set) var elements: [ByteBuffer] = []
 }
@@ -80,7 +82,8 @@ private final class PageRead: RequestSender {
         }
         guard let siblings = try? Siblings(encoded: record) else { return self.reply(.failure(.corrupt)) }
         let collection = siblings.versions.count == 1 ? key.journal?.all ?? Collection(siblings.versions[0]) : nil
-        let page = ValuePage(siblings: siblings, collection: collection)
+        var page = ValuePage(siblings: siblings, collection: collection)
+        page.string = key.pages
         guard let list = collection, list.isLong else { return self.reply(.success(page)) }
         let parts = list.parts([self.positions.clamped(to: 0..<list.length)]).map(\.part)
         self.append(parts[...], to: page, segmentBytes: 0)

@@ -32,8 +32,8 @@ package struct NodeOptions: Sendable {
     package var cluster: String
     /// Q, a power of two.
     package var partitionCount = 1_024
-    /// Largest value a client may put.
-    package var valueBytesMax = 8 << 20
+    /// Largest value a client may put. Disks of an older format have a lower limit.
+    package var valueBytesMax = 32 << 20
     /// A collection of more bytes becomes a journal.
     package var wholeBytesMax = 2 << 10
     /// Operations in flight, of clients and of peers; more are refused as overloaded.

@@ -124,7 +124,7 @@ package struct ServerOptions: Sendable {
     /// Requests that the node works on at the same time; more are refused.
     package var inFlightMax = 16_384
     /// Largest value a client may put, in bytes.
-    package var valueBytesMax = 8 << 20
+    package var valueBytesMax = 32 << 20
     /// Where each setting was found, by its name; those that are not here have their defaults.
     package var origins: [String: SettingOrigin] = [:]
     /// The settings of what runs beside the node, by name and as text: only to be shown.

@@ -41,7 +41,7 @@ package struct Footprint: Hashable, Sendable {
         if record.hasExpiry, let expiry = Siblings.earliestExpiry(of: record.body) {
             (self.end, self.endByRules) = (expiry.milliseconds, expiry.milliseconds)
         }
-        guard Siblings.latest(of: record.body)?.isCollection ?? false,
+        guard Siblings.isJournal(record.body) || Siblings.latest(of: record.body)?.isCollection ?? false,
             let version = try? Siblings(encoded: record.body).versions.first
         else { return }
         self.kind = version.collectionKind

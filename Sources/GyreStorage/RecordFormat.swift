@@ -9,6 +9,9 @@ package struct ObjectRecord: Sendable {
     /// The most bytes to which a put may bring a record of several siblings; a single value has the limit of values. Merges are
     /// never refused: what coordinators added at the same time may be as many times as long as there are of them.
     package static let siblingBytesMax = 9 << 20
+    /// The siblings of a string may always have so many bytes, however long it is, so that a concurrent small write
+    /// does not make a put fail.
+    static let besideStringBytesMax = 1 << 20
     /// A longer record may lie in a file of its own kind, beside the store.
     package static let largeBytes = 16 << 10
 

@@ -152,7 +152,9 @@ package enum RecordRules {
             return RecordDecision(.refused(.tooManySiblings(limit: Siblings.siblingsDecodedMax)))
         }
         let record = self.record(of: siblings, name: name)
-        if let refusal = self.refusal(ofSize: record, after: held, update) { return RecordDecision(.refused(refusal)) }
+        if let refusal = self.refusal(ofSize: record, siblings, after: held, update) {
+            return RecordDecision(.refused(refusal))
+        }
         if siblings.isEmpty {
             return RecordDecision(.updated(record.body, record.digest, context: shown, change: nil))
         }
@@ -274,13 +276,17 @@ package enum RecordRules {
     }
 
     /// Refuses a put whose siblings make the record longer than it may be, and longer than it was.
-    private static func refusal(ofSize record: ObjectRecord, after held: HeldRecord, _ update: Update)
+    private static func refusal(
+        ofSize record: ObjectRecord, _ siblings: Siblings, after held: HeldRecord, _ update: Update
+    )
         -> StorageRefusal?
     {
         guard case .put(_, _, _, _, _, _, _, let skipsClientLimits, _) = update, record.versionCount > 1 else {
             return nil
         }
-        let bytesMax = skipsClientLimits ? Siblings.restoredBytesMax : ObjectRecord.siblingBytesMax
+        let longestString = siblings.versions.lazy.filter { $0.collectionKind == nil }.map(\.value.readableBytes).max()
+        let clientBytesMax = max(ObjectRecord.siblingBytesMax, (longestString ?? 0) + ObjectRecord.besideStringBytesMax)
+        let bytesMax = skipsClientLimits ? Siblings.restoredBytesMax : clientBytesMax
         guard record.body.readableBytes > bytesMax else { return nil }
         if case .held(let before) = held, record.body.readableBytes <= before.body.readableBytes { return nil }
         return .recordTooLarge(limit: bytesMax)

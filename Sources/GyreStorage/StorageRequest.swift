@@ -39,6 +39,14 @@ package enum Update: Sendable {
         isDated: Bool = false, byRules: Bool = false, skipsClientLimits: Bool = false, proposal: WriteProposal? = nil)
     /// Removes what `seen` covers; issues no dot.
     case delete(seen: Seen, now: WallTime = WallTime(milliseconds: 0))
+
+    /// Whether the new version may take over the value that is held, so that the tail of a journal is not enough.
+    ///
+    /// An increment that meets a string which is not a number keeps that string.
+    package var mayKeepValue: Bool {
+        guard case .put(let version, _, _, _, _, _, _, _, _) = self else { return false }
+        return version.metadata.increment != nil
+    }
 }
 
 /// How much of an object a read wants.

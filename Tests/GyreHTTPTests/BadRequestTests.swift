@@ -45,7 +45,7 @@ struct BadRequestTests {
         BadRequest(
             "a thousand headers", "GET /ping HTTP/1.1\r\n\(String(repeating: "a: b\r\n", count: 1_000))\(end)"),
         BadRequest(
-            "a length above the limit", "PUT /buckets/b/keys/k HTTP/1.1\r\nContent-Length: 8388609\r\n\(end)", [413]),
+            "a length above the limit", "PUT /buckets/b/keys/k HTTP/1.1\r\nContent-Length: 33554433\r\n\(end)", [413]),
         BadRequest("a path from nowhere", "GET /nothing HTTP/1.1\r\n\(end)", [404]),
         BadRequest("an asterisk", "OPTIONS * HTTP/1.1\r\n\(end)", [404]),
         BadRequest("a bad escape", "GET /buckets/b/keys/%zz HTTP/1.1\r\n\(end)"),

@@ -22,7 +22,7 @@ struct ObjectListenerTests {
         }
     }
 
-    @Test("keeps binary keys and binary values of 8 MiB apart from text, and refuses a byte more with 413")
+    @Test("keeps binary keys and binary values of 8 MiB apart from text, and refuses more than 32 MiB with 413")
     func binary() async throws {
         try await ListenerFixture.with { listener in
             let value = (0..<(8 << 20)).map { UInt8(truncatingIfNeeded: $0 &* 31 ^ $0 >> 8) }
@@ -30,7 +30,8 @@ struct ObjectListenerTests {
             #expect(try await listener.ask("PUT", path, body: value).status == 204)
             let got = try await listener.ask("GET", path)
             #expect(got.status == 200 && got.body == value && got["content-type"] == "application/octet-stream")
-            #expect(try await listener.ask("PUT", path, body: value + [0]).status == 413)
+            let tooLong = [UInt8](repeating: 0, count: (32 << 20) + 1)
+            #expect(try await listener.ask("PUT", path, body: tooLong).status == 413)
             #expect(try await listener.ask("GET", path)["etag"] == got["etag"])
         }
     }

@@ -141,7 +141,7 @@ struct AtomicCommitTests {
         #expect(clients.map { numbers(in: $0.take()) } == (1...24).map { [$0, $0] })
         #expect(try cluster.counters(of: 0)["transactions_committed"] == 1)
         for index in 0..<4 {
-            clients[index].send(["MULTI", "INCR a", index == 2 ? "SETRANGE b 9000000 x" : "INCR b", "EXEC"])
+            clients[index].send(["MULTI", "INCR a", index == 2 ? "SETRANGE b 40000000 x" : "INCR b", "EXEC"])
         }
         try converse("wait 1000\nMGET a b -> *2 $2 27 $2 27", in: cluster)
         #expect(clients.prefix(4).map { $0.take().contains("-TOOLARGE") } == [false, false, true, false])

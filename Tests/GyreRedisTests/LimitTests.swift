@@ -111,7 +111,7 @@ struct LimitTests {
         let connection = cluster.connect()
         try converse("WATCH k0", in: cluster, on: connection)
         // The last command would be refused with other words.
-        let commands = (0..<9).map { "SETRANGE k\($0) 8388607 x" } + ["SETRANGE k0 8388608 x"]
+        let commands = (0..<9).map { "SETRANGE k\($0) 8388607 x" } + ["SETRANGE k0 33554432 x"]
         #expect(try self.exec(commands, in: cluster, on: connection).hasPrefix("-TOOLARGE a transaction or script"))
         try converse("EXISTS k0 k8 -> :0", in: cluster)
         #expect(cluster.memory(of: 0) == 0)

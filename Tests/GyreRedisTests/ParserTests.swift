@@ -61,7 +61,7 @@ struct ParserTests {
             error: "invalid multibulk length"),
         ParserCase("a count that ends with a bare line feed", "*1\n", [], error: "invalid multibulk length"),
         ParserCase("a negative length", "*1\r\n$-1\r\n", [], error: "invalid bulk length"),
-        ParserCase("a length above the limit", "*1\r\n$16777217\r\n", [], error: "invalid bulk length"),
+        ParserCase("a length above the limit", "*1\r\n$41943041\r\n", [], error: "invalid bulk length"),
         ParserCase("a length that overflows", "*1\r\n$9223372036854775808\r\n", [], error: "invalid bulk length"),
         ParserCase("a number in place of an argument", "*1\r\n:1\r\n", [], error: "expected '$', got ':'"),
         ParserCase(

@@ -125,7 +125,7 @@ struct TransactionTests {
 
     @Test func areStoppedAsAWholeByALimit() throws {
         try converse(
-            "WATCH a | MULTI | SET a 1 | SETRANGE b 9000000 x | EXEC | EXISTS a b -> +OK +OK +QUEUED +QUEUED -TOOLARGE the data exceeds the limit of 8388608 bytes :0"
+            "WATCH a | MULTI | SET a 1 | SETRANGE b 40000000 x | EXEC | EXISTS a b -> +OK +OK +QUEUED +QUEUED -TOOLARGE the data exceeds the limit of 33554432 bytes :0"
         )
     }
 

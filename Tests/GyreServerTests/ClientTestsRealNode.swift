@@ -102,7 +102,7 @@ import Testing
             try await client.put(bucket: "b", key: "k", value: value)
             #expect(try await client.get(bucket: "b", key: "k").siblings.first?.value == value)
             do throws(GyreError) {
-                try await client.put(bucket: "b", key: "k", value: ByteBuffer(repeating: 0, count: 20 << 20))
+                try await client.put(bucket: "b", key: "k", value: ByteBuffer(repeating: 0, count: 33 << 20))
                 Issue.record("no error")
             } catch {
                 #expect(error.code == .tooLarge)

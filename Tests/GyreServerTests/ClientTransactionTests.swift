@@ -128,7 +128,7 @@ import Testing
             #expect(error?.limit == UInt64(TransactionLimits.keysMax))
             error = try await self.failure(client) { tx in
                 try tx.put(bucket: "b", key: "0", value: 1)
-                try tx.put(bucket: "b", key: "1", value: ByteBuffer(repeating: 0, count: 9 << 20))
+                try tx.put(bucket: "b", key: "1", value: ByteBuffer(repeating: 0, count: 33 << 20))
             }
             #expect(error?.code == .tooLarge)
             let control = UserMetadata(name: ByteBuffer(string: "\0end"), value: ByteBuffer())

@@ -224,7 +224,7 @@ struct RedisCommandTests {
                             "databases", "16", "maxmemory", "0", "maxmemory-policy", "noeviction",
                             "notify-keyspace-events", "gxKE", "timeout", "0")
                     ),
-                    (["CONFIG", "GET", "proto-max-bulk-len"], pairs("proto-max-bulk-len", "16777216")),
+                    (["CONFIG", "GET", "proto-max-bulk-len"], pairs("proto-max-bulk-len", "41943040")),
                     (["CONFIG", "GET", "appendonly", "port"], pairs("appendonly", "yes", "port", "\(test.resp)")),
                 ])
         }

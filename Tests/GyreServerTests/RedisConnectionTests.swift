@@ -67,10 +67,10 @@ struct RedisConnectionTests {
         try await TestServer.withResp { test in
             let socket = try RedisSocket(port: test.resp)
             #expect(try socket.ask("SET", "k", "old") == .simple("OK"))
-            let tooLong = [UInt8](repeating: 0x76, count: (8 << 20) + 1)
+            let tooLong = [UInt8](repeating: 0x76, count: (32 << 20) + 1)
             let (set, get) = (Array("SET".utf8), Array("GET".utf8))
             try socket.send(RedisSocket.command([set, [0x6B], tooLong]) + RedisSocket.command([get, [0x6B]]))
-            #expect(try socket.receive() == .error("TOOLARGE the data exceeds the limit of 8388608 bytes"))
+            #expect(try socket.receive() == .error("TOOLARGE the data exceeds the limit of 33554432 bytes"))
             #expect(try socket.receive() == .text("old"))
         }
     }
@@ -94,20 +94,20 @@ struct RedisConnectionTests {
         }
     }
 
-    @Test("carries binary keys and values of 8 MiB, and refuses longer ones without ending")
+    @Test("carries binary keys and values of 32 MiB, and refuses longer ones without ending")
     func isBinarySafe() async throws {
         try await TestServer.withResp { test in
             let socket = try RedisSocket(port: test.resp)
             let key: [UInt8] = (0...255).map { UInt8($0) }
             let part = (0..<4_096).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ $0 >> 9) }
-            let value = [[UInt8]](repeating: part, count: 2_048).flatMap { $0 }
+            let value = [[UInt8]](repeating: part, count: 8_192).flatMap { $0 }
             try socket.send(RedisSocket.command([Array("SET".utf8), key, value]))
             #expect(try socket.receive() == .simple("OK"))
             try socket.send(RedisSocket.command([Array("GET".utf8), key]))
             guard case .bulk(let back) = try socket.receive() else { return #expect(Bool(false)) }
             #expect(back == ByteBuffer(bytes: value))
             try socket.send(RedisSocket.command([Array("SET".utf8), key, value + [1]]))
-            #expect(try socket.receive() == .error("TOOLARGE the data exceeds the limit of 8388608 bytes"))
+            #expect(try socket.receive() == .error("TOOLARGE the data exceeds the limit of 33554432 bytes"))
             #expect(try socket.ask("PING") == .simple("PONG"))
         }
     }

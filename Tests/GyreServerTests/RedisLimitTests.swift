@@ -10,7 +10,7 @@ import Testing
 struct RedisLimitTests {
     private static let mebibyte = 1 << 20
 
-    /// Keeps a value of 8 MiB, the longest there is, under `big`.
+    /// Keeps a value of 8 MiB under `big`.
     private func putBig(_ socket: RedisSocket) throws {
         let value = [UInt8](repeating: 0x76, count: 8 * Self.mebibyte)
         try socket.send(RedisSocket.command([Array("SET".utf8), Array("big".utf8), value]))

@@ -62,11 +62,11 @@ struct RedisTransactionTests {
         try await TestServer.withResp { test in
             let socket = try RedisSocket(port: test.resp)
             try socket.send("MULTI")
-            try socket.send("SET", "job", String(repeating: "x", count: 9 << 20))
+            try socket.send("SET", "job", String(repeating: "x", count: 33 << 20))
             try socket.send("RPUSH", "queue", "job")
             try socket.send("EXEC")
             for _ in 0..<3 { _ = try socket.receive() }
-            #expect(try socket.receive() == .error("TOOLARGE the data exceeds the limit of 8388608 bytes"))
+            #expect(try socket.receive() == .error("TOOLARGE the data exceeds the limit of 33554432 bytes"))
             #expect(try socket.ask("LLEN", "queue") == .integer(0))
         }
     }

@@ -94,6 +94,59 @@ struct JournalRunTests {
         }
     }
 
+    /// Stores a string of 30,000 sevens as a journal.
+    private static func putString(in store: Store, _ name: ObjectName, byRules: Bool) throws {
+        let version = Version(
+            dot: Dot(node: Sample.a, counter: 1), time: .zero, expiry: nil,
+            metadata: VersionMetadata.none.appending(to: .start), value: ByteBuffer(repeating: 7, count: 30_000))
+        _ = try store.commit([
+            .update(store.tag(), name, .put(version, seen: .overwrite, ifAbsent: false, byRules: byRules))
+        ])
+    }
+
+    @Test(arguments: [EngineKind.memory, .levelDB], [false, true])
+    func anIncrementKeepsAllOfAStringJournal(kind: EngineKind, byRules: Bool) throws {
+        let store = try Store(kind)
+        let name = try Sample.name("k")
+        try Self.putString(in: store, name, byRules: byRules)
+        let increment = Version(
+            dot: Dot(node: Sample.a, counter: 2), time: .zero, expiry: nil, metadata: Counter.adding(1),
+            value: ByteBuffer(string: "1"))
+        _ = try store.commit([
+            .update(store.tag(), name, .put(increment, seen: .overwrite, ifAbsent: false, byRules: byRules))
+        ])
+        let stored = try #require(try store.siblings(name))
+        #expect(!stored.hasJournal && stored.versions.map(\.value) == [ByteBuffer(repeating: 7, count: 30_000)])
+    }
+
+    @Test func theTailOfAStringHasTheFootprintOfTheWhole() throws {
+        let store = try Store(.memory)
+        let name = try Sample.name("k")
+        try Self.putString(in: store, name, byRules: true)
+        let whole = try #require(try store.siblings(name))
+        let sizes = try [whole, whole.withoutValues()].map { siblings in
+            let body = siblings.encoded
+            var writer = ByteWriter()
+            writer.writeInteger(RecordFormat.version)
+            writer.writeInteger(RecordDigest(of: body, name: name).rawValue)
+            writer.writeImmutableBuffer(body)
+            guard case .held(let record) = RecordFormat.read(writer.finish(), name: name) else {
+                throw DecodeError.truncated
+            }
+            return Footprint(record).bytes
+        }
+        #expect(sizes[0] > 30_000 && sizes[0] == sizes[1])
+    }
+
+    @Test func aLongStringMayHaveSmallSiblings() throws {
+        let store = try Store(.memory)
+        let name = try Sample.name("k")
+        #expect(try store.put(name, Sample.version(1, "small"), .blind).isUpdated)
+        #expect(try store.put(name, Sample.version(2, String(repeating: "x", count: 10 << 20)), .blind).isUpdated)
+        let refused = try store.put(name, Sample.version(3, String(repeating: "x", count: 1 << 20)), .blind)
+        #expect(refused.refusal == .recordTooLarge(limit: 11 << 20))
+    }
+
     @Test(arguments: [false, true])
     func aSpoiltRunIsCorruptUntilItIsHealedOrRemoved(heals: Bool) throws {
         let (store, name) = (try Store(.levelDB), try Sample.name("apple"))

@@ -58,6 +58,8 @@ extension Siblings {
     package func withoutJournals() -> Siblings {
         let versions = self.versions.map { version in
             guard version.journal != nil else { return version }
+            // A string that cannot be read stays a journal, so that its entries are not taken for its value.
+            if version.isStringJournal { return version.withoutStringJournal ?? version }
             var reader = ByteReader(version.value)
             let first = try? JournalEntry(decoding: &reader)
             let isPlain = reader.readableBytes == 0 && first?.bytes.readableBytesView.first != Collection.formWithHidden

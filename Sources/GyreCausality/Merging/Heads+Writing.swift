@@ -29,7 +29,9 @@ extension Heads {
             if intent.has(.adds) || addition != nil { life.date = date }
             if told == nil, addition != nil, self.end != .max { intent.expiry = self.end }
             if intent.has(.keepsValue), self.isHyperLogLog { intent.set(.hyperLogLog) }
-            if addition != nil, !intent.has(.hyperLogLog), counter.value == nil, let text = self.carrier?.value {
+            if addition != nil, !intent.has(.hyperLogLog), counter.value == nil,
+                let text = self.carrier?.withoutStringJournal?.value
+            {
                 value = text
             }
         } else {
@@ -93,7 +95,9 @@ extension Heads {
         intent.set(.settles)
         intent.set(.keepsValue)
         guard let shown else { return (Counter.ending.intending(intent), ByteBuffer()) }
-        guard self.kind != nil else { return (shown.metadata.with([]).intending(intent), shown.value) }
+        guard self.kind != nil else {
+            return shown.withoutStringJournal.map { ($0.metadata.with([]).intending(intent), $0.value) }
+        }
         guard let members = Collection(shown) else { return nil }
         intent.set(.hasNumbers, if: members.hasNumbers)
         return (shown.metadata.with([]).intending(intent), members.encoded)

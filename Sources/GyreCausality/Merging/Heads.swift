@@ -115,7 +115,8 @@ package struct Heads {
     private var hyperLogLog: HyperLogLog? {
         var joined: HyperLogLog?
         for head in self.all where head.lives && head.counter.counts(in: self.counter) {
-            if let own = try? HyperLogLog(head.version.value), joined?.join(own) == nil { joined = own }
+            guard let value = head.version.withoutStringJournal?.value else { continue }
+            if let own = try? HyperLogLog(value), joined?.join(own) == nil { joined = own }
         }
         return joined
     }
@@ -153,7 +154,8 @@ package struct Heads {
             let latest = self.all.filter(\.lives).map(\.version).max(by: { ($0.time, $0.dot) < ($1.time, $1.dot) })
         else { return nil }
         guard self.all.count > 1 else { return latest }
-        let source = self.carrier ?? latest
+        // A journal that cannot be read is shown as it is, and its reader finds it corrupt.
+        guard let source = (self.carrier ?? latest).withoutStringJournal else { return self.carrier ?? latest }
         var (metadata, value) = (source.metadata.with([]), source.value)
         if let kind = self.kind {
             // Its reader finds it corrupt, and writes nothing over the siblings.

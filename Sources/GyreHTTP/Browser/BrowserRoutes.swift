@@ -78,7 +78,7 @@ struct BrowserRoutes: Sendable {
         let now = self.buckets.objects.local.clusterTime
         let document = KeyDocument(
             name: name, siblings: page.siblings, from: from, now: now.milliseconds, collection: page.collection,
-            longListElements: page.elements)
+            longListElements: page.elements, string: page.string)
         return Answer(confidential: try document.json)
     }
 

@@ -30,6 +30,8 @@ struct KeyDocument {
     var collection: Collection?
     /// The elements from `from` on, if `collection` is a long list.
     var longListElements: [ByteBuffer] = []
+    /// The value of the only sibling, if that is the journal of a string or a tail of one.
+    var string: PagedString?
 
     private func limit(_ usual: Int) -> Int { self.isWhole ? 1 << 50 : usual }
 
@@ -75,11 +77,14 @@ struct KeyDocument {
         fields.append(
             ("metadata", .list(metadata.map { .object(notes.of("name", $0.name) + notes.of("value", $0.value)) })))
         var value = Excerpts(bytesMax: min(room, self.limit(Self.stringBytesMax)))
-        return .object(fields + value.of("value", version.value))
+        guard let string = self.string else { return .object(fields + value.of("value", version.value)) }
+        let beginning = string.slice(0..<min(string.count, value.bytesMax + 1))
+        return .object(fields + value.of("value", beginning, wholeBytes: string.count))
     }
 
     /// The value of a journal is no measure of its size, because it may be a tail or contain obsolete entries.
     private func bytes(of version: Version) -> Int {
+        if let string = self.string { return string.count }
         guard version.journal != nil, let all = self.collection else { return version.value.readableBytes }
         return all.bytes + all.sums.bytes
     }
@@ -158,15 +163,18 @@ private struct Excerpts {
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
-    /// The field `name`, and for bytes that were cut `name_bytes` with their whole length.
-    mutating func of(_ name: String, _ bytes: ByteBuffer) -> [(String, JSONText)] {
+    /// The field `name`, and for bytes that were cut `name_bytes` with their whole length. That is `wholeBytes` if
+    /// `bytes` are only the beginning, which must then be longer than `bytesMax`.
+    mutating func of(_ name: String, _ bytes: ByteBuffer, wholeBytes: Int? = nil) -> [(String, JSONText)] {
         let all = bytes.readableBytesView
         self.shownBytes += min(all.count, self.bytesMax) + Self.fieldBytes
         guard all.count > self.bytesMax else { return [JSONText.field(name, bytes)] }
         // A character that is cut in two would make a text look binary.
         var end = all.startIndex + self.bytesMax
         for _ in 0..<3 where end > all.startIndex && UTF8.isContinuation(all[end]) { end -= 1 }
-        return [JSONText.field(name, ByteBuffer(all[..<end])), (name + "_bytes", .integer(Int64(all.count)))]
+        return [
+            JSONText.field(name, ByteBuffer(all[..<end])), (name + "_bytes", .integer(Int64(wholeBytes ?? all.count))),
+        ]
     }
 }
 

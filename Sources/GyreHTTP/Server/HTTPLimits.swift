@@ -9,7 +9,7 @@ package struct HTTPLimits: Sendable {
     /// Headers of a request; more are answered with 400.
     package var headersMax = 128
     /// Bytes of a body; more are answered with 413. The value limit of the node, which a body is at most.
-    package var bodyBytesMax = 8 << 20
+    package var bodyBytesMax = 32 << 20
     /// Bytes of all bodies that are being received or stored; more are answered with 503.
     package var bodiesBytesMax = 128 << 20
     /// How long an operation on a key may take where the request does not say, in the node.

@@ -201,7 +201,9 @@ package struct CommitWriter: ~Copyable {
         case .read(_, let name, let depth):
             return try self.engine.read(name, depth)
         case .update(_, let name, let update):
-            return try self.change(RecordPlace(name)) { RecordRules.update($0, update, name: name) }
+            return try self.change(RecordPlace(name), mayKeepValue: update.mayKeepValue) {
+                RecordRules.update($0, update, name: name)
+            }
         case .merge(_, let name, let record, let isBackground, _, let check):
             if isBackground { self.mayWalk = true }
             return try self.change(RecordPlace(name)) { RecordRules.merge($0, record, name: name, check: check) }
@@ -348,7 +350,8 @@ package struct CommitWriter: ~Copyable {
 
     /// Decides over what stands at `place` and puts what is to stand there into the batch.
     private mutating func change(
-        _ place: RecordPlace, at wall: WallTime = WallTime(milliseconds: 0), _ decide: (HeldRecord) -> RecordDecision
+        _ place: RecordPlace, at wall: WallTime = WallTime(milliseconds: 0),
+        mayKeepValue: @autoclosure () -> Bool = false, _ decide: (HeldRecord) -> RecordDecision
     ) throws(StorageFailure) -> StorageOutcome? {
         let current = try self.current(place)
         if self.offer?.follows(current) == false { self.declineOffer() }
@@ -356,7 +359,7 @@ package struct CommitWriter: ~Copyable {
         if place.target == nil, current.mayHaveRuns, let next = decision.write, !HeldRecord.held(next).mayHaveRuns {
             // Something takes the place of a journal, or becomes its sibling.
             if self.runsChanged.contains(place.name) { return nil }
-            if next.versionCount > 1 { decision = decide(try self.whole(current, of: place.name)) }
+            if next.versionCount > 1 || mayKeepValue() { decision = decide(try self.whole(current, of: place.name)) }
             if decision.write != nil { try self.removeRuns(of: place.name) }
         }
         guard var record = decision.write else { return decision.outcome }

@@ -179,9 +179,9 @@ extension Node {
         }
         if self.isTimeDisputed, self.setsExpiry(write) { return .clocksDisagree }
         if case .put = write {
-            if request.valueBytes > self.options.valueBytesMax, case .put(let put) = write {
+            if request.valueBytes > self.valueBytesMax, case .put(let put) = write {
                 guard Collection.Kind(put.metadata) != nil, self.mayWrite(.journals) else {
-                    return .tooLarge(limit: UInt64(self.options.valueBytesMax))
+                    return .tooLarge(limit: UInt64(self.valueBytesMax))
                 }
                 // What a join has made larger must be written back by who has read it here, or it could never shrink.
                 if put.time == nil, !put.skipsClientLimits, put.value.readableBytes > Collection.bytesMax {
@@ -192,12 +192,30 @@ extension Node {
                 }
             }
             if request.metadata.hasTooManyFields { return .tooLarge(limit: UInt64(VersionMetadata.fieldsMax)) }
-            if request.metadata.appendsTo == .start {
-                return .badRequest("a client cannot start the journal of a collection")
-            }
+            if case .put(let put) = write, let failure = Self.refusal(ofJournalEntry: put) { return failure }
             if self.writes.silentBytes >= self.options.recordBytesMax { return .overloaded }
         }
         return self.refusal(of: write.seen)
+    }
+
+    /// The longest value that every node accepts.
+    private var valueBytesMax: Int {
+        self.diskFormat >= .largeValues
+            ? self.options.valueBytesMax : min(self.options.valueBytesMax, StringJournal.bytesMax(in: self.diskFormat))
+    }
+
+    /// Why a put cannot begin or continue a journal as it asks to, if so.
+    private static func refusal(ofJournalEntry put: PutRequest) -> Failure? {
+        guard let mark = put.metadata.appendsTo else { return nil }
+        guard Collection.Kind(put.metadata) == nil else {
+            return mark == .start ? .badRequest("a client cannot start the journal of a collection") : nil
+        }
+        let isValid =
+            mark == .start ? put.value.readableBytes > StringJournal.thresholdBytes : StringJournal.isEntry(put.value)
+        guard isValid, !put.metadata.isEnding, put.metadata.increment == nil else {
+            return .badRequest("the value is not a valid entry for the journal of a string")
+        }
+        return nil
     }
 
     private mutating func refusal(of seen: Seen) -> Failure? {

@@ -214,7 +214,9 @@ extension Node {
             } else { siblings.showingLatest(at: wall) }
         if shown.versions.isEmpty { return .notFound(context: shown.context) }
         if wish.headOnly { shown = shown.withoutValues() }
-        return .found(record: (hidesJournals ? shown.withoutJournals() : shown).encoded)
+        guard hidesJournals else { return .found(record: shown.encoded) }
+        shown = shown.withoutJournals()
+        return shown.hasJournal ? .failed(.corrupt) : .found(record: shown.encoded)
     }
 
     /// Ends what is past its deadline, hedges what is late, and goes past silent replicas.

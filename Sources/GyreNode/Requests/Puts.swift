@@ -98,9 +98,11 @@ extension Node {
             && put.metadata.shownFields.isEmpty
             && !put.metadata.isEnding && !put.metadata.isAppending
             && Collection.Kind(put.metadata) != nil && self.mayWrite(.journals)
+        var metadata = beginsJournal ? put.metadata.appending(to: .start) : put.metadata
+        // The node that asks for the journal of a string may have adopted the format a moment before this one.
+        if self.diskFormat < .largeValues, put.metadata.appendsTo == .start { metadata = metadata.withoutAppending }
         let version = Version(
-            dot: dot, time: put.time ?? self.clocks.cluster.date(at: self.now), expiry: expiry,
-            metadata: beginsJournal ? put.metadata.appending(to: .start) : put.metadata,
+            dot: dot, time: put.time ?? self.clocks.cluster.date(at: self.now), expiry: expiry, metadata: metadata,
             value: put.value)
         return .put(
             version, seen: Counter.superseded(by: put.metadata, seen: put.seen), ifAbsent: put.ifAbsent,

@@ -102,6 +102,7 @@ package final class Client {
             if let reply = self.replyAsSubscriber(command, arguments) { return self.reply(reply) }
             guard let command else { throw Self.unknown(arguments) }
             guard command.accepts(arguments.count) else { throw ReplyError.arity(arguments) }
+            try command.checkLengths(of: arguments)
             if !self.service.monitors.isEmpty, !self.isMonitor {
                 let (bucket, origin) = (self.state.queue?.bucket ?? self.state.bucket, self.connection?.remote ?? "")
                 self.service.monitors.show(Monitors.line(command, arguments, in: bucket, from: origin))

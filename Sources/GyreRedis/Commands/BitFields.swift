@@ -103,7 +103,7 @@ enum BitFields {
     }
 
     private static func run(_ steps: [Step], in transaction: inout Transaction) throws -> Reply {
-        let length = try transaction.key.string()?.readableBytes ?? 0
+        let length = try transaction.key.stringLength()
         // The string grows first, so that no step is done if it would be too long.
         if let end = steps.filter({ $0.operand != nil }).map(\.field.bytes.upperBound).max(), end > length {
             try transaction.key.write(ByteBuffer(), at: Int64(end))

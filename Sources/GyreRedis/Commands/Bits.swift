@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreData
 import NIOCore
 
@@ -27,6 +28,9 @@ enum Bits {
             "bitop", arity: -4, [.write, .denyOOM], keys: Command.Keys(first: 2, last: -1, step: 1), run: Self.combine),
     ]
 
+    /// Commands that scan a string read so many bytes at a time, so that a large one is not copied as a whole.
+    private static let pieceBytes = PagedString.pageBytes
+
     static let badOffset = ReplyError("ERR bit offset is not an integer or out of range")
 
     private static func bit(_ arguments: Arguments) throws -> (place: Int, mask: UInt8) {
@@ -35,33 +39,37 @@ enum Bits {
     }
 
     static func byte(at place: Int, of key: KeyState) throws -> UInt8 {
-        try key.string().flatMap { $0.getInteger(at: $0.readerIndex + place) } ?? 0
+        try key.substring(place..<place + 1).readableBytesView.first ?? 0
     }
 
-    /// The string, and those of its bits that `[start [end [BYTE|BIT]]]` means.
-    private static func span(_ arguments: Arguments, from index: Int, of key: KeyState) throws -> (
-        ByteBufferView, Range<Int>
-    ) {
+    /// The bits of the string that `[start [end [BYTE|BIT]]]` means.
+    private static func span(_ arguments: Arguments, from index: Int, of key: KeyState) throws -> Range<Int> {
         guard arguments.count <= index + 3 else { throw ReplyError.syntax }
         let from = arguments.count > index ? try arguments.integer(index) : 0
         let isInBits = try arguments.count == index + 3 && arguments.isFirst(of: ("BIT", "BYTE"), at: index + 2)
         let to = arguments.count > index + 1 ? try arguments.integer(index + 1) : -1
-        let bytes = (try key.string() ?? ByteBuffer()).readableBytesView
-        let places = Range(from: from, to: to, inStringOf: isInBits ? bytes.count * 8 : bytes.count)
-        return (bytes, isInBits ? places : places.lowerBound * 8..<places.upperBound * 8)
+        let length = try key.stringLength()
+        let places = Range(from: from, to: to, inStringOf: isInBits ? length * 8 : length)
+        return isInBits ? places : places.lowerBound * 8..<places.upperBound * 8
     }
 
     @Sendable private static func position(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply {
         let bit = try arguments.integer(2)
         guard bit == 0 || bit == 1 else { throw ReplyError("ERR The bit argument must be 1 or 0.") }
-        let (bytes, range) = try Self.span(arguments, from: 3, of: transaction.key)
+        let range = try Self.span(arguments, from: 3, of: transaction.key)
         guard transaction.key.exists else { return .integer(-bit) }
         var place = range.lowerBound
-        bytes.withUnsafeBytes { bytes in
-            while place < range.upperBound {
-                let wanted = (bit == 1 ? bytes[place / 8] : ~bytes[place / 8]) & (0xFF >> (place % 8))
-                place += wanted.leadingZeroBitCount - place % 8
-                if wanted != 0 { break }
+        var isFound = false
+        while place < range.upperBound, !isFound {
+            let first = place / 8
+            let piece = try transaction.key.substring(first..<min(first + Self.pieceBytes, (range.upperBound + 7) / 8))
+            piece.withUnsafeReadableBytes { bytes in
+                for byte in bytes {
+                    let wanted = (bit == 1 ? byte : ~byte) & (0xFF >> (place % 8))
+                    place += wanted.leadingZeroBitCount - place % 8
+                    isFound = wanted != 0
+                    if isFound { break }
+                }
             }
         }
         // Without an end, zeros follow the string.
@@ -100,15 +108,17 @@ enum Bits {
 
     @Sendable private static func count(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply {
         guard arguments.count != 3 else { throw ReplyError.syntax }
-        let (bytes, range) = try Self.span(arguments, from: 2, of: transaction.key)
+        let range = try Self.span(arguments, from: 2, of: transaction.key)
         guard !range.isEmpty else { return .integer(0) }
-        let (first, last) = (range.lowerBound / 8, (range.upperBound - 1) / 8)
-        let sum = bytes.withUnsafeBytes { bytes in
-            let before = bytes[first] & ~(0xFF >> (range.lowerBound % 8))
-            let behind = bytes[last] & ~(0xFF << (7 - (range.upperBound - 1) % 8))
-            return bytes[first...last].reduce(0) { $0 + $1.nonzeroBitCount } - before.nonzeroBitCount
-                - behind.nonzeroBitCount
+        let first = range.lowerBound / 8
+        let last = (range.upperBound - 1) / 8
+        var sum = 0
+        for start in stride(from: first, through: last, by: Self.pieceBytes) {
+            let piece = try transaction.key.substring(start..<min(start + Self.pieceBytes, last + 1))
+            sum += piece.withUnsafeReadableBytes { bytes in bytes.reduce(0) { $0 + $1.nonzeroBitCount } }
         }
-        return .count(sum)
+        let before = try Self.byte(at: first, of: transaction.key) & ~(0xFF >> (range.lowerBound % 8))
+        let after = try Self.byte(at: last, of: transaction.key) & ~(0xFF << (7 - (range.upperBound - 1) % 8))
+        return .count(sum - before.nonzeroBitCount - after.nonzeroBitCount)
     }
 }

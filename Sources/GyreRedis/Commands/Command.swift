@@ -56,7 +56,12 @@ package final class Command: Sendable {
         static let admin = Flags(rawValue: 1 << 22)
         /// It is about no key, and needs any grant on a database.
         static let needsGrant = Flags(rawValue: 1 << 23)
+        /// It stores an argument as the value of a key, so `argumentBytesMax` does not apply.
+        static let storesArgument = Flags(rawValue: 1 << 25)
     }
+
+    /// The longest argument, other than the value of a key. Messages and list elements must fit into smaller frames.
+    private static let argumentBytesMax = 16 << 20
 
     /// Checks its arguments, and then reads and changes the keys of its command. It is the same alone, in `MULTI` and in a script.
     typealias DataHandler = @Sendable (Arguments, inout Transaction) throws -> Reply
@@ -121,6 +126,15 @@ package final class Command: Sendable {
 
     /// Whether that many arguments may be right.
     func accepts(_ count: Int) -> Bool { self.arity < 0 ? count >= -self.arity : count == self.arity }
+
+    /// Refuses an argument that the parser accepts only because it might have been the value of a key.
+    func checkLengths(of arguments: Arguments) throws(ReplyError) {
+        guard arguments.bytes > Self.argumentBytesMax, !self.flags.contains(.storesArgument),
+            arguments.from(1).contains(where: { $0.readableBytes > Self.argumentBytesMax })
+        else { return }
+        throw ReplyError(
+            limit: "TOOLARGE an argument of this command exceeds the limit of \(Self.argumentBytesMax) bytes")
+    }
 
     func flags(for arguments: Arguments) -> Flags {
         var flags = self.flags

@@ -13,7 +13,7 @@ enum Dumps {
         ]
         // The second is what `MIGRATE` sends from a node of a Redis Cluster.
         + ["restore", "restore-asking"].map {
-            Command($0, arity: -4, [.write, .denyOOM, .feedsConsumers], run: Self.restore)
+            Command($0, arity: -4, [.write, .denyOOM, .feedsConsumers, .storesArgument], run: Self.restore)
         }
 
     private static func options(_ arguments: Arguments) throws -> (mayReplace: Bool, isMoment: Bool) {

@@ -13,7 +13,8 @@ enum SiblingCommands {
             let name = try Database.name(arguments[1], arguments[2])
             return { done in client.service.ask(.get(GetRequest(name: name))) { done(Self.siblings($0, name)) } }
         },
-        .server("gyre.put", arity: -4, [.write, .denyOOM, .blind], keys: Self.keys) { arguments, client in
+        .server("gyre.put", arity: -4, [.write, .denyOOM, .blind, .storesArgument], keys: Self.keys) {
+            arguments, client in
             let name = try Database.name(arguments[1], arguments[2])
             guard arguments.count <= 5 else { throw ReplyError.arity(arguments) }
             var put = PutRequest(id: client.state.nextID(), name: name, seen: .blind, value: arguments[3])

@@ -6,23 +6,26 @@ import NIOCore
 
 /// Strings and counters. What two sides of a partition have added to a counter is all in the sum afterwards.
 enum Strings {
+    /// The flags that all commands have which store an argument.
+    private static let stores: Command.Flags = [.write, .denyOOM, .storesArgument]
+
     static let commands: [Command] = [
         Command(
             "get", arity: 2, [.readOnly, .fast], keys: .first, plain: Self.plainGet,
             handler: .data { _, transaction in .value(try transaction.key.string()) }),
         Command(
-            "set", arity: -3, [.write, .denyOOM, .blind, .headOnly], keys: .first, plain: Self.plainSet,
+            "set", arity: -3, [Self.stores, .blind, .headOnly], keys: .first, plain: Self.plainSet,
             refine: { arguments, flags in
                 let returnsOld = (3..<max(3, arguments.count)).contains { arguments.keyword($0) == "GET" }
                 if returnsOld { flags.subtract([.blind, .headOnly]) }
             }, handler: .data(Self.set)),
         Self.setWithTTL("setex", unit: 1_000), Self.setWithTTL("psetex", unit: 1),
-        Command("setnx", arity: 3, [.write, .denyOOM, .fast, .blind, .headOnly]) { arguments, transaction in
+        Command("setnx", arity: 3, [Self.stores, .fast, .blind, .headOnly]) { arguments, transaction in
             guard !transaction.key.exists else { return .flag(false) }
             try transaction.store(arguments[2])
             return .flag(true)
         },
-        Command("getset", arity: 3, [.write, .denyOOM, .fast]) { arguments, transaction in
+        Command("getset", arity: 3, [Self.stores, .fast]) { arguments, transaction in
             let old = try transaction.key.string()
             try transaction.store(arguments[2])
             return .value(old)
@@ -39,21 +42,21 @@ enum Strings {
                 .array((0..<transaction.count).map { .value(try? transaction[$0].string()) })
             }),
         Command(
-            "mset", arity: -3, [.write, .denyOOM, .blind, .headOnly, .perKey], keys: .pairs, plain: Self.plainSet,
+            "mset", arity: -3, [Self.stores, .blind, .headOnly, .perKey], keys: .pairs, plain: Self.plainSet,
             handler: .data(Self.setMany(onlyIfNew: false))),
         Command(
-            "msetnx", arity: -3, [.write, .denyOOM, .blind, .headOnly], keys: .pairs, run: Self.setMany(onlyIfNew: true)
+            "msetnx", arity: -3, [Self.stores, .blind, .headOnly], keys: .pairs, run: Self.setMany(onlyIfNew: true)
         ),
         Command("strlen", arity: 2, [.readOnly, .fast]) { _, transaction in
-            .count(try transaction.key.string()?.readableBytes ?? 0)
+            .count(try transaction.key.stringLength())
         },
         Command("getrange", arity: 4, .readOnly, run: Self.getRange),
         Command("substr", arity: 4, .readOnly, run: Self.getRange),
-        Command("setrange", arity: 4, [.write, .denyOOM, .blind]) { arguments, transaction in
+        Command("setrange", arity: 4, [Self.stores, .blind]) { arguments, transaction in
             let offset = try arguments.integer(2)
             guard offset >= 0 else { throw ReplyError("ERR offset is out of range") }
             guard arguments[3].readableBytes > 0 else {
-                return .count(try transaction.key.string()?.readableBytes ?? 0)
+                return .count(try transaction.key.stringLength())
             }
             // Redis refuses this too, so its clients know the error.
             guard offset <= 512 << 20 - arguments[3].readableBytes else {
@@ -62,8 +65,8 @@ enum Strings {
             defer { transaction.notify(.string, "setrange") }
             return .count(try transaction.key.write(arguments[3], at: offset))
         },
-        Command("append", arity: 3, [.write, .denyOOM, .fast]) { arguments, transaction in
-            let length = try transaction.key.string()?.readableBytes ?? 0
+        Command("append", arity: 3, [Self.stores, .fast]) { arguments, transaction in
+            let length = try transaction.key.stringLength()
             defer { transaction.notify(.string, "append") }
             return .count(try transaction.key.write(arguments[2], at: Int64(length)))
         },
@@ -113,7 +116,7 @@ enum Strings {
     private static func setWithTTL(_ name: String, unit: Int64) -> Command {
         let form = Expiry.Form(unit: unit, isMoment: false)
         return Command(
-            name, arity: 4, [.write, .denyOOM, .blind, .headOnly], keys: .first,
+            name, arity: 4, [Self.stores, .blind, .headOnly], keys: .first,
             plain: { arguments, name, client in
                 let now = client.service.host.clusterTime.milliseconds
                 return client.put(
@@ -132,8 +135,9 @@ enum Strings {
             guard arguments.count % 2 == 1 else { throw ReplyError.arity(arguments) }
             let keys = 0..<transaction.count
             if onlyIfNew, keys.contains(where: { transaction[$0].exists }) { return .flag(false) }
-            for key in keys where arguments[2 + 2 * key].readableBytes > KeyState.valueBytesMax {
-                throw KeyError.valueTooLarge
+            let limit = transaction.key.stringBytesMax
+            for key in keys where arguments[2 + 2 * key].readableBytes > limit {
+                throw KeyError.valueTooLarge(limit: limit)
             }
             for key in keys { try transaction.store(arguments[2 + 2 * key], key: key) }
             return onlyIfNew ? .flag(true) : .ok
@@ -154,9 +158,8 @@ enum Strings {
 
     @Sendable private static func getRange(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply {
         let (from, to) = (try arguments.integer(2), try arguments.integer(3))
-        let value = try transaction.key.string() ?? ByteBuffer()
-        let range = Range(from: from, to: to, inStringOf: value.readableBytes)
-        return .value(value.getSlice(at: value.readerIndex + range.lowerBound, length: range.count))
+        let range = Range(from: from, to: to, inStringOf: try transaction.key.stringLength())
+        return .bulk(try transaction.key.substring(range))
     }
 
     private static func increment(sign: Int64) -> Command.DataHandler {

@@ -6,7 +6,7 @@ package struct ParserLimits: Sendable {
     /// The most arguments of one command, its name included.
     package var argumentsMax = 65_536
     /// The longest argument in bytes. Above what a value may have, so that a value that is a little too long gets an answer.
-    package var bulkBytesMax = 16 << 20
+    package var bulkBytesMax = 40 << 20
     /// The most bytes of one command.
     package var commandBytesMax = 64 << 20
     /// The longest inline command in bytes, its end of line included.

@@ -195,7 +195,7 @@ extension Reply {
         case .wrongType: self = .error("WRONGTYPE Operation against a key holding the wrong kind of value")
         case .notInteger: self = .error(ReplyError.notInteger.text)
         case .overflow: self = .error("ERR increment or decrement would overflow")
-        case .valueTooLarge: self.init(Failure.tooLarge(limit: UInt64(KeyState.valueBytesMax)))
+        case .valueTooLarge(let limit): self.init(Failure.tooLarge(limit: UInt64(limit)))
         case .collectionTooLarge:
             self = .error(
                 "TOOLARGE the collection would exceed the limit of \(Collection.bytesMax >> 20) MiB; remove members, "

@@ -102,9 +102,9 @@ package enum WireLimits {
     package static let protocolVersion = FormatVersion.newest.rawValue
     /// The tag of a response that answers no request: the node stops, and took nothing that it has not answered.
     package static let goodbyeTag = UInt64.max
-    /// The longest frame of most kinds, header included: a value of 8 MiB fits.
+    /// The longest frame of most kinds, header included.
     package static let frameBytesMax = 16 << 20
-    /// The longest request of a client, header included: the largest collection fits.
+    /// The longest request of a client, header included: the largest string or collection fits.
     package static let requestFrameBytesMax = 40 << 20
     /// The longest frame that brings a record, header included: what seven coordinators may each have added to one key at the same
     /// time fits (`CollectionJournal.entry`). A record that fitted into no frame could be neither read nor repaired.

@@ -77,10 +77,10 @@ struct PipelineGroupTests {
         let connection = cluster.connect()
         try converse("SET text v | RPUSH list e", in: cluster)
         let failing = [
-            "LPUSH text e", "INCR text", "LMOVE list text LEFT LEFT", "SETRANGE large 9000000 x",
-            "EVAL 'SETRANGE large 9000000 x' 0", "EVAL 'INCR text' 1 text",
+            "LPUSH text e", "INCR text", "LMOVE list text LEFT LEFT", "SETRANGE large 40000000 x",
+            "EVAL 'SETRANGE large 40000000 x' 0", "EVAL 'INCR text' 1 text",
             "EVALSHA \(String(repeating: "0", count: 40)) 0",
-            "MULTI | SET large 1 | SETRANGE large 9000000 x | EXEC",
+            "MULTI | SET large 1 | SETRANGE large 40000000 x | EXEC",
         ]
         for (round, template) in failing.enumerated() {
             let commands = pipelineCommands(template, "", "")
@@ -124,7 +124,7 @@ struct PipelineGroupTests {
 
     /// The commands arrive one by one: before their transaction starts, while it runs, and after it has failed or has
     /// ended early.
-    @Test(arguments: [PipelineMode.strict, .available], ["SETRANGE large 9000000 x", "EVAL 'SLEEP 110' 1 slow"])
+    @Test(arguments: [PipelineMode.strict, .available], ["SETRANGE large 40000000 x", "EVAL 'SLEEP 110' 1 slow"])
     func commandsOfOneKeyStayInOrderWhenTheirGroupIsDissolved(mode: PipelineMode, cause: String) throws {
         let cluster = try mode.cluster()
         cluster.setLatency(.milliseconds(3))

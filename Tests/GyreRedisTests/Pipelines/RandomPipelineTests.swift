@@ -19,7 +19,7 @@ struct RandomPipelineTests {
         "MULTI | INCR <a> | RPUSH <b> <n> | TYPE <a> | EXEC", "MULTI | EXEC", "MULTI | SET <a> <n> | DISCARD",
         "MULTI | SET <a> <n> | ECHO <n> | PUBLISH news <n> | EXEC", "MULTI | SET <a> <n> | GET | EXEC",
         "WATCH <a> | GET <a> | MULTI | SET <b> <n> | EXEC", "WATCH <a> | SET <a> <n> | MULTI | DEL <b> | EXEC",
-        "PING", "PUBLISH news <n>", "DBSIZE <a>", "MSET <a> <n> <b>", "SETRANGE <a> 9000000 x",
+        "PING", "PUBLISH news <n>", "DBSIZE <a>", "MSET <a> <n> <b>", "SETRANGE <a> 40000000 x",
     ]
     private static let keyCount: UInt64 = 5
     private static let inspection =

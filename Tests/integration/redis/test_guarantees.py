@@ -112,8 +112,8 @@ def test_script_can_use_thousands_of_keys(nodes):
 def test_script_that_exceeds_a_limit_has_no_effect(nodes):
     client = nodes[0].client()
     for rest in [
-        "pcall(redis.call, 'set', string.rep('k', 5000), 1)", "redis.pcall('get', '')", "redis.pcall('setrange', 'long', 9000000, 'x')",
-        "redis.call('set', 'long', string.rep('x', 9000000))", "redis.call('swapdb', 0, 1)",
+        "pcall(redis.call, 'set', string.rep('k', 5000), 1)", "redis.pcall('get', '')", "redis.pcall('setrange', 'long', 40000000, 'x')",
+        "redis.call('setbit', 'long', 2^28, 1)", "redis.call('swapdb', 0, 1)",
         "coroutine.resume(coroutine.create(function() redis.call('get', '') end))",
     ]:  # fmt: skip
         reply = client("EVAL", f"redis.call('set', 'before', 1) {rest} redis.call('set', 'behind', 1)", 0)

@@ -64,7 +64,7 @@ def test_basic_commands(clients):
 
 def test_binary_keys_and_the_largest_value(clients, redis):
     first, second, _ = clients
-    key, value = bytes(range(256)), os.urandom(8 << 20)
+    key, value = bytes(range(256)), os.urandom(32 << 20)
     assert first.set(key, value) is True
     assert second.get(key) == value
     with pytest.raises(redis.ResponseError, match="TOOLARGE"):

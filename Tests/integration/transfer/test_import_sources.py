@@ -180,7 +180,7 @@ def test_a_key_that_gyre_cannot_hold_is_outstanding(gyre, ours, redis_server):
         theirs.do(["SET", "k" * 5000, 1])
         wait_for_output(process, "1 key has not been copied: 'kkk")
         assert theirs.do(["DEL", "k" * 5000], "WAIT 1 60000")[1] == 1
-        theirs.do(f"SETRANGE other {8 << 20} x")
+        theirs.do(f"SETRANGE other {32 << 20} x")
         wait_for_output(process, "1 key has not been copied: 'other'")
 
 

@@ -85,7 +85,7 @@ def test_a_wrong_last_line_writes_nothing(nodes):
     good = "key,value\n" + "".join(f"k{number},v\n" for number in range(1_000))
     for last, cause in (
         ('x,"cut', "truncated"),
-        ("x," + "v" * (8 << 20) + "v", "too large"),
+        ("x," + "v" * (32 << 20) + "v", "too large"),
         ("k" * 4097 + ",v", "4096"),
         ("k0,v", "line 2"),
     ):

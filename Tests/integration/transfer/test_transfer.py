@@ -76,7 +76,7 @@ def test_what_does_not_fit_is_named_before_anything_is_written(gyre, ours, redis
     theirs = redis_server("--databases", 20)
     theirs.do(
         "SET fits 1",
-        f"SETRANGE long {8 << 20} x",
+        f"SETRANGE long {32 << 20} x",
         ["SADD", "wide", *(f"{n:01048576}" for n in range(33))],
         ["MSET", "", 1, "k" * 4097, 1],
     )

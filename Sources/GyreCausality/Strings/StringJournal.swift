@@ -1,0 +1,130 @@
+package import GyreBase
+package import NIOCore
+
+/// A string as far as its journal has been read (docs/internals/large-strings.md).
+///
+/// The first entry is the whole string. Each further entry has the length after one write, and the byte ranges that the
+/// write changed. Pure value.
+package struct StringJournal: Sendable {
+    /// Only a longer string is stored as a journal.
+    package static let thresholdBytes = 16 << 10
+    /// The longest string. Entries that claim more are malformed, so raising it needs a new format.
+    package static let bytesMax = 32 << 20
+    /// Keeps the journal of a short string from being rewritten all the time.
+    private static let slackBytes = 16 << 10
+
+    package private(set) var string: PagedString
+    package private(set) var mark: JournalMark
+    /// The length of the string when the journal began.
+    private let firstBytes: Int
+
+    /// The longest string that may be written to disks of that format.
+    package static func bytesMax(in format: FormatVersion) -> Int { format >= .largeValues ? Self.bytesMax : 8 << 20 }
+
+    /// Reads a whole journal. Returns nil for a tail, for a malformed journal and for any other version.
+    package init?(_ version: Version) {
+        var entries = ByteReader(version.value)
+        guard version.isStringJournal, version.bytesMissing == 0, let mark = version.journal,
+            let first = try? JournalEntry(decoding: &entries)
+        else { return nil }
+        var string = PagedString(first.bytes)
+        guard Self.replay(&entries, { string.overwrite(with: $0, at: $1) }) else { return nil }
+        self.string = string
+        self.mark = mark
+        self.firstBytes = first.bytes.readableBytes
+    }
+
+    /// Advances to the end of `version`, which is a tail that continues this journal or any whole journal of a string.
+    /// Returns nil for anything else.
+    package consuming func following(_ version: Version) -> StringJournal? {
+        guard let mark = version.journal, let entries = version.entries(after: self.mark) else {
+            return StringJournal(version)
+        }
+        var journal = self
+        var reader = ByteReader(entries)
+        guard Self.replay(&reader, { journal.string.overwrite(with: $0, at: $1) }) else { return nil }
+        journal.mark = mark
+        return journal
+    }
+
+    /// The entry that turns this journal's string into `changed`, which differs from it only in its length and in
+    /// `ranges`. Returns nil if the string has to be written whole instead.
+    ///
+    /// A journal may exceed its string by an eighth, which bounds the work of a reader that replays it. The rewrite
+    /// then costs each write a constant multiple of its own size.
+    package func entry(for changed: PagedString, ranges: [Range<Int>]) -> ByteBuffer? {
+        let merged = Self.merged(ranges)
+        let journalBytesMax = min(changed.count, 2 * self.firstBytes) + changed.count / 8 + Self.slackBytes
+        let room = journalBytesMax - self.mark.length
+        guard merged.reduce(0, { $0 + $1.count }) <= room else { return nil }
+        var writer = ByteWriter()
+        writer.writeVarint(UInt64(changed.count))
+        for range in merged {
+            writer.writeVarint(UInt64(range.lowerBound))
+            writer.writeCounted(changed.slice(range))
+        }
+        let entry = writer.finish()
+        return entry.readableBytes <= room ? entry : nil
+    }
+
+    /// Whether `value` is a well-formed entry other than the first.
+    package static func isEntry(_ value: ByteBuffer) -> Bool { (try? Self.apply(value) { _, _ in }) != nil }
+
+    /// The same bytes as sorted ranges that neither overlap nor touch.
+    private static func merged(_ ranges: [Range<Int>]) -> [Range<Int>] {
+        var result: [Range<Int>] = []
+        for range in ranges.sorted(by: { $0.lowerBound < $1.lowerBound }) where !range.isEmpty {
+            if let last = result.last, range.lowerBound <= last.upperBound {
+                result[result.count - 1] = last.lowerBound..<max(last.upperBound, range.upperBound)
+            } else {
+                result.append(range)
+            }
+        }
+        return result
+    }
+
+    /// Calls `overwrite` with the bytes and the offset of each change in `entries`. Returns false if one is malformed.
+    fileprivate static func replay(_ entries: inout ByteReader, _ overwrite: (ByteBuffer, Int) -> Void) -> Bool {
+        do throws(DecodeError) {
+            while entries.readableBytes > 0 { try Self.apply(try JournalEntry(decoding: &entries).bytes, overwrite) }
+            return true
+        } catch { return false }
+    }
+
+    private static func apply(_ entry: ByteBuffer, _ overwrite: (ByteBuffer, Int) -> Void) throws(DecodeError) {
+        var reader = ByteReader(entry)
+        let length = try reader.readVarint()
+        guard length <= UInt64(Self.bytesMax) else { throw .tooLong(bytes: length, bytesMax: UInt64(Self.bytesMax)) }
+        overwrite(ByteBuffer(), Int(length))
+        while reader.readableBytes > 0 {
+            let offset = try reader.readVarint()
+            guard offset <= length else { throw .invalid(field: "offset in a string") }
+            overwrite(try reader.readCounted(bytesMax: Int(length - offset)), Int(offset))
+        }
+    }
+}
+
+extension Version {
+    /// Whether its value is the journal of a string, or a tail of one.
+    package var isStringJournal: Bool { self.journal != nil && self.collectionKind == nil }
+
+    /// The version that the last writer of a string journal would have stored if it had written the string whole. Any
+    /// other version is returned as it is. Returns nil for a tail with entries and for a malformed journal.
+    ///
+    /// A version whose value was left out stays without one.
+    package var withoutStringJournal: Version? {
+        guard self.isStringJournal else { return self }
+        let metadata = self.metadata.replacing([.journal], by: [])
+        guard self.value.readableBytes > 0 else { return self.with(metadata: metadata, value: self.value) }
+        var entries = ByteReader(self.value)
+        guard self.bytesMissing == 0, var string = try? JournalEntry(decoding: &entries).bytes,
+            StringJournal.replay(&entries, { string.overwrite(with: $0, at: $1) })
+        else { return nil }
+        return self.with(metadata: metadata, value: string)
+    }
+}
+
+extension VersionMetadata {
+    /// The same for a put that stores its value as it is, and does not begin a journal.
+    package var withoutAppending: VersionMetadata { self.replacing([.appends], by: []) }
+}
