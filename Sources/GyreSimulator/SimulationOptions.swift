@@ -150,6 +150,8 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case gathered
     /// A collection was a journal at the end.
     case appended
+    /// A string was a journal at the end, and had all acknowledged writes.
+    case patched
     /// A client took an element out of a queue.
     case popped
     /// A list was long at the end.

@@ -9,6 +9,7 @@ extension SimWorld {
         try self.checkBank()
         try self.checkStream()
         try self.checkBacklog()
+        try self.checkBitmap()
         for key in RedisHistory.counters { try self.checkCount(of: key, self.latest(key)?.value, "INV 19") }
         var lostElements = 0
         for key in RedisHistory.collections {
@@ -38,7 +39,8 @@ extension SimWorld {
     /// The keys of Redis clients that all owners must agree on.
     var redisNames: [ObjectName] {
         if let keys = self.strictClients?.keys { return keys.map(\.name) }
-        return self.plan.speaksRedis ? RedisHistory.collections.compactMap(RedisHistory.name) : []
+        return self.plan.speaksRedis
+            ? (RedisHistory.collections + [BitmapHistory.key]).compactMap(RedisHistory.name) : []
     }
 
     func latest(_ key: String) -> Version? { RedisHistory.name(key).flatMap { self.latest($0) } }

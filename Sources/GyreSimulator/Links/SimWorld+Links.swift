@@ -72,6 +72,7 @@ extension SimWorld {
             self.marks[.staleConnection, default: 0] += 1
             return
         }
+        self.told?.peerBytes += bytes.readableBytes
         var decoder = FrameDecoder(handshakeDone: true)
         decoder.append(bytes)
         let frame: Frame?

@@ -125,6 +125,8 @@ package final class RedisCluster {
     /// Adds to them, as other clients would.
     package func takeMemory(_ bytes: Int, of node: Int) { self.host(node).memory.count(bytes) }
 
+    /// The bytes that the nodes have received from each other so far.
+    package var peerBytes: Int { self.world.told?.peerBytes ?? 0 }
     /// What nodes were asked for Redis clients since the last call, and when.
     package func takeRequests() -> [(at: Instant, request: ClientRequest)] { self.world.told?.requests.takeAll() ?? [] }
     /// What nodes have sent each other for Redis clients since the last call.

@@ -39,6 +39,7 @@ struct RedisHistory {
     var random: SeededRandom
     /// The random stream of the clients that send key operations.
     var operationRandom: SeededRandom
+    var bitmap: BitmapHistory
     /// By key.
     var counts: [String: Count] = [:]
     var members: [String: [Member]] = [:]
@@ -71,6 +72,7 @@ extension SimWorld {
         guard self.isServing else { return }
         self.queue.schedule(.redisClient, after: .milliseconds(self.redis.random.within(1...160)))
         self.sendKeyOperation()
+        self.useBitmap()
         // Some come together, and want the same.
         let (kind, key) = (self.redis.random.below(10), Int(self.redis.random.below(30)))
         for _ in 0..<(self.redis.random.chance(1, in: 5) ? 3 : 1) {

@@ -41,6 +41,8 @@ struct Told {
     var published: [(node: Int, channel: ByteBuffer, message: ByteBuffer)] = []
     /// What nodes reported about clocks.
     var clockEvents: [(node: Int, event: NodeEvent)] = []
+    /// The bytes of all frames that have reached a node.
+    var peerBytes = 0
     /// Hears what any disk writes.
     var onStaged: ((StorageRequest, StorageOutcome) -> Void)?
 

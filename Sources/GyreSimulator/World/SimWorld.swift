@@ -148,7 +148,9 @@ final class SimWorld {
         self.faultRandom = root.split("faults")
         self.random = root.split("world")
         self.raceRandom = root.split("races", index: 1)
-        self.redis = RedisHistory(random: root.split("redis", index: 1), operationRandom: root.split("operations"))
+        self.redis = RedisHistory(
+            random: root.split("redis", index: 1), operationRandom: root.split("operations"),
+            bitmap: BitmapHistory(random: root.split("bitmap")))
         self.lastArrivals = Array(repeating: .start, count: plan.machineCount * plan.machineCount)
         var identities = root.split("identities")
         for index in 0..<plan.machineCount {
