@@ -37,6 +37,7 @@ SIZES = {
     "SADD": (f"SADD KEY {ANY}",) * 2,
     "ZADD": (f"ZADD KEY {ANY} {ANY}",) * 2,
     "LSET": (f"RPUSH KEY {VALUE[:20]}", f"LSET KEY {ANY} {VALUE[:20]}"),
+    "SETBIT (sizes in 1,000 bits)": ("SETBIT KEY KEY000 1", "SETBIT KEY 7 1"),
 }
 
 
