@@ -1,3 +1,4 @@
+package import GyreBase
 package import GyreCausality
 
 /// Asks a holder to compare its records with those that the coordinator has read elsewhere, and then to vote.
