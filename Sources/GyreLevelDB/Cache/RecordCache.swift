@@ -13,6 +13,7 @@ package struct CacheFigures: Sendable {
 }
 
 /// The records written or read last, so that most lookups need no LevelDB: the writer's, and those of whoever serves clients.
+/// It also remembers the names that readers found absent.
 ///
 /// The writer alone changes records, and what it writes it keeps here or forgets. A reader sees only what is committed,
 /// and may add what it found in LevelDB as long as the writer touched nothing of the kind meanwhile. Sendable: one lock,
@@ -34,31 +35,51 @@ final class RecordCache: Sendable {
     private struct State: ~Copyable {
         var slab: RecordSlab
         var large: LargeRecords
+        var absent: AbsentKeys
         /// By the low bits of a token: counts what the writer did to names of that kind.
         var changes = [UInt32](repeating: 0, count: 1_024)
         var figures = CacheFigures()
 
         init(bytesMax: Int, largeBytesMax: Int) {
-            self.slab = RecordSlab(bytesMax: bytesMax)
+            let absentBytes = AbsentKeys.share(ofCacheBytes: bytesMax)
+            self.slab = RecordSlab(bytesMax: bytesMax - absentBytes)
+            self.absent = AbsentKeys(bytesMax: absentBytes)
             self.large = LargeRecords(bytesMax: largeBytesMax)
         }
 
         func kind(_ name: ObjectName) -> Int { Int(name.token.rawValue & 1_023) }
 
+        /// Invalidates the tickets for `name`, and what is known of it outside the slab.
+        mutating func noteChange(of name: ObjectName) {
+            self.changes[self.kind(name)] &+= 1
+            self.large.forget(name)
+            self.absent.remove(name)
+        }
+
+        /// Whether the writer has left `name` alone since `ticket` was issued.
+        func isCurrent(_ ticket: Ticket, for name: ObjectName) -> Bool {
+            guard self.changes[self.kind(name)] == ticket.changes else { return false }
+            return !self.slab.holds(name)
+        }
+
         mutating func outcome(_ name: ObjectName, _ depth: ReadDepth) -> StorageOutcome? {
-            let outcome: StorageOutcome?
+            var outcome = self.outcomeFromRecord(name, depth)
+            if outcome == nil, self.absent.contains(name) { outcome = .absent }
+            if outcome != nil { self.figures.hits &+= 1 }
+            return outcome
+        }
+
+        private mutating func outcomeFromRecord(_ name: ObjectName, _ depth: ReadDepth) -> StorageOutcome? {
             switch depth {
             case .digest:
-                outcome = (self.slab.committedDigest(name) ?? self.large.record(name)?.digest).map(
+                return (self.slab.committedDigest(name) ?? self.large.record(name)?.digest).map(
                     StorageOutcome.digest)
             case .record, .tail:
                 guard let record = self.slab.record(name, isCommitted: true) ?? self.large.record(name),
                     record.startMissing(for: depth) == nil
                 else { return nil }
-                outcome = RecordRules.read(.held(record), depth: depth)
+                return RecordRules.read(.held(record), depth: depth)
             }
-            if outcome != nil { self.figures.hits &+= 1 }
-            return outcome
         }
     }
 
@@ -88,12 +109,21 @@ final class RecordCache: Sendable {
         self.state.withLock { $0.slab.record(name, isCommitted: false) ?? $0.large.record(name) }
     }
 
+    /// As `record`, but also for a name that is known to be absent. The writer must check its overlay first.
+    func held(_ name: ObjectName) -> HeldRecord? {
+        self.state.withLock { state -> HeldRecord? in
+            if let record = state.slab.record(name, isCommitted: false) { return .held(record) }
+            if let record = state.large.record(name) { return .held(record) }
+            if state.absent.contains(name) { return .absent }
+            return nil
+        }
+    }
+
     /// Keeps what the commit under way writes. False when it is not kept; then nothing is known of `name`, and the writer
     /// must `forget` it once more when the commit is in the store.
     func keep(_ name: ObjectName, _ record: ObjectRecord) -> Bool {
         self.state.withLock { state in
-            state.changes[state.kind(name)] &+= 1
-            state.large.forget(name)
+            state.noteChange(of: name)
             return state.slab.keep(name, record, isCommitted: false)
         }
     }
@@ -101,8 +131,7 @@ final class RecordCache: Sendable {
     /// Forgets what was known of `name`, which the commit under way changed; called when that is in the store.
     func forget(_ name: ObjectName) {
         self.state.withLock { state in
-            state.changes[state.kind(name)] &+= 1
-            state.large.forget(name)
+            state.noteChange(of: name)
             state.slab.forget(name)
         }
     }
@@ -142,9 +171,16 @@ final class RecordCache: Sendable {
     /// Adds what LevelDB had under `name` after the look that gave `ticket`, unless it may be out of date.
     func add(_ name: ObjectName, _ record: ObjectRecord, _ ticket: Ticket) {
         self.state.withLock { state in
-            guard state.changes[state.kind(name)] == ticket.changes, !state.slab.holds(name) else { return }
+            guard state.isCurrent(ticket, for: name) else { return }
             if record.body.readableBytes > RecordSlab.entryBytesMax { return state.large.keep(name, record) }
             _ = state.slab.keep(name, record, isCommitted: true)
+        }
+    }
+
+    /// Remembers that LevelDB had no record of `name` after the look that gave `ticket`, unless that may be out of date.
+    func addAbsent(_ name: ObjectName, _ ticket: Ticket) {
+        self.state.withLock { state in
+            if state.isCurrent(ticket, for: name) { state.absent.insert(name) }
         }
     }
 }

@@ -117,7 +117,7 @@ package final class LevelDBEngine: Sendable {
     }
 
     /// Whether nothing is stored under a name; false if that cannot be determined. It blocks for a disk read on the
-    /// calling thread, and leaves a short record that it finds in the cache.
+    /// calling thread, and leaves a short record, or its absence, in the cache.
     package func lacksRecord(of name: ObjectName) -> Bool {
         var scratch = ByteBuffer()
         // An error is left to the ordinary read that follows.
@@ -136,6 +136,7 @@ package final class LevelDBEngine: Sendable {
         case .missed(let ticket):
             let most = isOneOfMany ? Lookups.recordBytesMax : .max
             guard let held = try self.held(RecordPlace(name), scratch: &scratch, bytesMax: most) else { return nil }
+            if case .absent = held, let ticket { self.cache.addAbsent(name, ticket) }
             if case .held(let record) = held {
                 if let ticket { self.cache.add(name, record, ticket) }
                 if isOneOfMany, record.startMissing(for: depth) != nil { return nil }

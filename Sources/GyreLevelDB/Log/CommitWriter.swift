@@ -330,7 +330,7 @@ package struct CommitWriter: ~Copyable {
     mutating func current(_ place: RecordPlace, onDisk: Bool = false) throws(StorageFailure) -> HeldRecord {
         if !self.overlay.isEmpty, let record = self.overlay[place] { return record.map(HeldRecord.held) ?? .absent }
         if place.target == nil {
-            if !onDisk, let record = self.engine.cache.record(place.name) { return .held(record) }
+            if !onDisk, let held = self.engine.cache.held(place.name) { return held }
             if !self.ahead.isEmpty, let held = self.ahead[place.name] { return held }
             if !self.together.isEmpty, let held = self.together[place.name] { return held }
             if let held = try self.walked(place.name) { return held }

@@ -16,7 +16,7 @@ extension CommitWriter {
         var names: [ObjectName] = []
         for request in requests where !request.isBackground && request.writtenBytes < StorageRequest.largeBytes {
             if case .hint = request { continue }
-            guard let name = request.written, self.ahead[name] == nil, self.engine.cache.record(name) == nil else {
+            guard let name = request.written, self.ahead[name] == nil, self.engine.cache.held(name) == nil else {
                 continue
             }
             names.append(name)
