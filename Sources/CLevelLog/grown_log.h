@@ -28,7 +28,9 @@ class GrownLog final : public leveldb::WritableFile {
         return Status::OK();
     }
 
+    /// Nothing is written after an earlier log was lost. It could reach the disk without the unsynced writes that it relies on.
     Status Flush() override {
+        if (is_lost_) return Status::IOError(name_, "the previous log file could not be written to disk");
         if (waiting_.empty()) return Status::OK();
         Status status = Grow(end_ + waiting_.size());
         if (status.ok()) status = writeAll(descriptor_, name_, waiting_.data(), waiting_.size(), end_, shortage_);
@@ -43,7 +45,6 @@ class GrownLog final : public leveldb::WritableFile {
     Status Sync() override {
         Status status = Flush();
         if (!status.ok()) return status;
-        if (is_lost_) return Status::IOError(name_, "the previous log file could not be written to disk");
         if (fdatasync(descriptor_) != 0) return failure(name_);
         is_synced_ = true;
         return status;

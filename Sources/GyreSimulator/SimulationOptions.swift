@@ -184,6 +184,8 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case powerCutLostStaged
     /// A power cut lost some batches of written bytes and kept others.
     case powerCutTornQueue
+    /// A power cut undid the merge of a committed transaction.
+    case powerCutLostMerge
     /// A message arrived on a connection that was already replaced.
     case staleConnection
     /// A connection took the place of one that its node still believed in, and the node heard only of the new one.

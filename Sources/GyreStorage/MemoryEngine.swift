@@ -5,7 +5,7 @@ import NIOCore
 /// A store in memory with the durability of a disk, for the simulator and as the twin of the LevelDB engine in tests.
 ///
 /// Writes are staged and become durable, and visible to reads, at `sync`. A power cut keeps a prefix of the staged batches,
-/// as a log does. Deterministic; a value with one owner.
+/// as a log does. `publish` makes them visible without a sync. Deterministic; a value with one owner.
 package struct MemoryEngine: Sendable {
     /// The records, by place, as value bytes on a disk would be.
     private var durable: [RecordPlace: ByteBuffer] = [:]
@@ -34,6 +34,8 @@ package struct MemoryEngine: Sendable {
     private var staged: [Batch] = []
     private var overlay: [RecordPlace: ObjectRecord?] = [:]
     private var stagedTotals = StoreTotals()
+    /// One entry for each batch that was published since the last `sync`.
+    private var published: [Undo] = []
     private let hintBytesMax: UInt64
 
     /// Commits, writes and corrupt records since the start.
@@ -60,6 +62,13 @@ package struct MemoryEngine: Sendable {
         var ballots: ByteBuffer?
         var logEntries: [(position: UInt64, value: ByteBuffer?)] = []
         var writes: UInt64 = 0
+    }
+
+    /// What a published batch has replaced.
+    private struct Undo: Sendable {
+        let records: [(place: RecordPlace, value: ByteBuffer?)]
+        let totals: StoreTotals
+        let trees: [ByteBuffer]
     }
 
     /// What is kept about all records together.
@@ -95,9 +104,35 @@ package struct MemoryEngine: Sendable {
 
     /// Makes everything staged durable and visible.
     package mutating func sync() {
+        self.published.removeAll()
         guard !self.staged.isEmpty else { return }
         self.apply(prefix: self.staged.count)
         self.figures.commits += 1
+    }
+
+    /// Makes the staged batches visible, but not durable. They must change nothing but records.
+    package mutating func publish() {
+        guard !self.staged.isEmpty else { return }
+        self.apply(prefix: self.staged.count, isSynced: false)
+        self.figures.commits += 1
+    }
+
+    /// The number of published batches that wait for `sync`.
+    package var publishedBatches: Int { self.published.count }
+
+    /// The first half of a power cut, which `crash` must follow: undoes the published batches after the first `count`.
+    /// Returns the objects that they had changed.
+    package mutating func losePublished(keepingBatches count: Int) -> [ObjectName] {
+        var names: [ObjectName] = []
+        while self.published.count > count, let undo = self.published.popLast() {
+            for (place, value) in undo.records {
+                self.durable[place] = value
+                if place.target == nil { names.append(place.name) }
+            }
+            self.totals = undo.totals
+            self.trees = undo.trees
+        }
+        return names
     }
 
     /// The number of staged batches that wait for `sync`.
@@ -108,6 +143,7 @@ package struct MemoryEngine: Sendable {
     /// What remains is the store as the next process finds it; `recovered` says what that process learns.
     package mutating func crash(keepingBatches count: Int) {
         self.apply(prefix: min(max(count, 0), self.staged.count))
+        self.published.removeAll()
         self.figures = StorageFigures()
     }
 
@@ -408,8 +444,12 @@ package struct MemoryEngine: Sendable {
         }
     }
 
-    private mutating func apply(prefix count: Int) {
+    private mutating func apply(prefix count: Int, isSynced: Bool = true) {
         for batch in self.staged[..<count] {
+            if !isSynced {
+                let replaced = batch.records.map { (place: $0.place, value: self.durable[$0.place]) }
+                self.published.append(Undo(records: replaced, totals: self.totals, trees: self.trees))
+            }
             for (place, value) in batch.records { self.durable[place] = value }
             if let ceiling = batch.ceiling { self.ceiling = max(self.ceiling, ceiling) }
             if let members = batch.members { self.members = members }

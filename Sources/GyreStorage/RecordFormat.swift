@@ -116,6 +116,8 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case liveBytes = 0x07
     /// The `LogExtent` of the change log.
     case changes = 0x08
+    /// How many changes were not synced when a write began: 8 bytes, big-endian. It is read only from the write-ahead log.
+    case unsyncedMarker = 0x09
     /// The members last known.
     case members = 0x11
     /// What buckets do differently.

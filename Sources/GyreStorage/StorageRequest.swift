@@ -59,20 +59,31 @@ package enum ReadDepth: Hashable, Sendable {
     case tail(after: JournalMark)
 }
 
+/// How urgent a merge is, and whether its reply waits for a sync.
+package enum MergeKind: Hashable, Sendable {
+    /// A client may be waiting for it.
+    case foreground
+    /// No client is waiting for it, so other requests may overtake it.
+    case background
+    /// The record is already durable in the prepared entry of a committed transaction, so the reply need not wait for a
+    /// sync. The reply to any other write means that all earlier merges of this kind are durable too.
+    case prepared
+}
+
 /// One thing the node asks of its disk. Every request gets exactly one reply, unless the process dies first.
 ///
 /// Writes take effect in the order of their replies, which is the order in which they were asked for, except that background ones
 /// (`isBackground`) and large ones (`largeBytes`) are overtaken by others, where those are not to the same object. A reply to a write means that it is durable in the sense of the node's `durability`
-/// setting: with `always`, that the bytes were synced.
+/// setting: with `always`, that the bytes were synced. The exception is a merge of the kind `prepared`.
 package enum StorageRequest: Sendable {
     /// Looks an object up. Replies: `record`, `digest`, `absent`, `refused(.corrupt)`.
     case read(StorageTag, ObjectName, ReadDepth)
     /// Reads, applies the update, writes, as one step. Replies: `updated`, `refused`.
     indirect case update(StorageTag, ObjectName, Update)
-    /// Reads, merges canonical `Siblings` bytes from a replica, writes, as one step; a background request where no client waits for it.
+    /// Reads, merges canonical `Siblings` bytes from a replica, writes, as one step.
     /// A record of another region has `receivedAt`, and goes into the change log. Replies: `merged`, `refused`.
     case merge(
-        StorageTag, ObjectName, record: ByteBuffer, isBackground: Bool = false, receivedAt: WallTime? = nil,
+        StorageTag, ObjectName, record: ByteBuffer, kind: MergeKind = .foreground, receivedAt: WallTime? = nil,
         check: BallotCheck? = nil)
     /// As `merge`, but over a record that is corrupt: the old bytes are replaced. Replies: `merged`, `refused`.
     case heal(StorageTag, ObjectName, record: ByteBuffer)
@@ -162,11 +173,16 @@ package enum StorageRequest: Sendable {
     /// and it is done in pieces of `pieceMax`.
     package var isBackground: Bool {
         switch self {
-        case .merge(_, _, _, let isBackground, _, _): isBackground
+        case .merge(_, _, _, let kind, _, _): kind == .background
         case .list(_, let range): range.isOrdered || range.shape != .heads
         case .remove, .collect, .endings: true
         case .read, .update, .heal, .lease, .keep, .figures, .checkpoint, .hint, .transactions, .changes: false
         }
+    }
+
+    /// Whether it may be answered before it is synced, whatever the `durability`.
+    package var isPreparedMerge: Bool {
+        if case .merge(_, _, _, .prepared, _, _) = self { true } else { false }
     }
 
     /// Whether it is answered from what is on disk, to which writes of the same commit have not come yet.
@@ -226,6 +242,11 @@ package enum StorageRequest: Sendable {
 extension [StorageRequest] {
     /// How many only look.
     package var readCount: Int { self.indices.count { self[$0].isRead } }
+
+    /// Whether `range` is not empty, and all requests in it are merges that need no sync.
+    package func arePreparedMerges(in range: Range<Int>) -> Bool {
+        !range.isEmpty && range.allSatisfy { self[$0].isPreparedMerge }
+    }
 
     /// Whether all are reads, or none is, and none may be overtaken.
     package func arePlain(reads: Bool) -> Bool {

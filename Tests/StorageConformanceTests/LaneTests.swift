@@ -15,7 +15,7 @@ struct LaneTests {
         .merge(
             StorageTag(rawValue: tag), try ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: key)),
             record: ByteBuffer(repeating: 7, count: bytes),
-            isBackground: isBackground)
+            kind: isBackground ? .background : .foreground)
     }
 
     /// What the writer gets, with the next piece of large writes or while that is still being prepared.
@@ -103,7 +103,7 @@ struct LaneTests {
         var record = ByteBuffer(repeating: 7, count: StorageRequest.largePieceBytes)
         let name = try ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "k"))
         var lane = Lane()
-        lane.append(.merge(StorageTag(rawValue: 1), name, record: record, isBackground: false))
+        lane.append(.merge(StorageTag(rawValue: 1), name, record: record))
         for tag in UInt64(2)...9 { lane.append(try self.write(tag, "other")) }
         var requests: [StorageRequest] = []
         lane.movePiece(into: &requests, weightMax: 1) { _ in 1 }

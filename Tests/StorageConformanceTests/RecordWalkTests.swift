@@ -64,7 +64,7 @@ struct RecordWalkTests {
                     counter += 1
                     let version = Sample.version(counter, "merged \(counter)", node: Sample.b)
                     let record = Sample.record(version)
-                    requests.append(.merge(StorageTag(rawValue: counter), name, record: record, isBackground: true))
+                    requests.append(.merge(StorageTag(rawValue: counter), name, record: record, kind: .background))
                 }
             }
             let expected = try memory.commit(requests)
@@ -88,7 +88,7 @@ struct RecordWalkTests {
         let open = { try LevelDBEngine(path: store, owner: Store.owner, options: LevelDBOptions()) }
         func merges(_ counter: UInt64, _ names: [ObjectName]) -> [StorageRequest] {
             let record = Sample.record(Sample.version(counter, String(repeating: "v", count: 100)))
-            return names.map { .merge(StorageTag(rawValue: 1), $0, record: record, isBackground: true) }
+            return names.map { .merge(StorageTag(rawValue: 1), $0, record: record, kind: .background) }
         }
         do {
             let engine = try open()

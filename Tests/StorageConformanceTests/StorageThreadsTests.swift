@@ -111,7 +111,7 @@ struct StorageThreadsTests {
     private func fills(_ range: ClosedRange<UInt64>) throws -> [StorageRequest] {
         try range.map {
             let record = Sample.record(Sample.version($0, "\($0)", node: Sample.b))
-            return .merge(StorageTag(rawValue: $0), try Sample.name("\($0)"), record: record, isBackground: true)
+            return .merge(StorageTag(rawValue: $0), try Sample.name("\($0)"), record: record, kind: .background)
         }
     }
 

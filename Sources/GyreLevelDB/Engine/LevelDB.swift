@@ -124,6 +124,9 @@ final class LevelDB: @unchecked Sendable {
         if let text = Self.taken(&error) { throw StorageFailure("a write to the store failed: \(text)") }
     }
 
+    /// Whether a synced write makes all earlier writes durable. LevelDB's own environment closes a full log without a sync.
+    var syncsEarlierLogs: Bool { self.environment != nil }
+
     /// Has everything on disk that was written so far. From any thread.
     func sync() throws(StorageFailure) {
         let nothing = try WriteBatch()
@@ -315,6 +318,12 @@ struct WriteBatch: ~Copyable {
         }
         self.count += 1
         self.recordBytes += entry.readableBytes
+    }
+
+    /// Adds the writes of `other`; the bytes are copied.
+    mutating func append(_ other: borrowing WriteBatch) {
+        leveldb_writebatch_append(self.raw, other.raw)
+        self.count += other.count
     }
 
     /// Empties it.

@@ -108,7 +108,9 @@ final class Mailbox: @unchecked Sendable {
             isLate = self.wait(for: 1, until: deadline)
         }
         // While few write, others are likely to wait for the locks of this transaction, and so nothing would be gathered.
-        let enough = if enough <= 3, case .transactions? = self.waiting.first { 0 } else { enough }
+        var enough = if enough <= 3, case .transactions? = self.waiting.first { 0 } else { enough }
+        // These cost no sync, so there is nothing to share.
+        if self.waiting.arePreparedMerges(in: self.waiting.indices) { enough = 0 }
         while self.count < enough, self.piece.isEmpty, Self.clock < earliest { self.wait(for: enough, until: earliest) }
         swap(&self.waiting, &requests)
         // The node's own requests come every moment, and no client waits for them.

@@ -161,7 +161,7 @@ package final class StorageThreads: Sendable {
                 if !updates.isEmpty { self.onStaged(updates) }
             }
             let ended = Mailbox.clock
-            pace.note(began: began, ended: ended, writes: replies.count)
+            if !writer.needsSync { pace.note(began: began, ended: ended, writes: replies.count) }
             self.engine.counters.noteCommit(nanoseconds: ended - began, writes: replies.count)
             self.answer(replies)
             let delay = writer.takeDelay() - (ended - began)

@@ -34,7 +34,7 @@ package struct CommitWriter: ~Copyable {
     private var tablePace: TablePace
     /// Written since `takeMergeCheck` was last true.
     private var uncheckedBytes = 0
-    private var hasUnsynced = false
+    private var log: LogWriter
     private var unnotedBytes = 0
     private static let liveBytesStep = 1 << 20
     /// Whether the commit under way keeps a document.
@@ -60,6 +60,7 @@ package struct CommitWriter: ~Copyable {
     package init(_ engine: LevelDBEngine) throws(StorageFailure) {
         self.engine = engine
         self.batch = try WriteBatch()
+        self.log = LogWriter(engine)
         self.values = ValueWriter(engine.values, as: .writer)
         self.tablePace = TablePace(bufferBytes: engine.options.writeBufferBytes)
         self.counts = engine.counters.objectCounts
@@ -69,8 +70,8 @@ package struct CommitWriter: ~Copyable {
         self.hasTrees = !engine.recovered.trees.isEmpty
     }
 
-    /// True when something was written and not yet synced; never with `durability = always`.
-    package var needsSync: Bool { self.hasUnsynced }
+    /// True when something was written and not yet synced.
+    package var needsSync: Bool { self.log.hasUnsynced }
 
     /// Does `requests` from index `start` on, in order, as one atomic write, and appends a reply to each; returns when they
     /// are as durable as the store's setting says. The index it returns is where the next commit goes on: a commit ends
@@ -114,23 +115,33 @@ package struct CommitWriter: ~Copyable {
         if self.counts != countsBefore { self.put(.counts, self.counts.body) }
         if self.ceiling != ceilingBefore { self.put(.lease, ByteBuffer(integer: self.ceiling)) }
         if self.hints != hintsBefore { self.put(.hintTotals, self.hints.body) }
+        let awaitsSync = self.awaitsSync(requests, in: start..<index)
         guard self.batch.count > 0 else {
             self.values.end()
+            // A request may have changed nothing only because an unsynced merge has already stored its record.
+            if awaitsSync { try self.sync() }
             return index
         }
         self.noteLiveBytes(after: Self.liveBytesStep)
         // The node's own documents and its lease are few, and others act on what they say.
-        let isSynced = self.engine.options.durability == .always || self.mustSync || self.ceiling != ceilingBefore
+        let isSynced = awaitsSync || self.mustSync || self.ceiling != ceilingBefore
         if isSynced, self.engine.options.sendsEarly { beforeSync(replies) }
         try self.values.flush(isSynced: isSynced)
-        try self.engine.database.write(self.batch, isSynced: isSynced)
-        self.hasUnsynced = !isSynced
+        try self.log.write(self.batch, isSynced: isSynced)
         self.mustSync = false
         let counters = self.engine.counters
         counters.set(self.counts)
         if self.hints != hintsBefore { counters.set(self.hints) }
         self.endCommit()
         return index
+    }
+
+    /// Whether the replies to the commit under way, which consists of the requests in `range`, promise a sync.
+    private func awaitsSync(_ requests: [StorageRequest], in range: Range<Int>) -> Bool {
+        guard self.engine.options.durability == .always else { return false }
+        guard requests.arePreparedMerges(in: range), self.engine.database.syncsEarlierLogs else { return true }
+        // The log must not name a value that is not on disk, and the space of a replaced value is freed without a sync.
+        return self.values.hasChanges
     }
 
     private mutating func endCommit() {
@@ -167,21 +178,19 @@ package struct CommitWriter: ~Copyable {
 
     /// Syncs what was written without; LevelDB syncs its log with the next write that asks for it, an empty one too.
     package mutating func sync() throws(StorageFailure) {
-        guard self.hasUnsynced else { return }
+        guard self.log.hasUnsynced else { return }
         try self.values.sync()
-        try self.engine.database.write(self.batch, isSynced: true)
-        self.hasUnsynced = false
+        try self.log.write(self.batch, isSynced: true)
     }
 
     /// Syncs, and notes that nothing is missing; the last thing that a writer does.
     package mutating func end() throws(StorageFailure) {
         if self.engine.options.mayForgetDots { self.batch.delete(NodeRecord.unsynced.key) }
         self.noteLiveBytes(after: 1)
-        guard self.hasUnsynced || self.batch.count > 0 else { return }
+        guard self.log.hasUnsynced || self.batch.count > 0 else { return }
         try self.values.sync()
-        try self.engine.database.write(self.batch, isSynced: true)
+        try self.log.write(self.batch, isSynced: true)
         self.batch.clear()
-        self.hasUnsynced = false
     }
 
     /// Notes how much of the store lives when so many bytes have come or gone since it was noted. After a crash it is off by as much,
@@ -204,8 +213,8 @@ package struct CommitWriter: ~Copyable {
             return try self.change(RecordPlace(name), mayKeepValue: update.mayKeepValue) {
                 RecordRules.update($0, update, name: name)
             }
-        case .merge(_, let name, let record, let isBackground, _, let check):
-            if isBackground { self.mayWalk = true }
+        case .merge(_, let name, let record, let kind, _, let check):
+            if kind == .background { self.mayWalk = true }
             return try self.change(RecordPlace(name)) { RecordRules.merge($0, record, name: name, check: check) }
         case .heal(_, let name, let record):
             if self.runsChanged.contains(name) { return nil }

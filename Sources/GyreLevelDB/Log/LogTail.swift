@@ -7,9 +7,9 @@ import GyreSystem
 /// write that was under way: some of its pages, in any order. LevelDB takes the end of a file in mid-record for such a write,
 /// and anything else that does not fit for damage, which it refuses to open.
 ///
-/// What makes the two distinguishable is that there is one writer, and that it begins a write only after the one before it is
-/// synced: behind a write that was cut off, no other can begin. So a record that does not fit ends the log if nothing
-/// begins behind it, and is damage if something does; damage is left as it is, for LevelDB to report. A value may hold bytes
+/// The two can be distinguished because there is one writer. It either begins a write after the previous one is synced, or
+/// says in an `UnsyncedMarker` how many changes are not synced yet. An invalid record is therefore damage if a later write
+/// shows that it had been synced, and otherwise ends the log. Damage is left for LevelDB to report. A value may hold bytes
 /// that look like the beginning of a write, so one counts only if LevelDB would have numbered it as it is.
 /// The format of logs: LevelDB, `doc/log_format.md`; that of writes: `db/write_batch.cc`.
 enum LogTail {
@@ -37,6 +37,24 @@ enum LogTail {
         let kind: Kind
         let start: Int
         let end: Int
+    }
+
+    private struct WriteHead {
+        /// The sequence number of the first change.
+        let number: UInt64
+        let count: UInt32
+        /// The number in its `UnsyncedMarker`, if it has one.
+        let unsyncedChanges: UInt64?
+
+        /// Whether this write began after the change with the sequence number `change` was synced. That number is nil for
+        /// the first change of a log.
+        func followsSync(ofChange change: UInt64?, logBytes: Int) -> Bool {
+            guard let change else { return self.unsyncedChanges == nil }
+            // The changes in between take at least one byte each.
+            guard self.number >= change, self.number - change <= UInt64(logBytes) else { return false }
+            guard let unsyncedChanges = self.unsyncedChanges else { return true }
+            return self.number - change > unsyncedChanges
+        }
     }
 
     /// Shortens every log in `directory` to its last whole write. A directory without any is no error. The number of bytes
@@ -79,8 +97,8 @@ enum LogTail {
         var position = 0
         var whole = 0
         var isWithin = false
-        /// The numbers that the first change of the next write can have; any, as long as no write is known.
-        var numbers: ClosedRange<UInt64> = 0...UInt64.max
+        /// The number of the first change after the last whole write.
+        var number: UInt64?
         var next: UInt64?
         while true {
             let left = self.blockBytes - position % self.blockBytes
@@ -94,10 +112,9 @@ enum LogTail {
             isWithin = record.kind == .first || record.kind == .middle
             guard !isWithin else { continue }
             whole = position
-            // The write that was cut off has a change a byte at most.
-            if let next { numbers = next...max(next, next &+ UInt64(log.count)) }
+            if let next { number = next }
         }
-        return self.begins(after: position, numbers, in: log) ? log.count : whole
+        return self.wasSynced(at: position, number: number, in: log) ? log.count : whole
     }
 
     /// The record at `position`, if it is one, with the right checksum.
@@ -115,41 +132,36 @@ enum LogTail {
         return Record(kind: kind, start: position + self.headBytes, end: end)
     }
 
-    /// What the write that begins with `record` begins with, over as many records as that takes; nil when they are not there.
-    private static func head(
-        of record: Record, in log: UnsafeRawBufferPointer
-    ) -> (number: UInt64, count: UInt32)? {
-        if record.end - record.start >= self.writeHeadBytes { return self.head(at: record.start, in: log) }
-        var bytes = Array(log[record.start..<record.end])
+    /// The head of the write that begins with `record`, which may span several records; nil when they are not there.
+    private static func head(of record: Record, in log: UnsafeRawBufferPointer) -> WriteHead? {
+        let wanted = self.writeHeadBytes + UnsyncedMarker.bytes
+        var bytes = Array(log[record.start..<record.end].prefix(wanted))
         var part = record
-        while bytes.count < self.writeHeadBytes {
-            guard part.kind == .first || part.kind == .middle else { return nil }
+        while bytes.count < wanted, part.kind == .first || part.kind == .middle {
             let left = self.blockBytes - part.end % self.blockBytes
             let position = left < self.headBytes ? part.end + left : part.end
             guard let following = self.record(at: position, in: log), !following.kind.begins else { return nil }
-            bytes += log[following.start..<following.end].prefix(self.writeHeadBytes - bytes.count)
+            bytes += log[following.start..<following.end].prefix(wanted - bytes.count)
             part = following
         }
-        return bytes.withUnsafeBytes { self.head(at: 0, in: $0) }
+        guard bytes.count >= self.writeHeadBytes else { return nil }
+        let unsyncedChanges = UnsyncedMarker.unsyncedChanges(before: bytes[self.writeHeadBytes...])
+        return bytes.withUnsafeBytes { head in
+            WriteHead(
+                number: UInt64(littleEndian: head.loadUnaligned(fromByteOffset: 0, as: UInt64.self)),
+                count: UInt32(littleEndian: head.loadUnaligned(fromByteOffset: 8, as: UInt32.self)),
+                unsyncedChanges: unsyncedChanges)
+        }
     }
 
-    private static func head(at start: Int, in bytes: UnsafeRawBufferPointer) -> (number: UInt64, count: UInt32) {
-        (
-            UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: start, as: UInt64.self)),
-            UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: start + 8, as: UInt32.self))
-        )
-    }
-
-    /// Whether a write whose first change has one of `numbers` begins anywhere behind `position`. The one at `position` may be the one
-    /// that was cut off, and the lengths in it cannot be trusted, so every byte is tried.
-    private static func begins(
-        after position: Int, _ numbers: ClosedRange<UInt64>, in log: UnsafeRawBufferPointer
-    ) -> Bool {
+    /// Whether a write anywhere after `position` began when the write at `position` had been synced. The lengths in that
+    /// write cannot be trusted, so every byte is tried. `number` is that of its first change, if it is known.
+    private static func wasSynced(at position: Int, number: UInt64?, in log: UnsafeRawBufferPointer) -> Bool {
         var candidate = position + 1
         while candidate + self.headBytes <= log.count {
             if let kind = Kind(rawValue: log[candidate + 6]), kind.begins,
                 let record = self.record(at: candidate, in: log), let head = self.head(of: record, in: log),
-                numbers.contains(head.number)
+                head.followsSync(ofChange: number, logBytes: log.count)
             {
                 return true
             }

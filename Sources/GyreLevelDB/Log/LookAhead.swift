@@ -41,8 +41,8 @@ extension CommitWriter {
             case .update(_, let name, .delete): names.append(name)
             case .update(_, let name, .put(let version, _, _, _, _, _, _, _, _)) where version.metadata.isEnding:
                 names.append(name)
-            case .merge(_, let name, let record, isBackground: false, _, _)
-            where record.readableBytes <= Self.tombstoneBytesMost && Siblings.isEnded(record):
+            case .merge(_, let name, let record, let kind, _, _)
+            where kind != .background && record.readableBytes <= Self.tombstoneBytesMost && Siblings.isEnded(record):
                 names.append(name)
             default: break
             }

@@ -65,9 +65,12 @@ struct ValueWriter: ~Copyable {
         if isSynced { try self.files.sync(file) } else { self.needsSync = true }
     }
 
+    /// Whether the commit under way adds a record to a file, or replaces one that lies there.
+    var hasChanges: Bool { self.file != nil || self.bytes > 0 || !self.garbage.isEmpty }
+
     /// The commit is in LevelDB.
     mutating func end() {
-        guard self.file != nil || self.bytes > 0 || !self.garbage.isEmpty else { return }
+        guard self.hasChanges else { return }
         self.files.takeBack(self.file, from: self.author, garbage: self.garbage)
         self.file = nil
         self.garbage.removeAll()

@@ -31,7 +31,7 @@ struct BallotMerge {
     let record: ByteBuffer
     let cluster: ClusterID
     let ballot: WriteBallot
-    let isBackground: Bool
+    let kind: MergeKind
     let receivedAt: WallTime?
     var standing: Standing
 }
@@ -63,7 +63,7 @@ extension Node {
         self.submit(
             BallotMerge(
                 tag: tag, name: entry.name, record: entry.record, cluster: cluster, ballot: ballot,
-                isBackground: source.isBackground, receivedAt: receivedAt, standing: standing))
+                kind: source.kind, receivedAt: receivedAt, standing: standing))
         return true
     }
 
@@ -141,7 +141,7 @@ extension Node {
         self.effects.append(
             .store(
                 .merge(
-                    merge.tag, merge.name, record: merge.record, isBackground: merge.isBackground,
+                    merge.tag, merge.name, record: merge.record, kind: merge.kind,
                     receivedAt: merge.receivedAt, check: check)))
     }
 

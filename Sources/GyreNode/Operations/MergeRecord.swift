@@ -65,10 +65,10 @@ extension MergeSource {
     }
 
     /// Whether the disk serves the requests of clients first.
-    var isBackground: Bool {
+    var kind: MergeKind {
         switch self {
-        case .exchange, .servedExchange: true
-        case .peer, .readRepair, .verification, .localHint, .transaction, .region: false
+        case .exchange, .servedExchange: .background
+        case .peer, .readRepair, .verification, .localHint, .transaction, .region: .foreground
         }
     }
 
@@ -124,12 +124,18 @@ extension Node {
             case .transaction(let part):
                 // `store` would hold the request back until this very transaction has ended.
                 self.wait(for: tag.rawValue, part)
-                self.effects.append(
-                    .store(.merge(tag, entry.name, record: entry.record, isBackground: source.isBackground)))
+                let kind = self.mayMergeWithoutSync ? MergeKind.prepared : source.kind
+                self.effects.append(.store(.merge(tag, entry.name, record: entry.record, kind: kind)))
             }
         }
         return .accepted
     }
+
+    /// Whether a committed transaction may unlock before its merges are synced.
+    ///
+    /// Older programs would take a torn unsynced write for corruption. An urgent log may hold the transaction's own entry,
+    /// which would then reach the disk after the merges.
+    private var mayMergeWithoutSync: Bool { self.diskFormat >= .fastCommits && !self.transactions.log.isUrgent }
 
     /// `mergeRecords` for one record.
     @discardableResult
@@ -141,7 +147,7 @@ extension Node {
     {
         if self.mergesUnderBallot(entry, tag: tag, from: source, receivedAt: receivedAt) { return }
         self.store(
-            .merge(tag, entry.name, record: entry.record, isBackground: source.isBackground, receivedAt: receivedAt))
+            .merge(tag, entry.name, record: entry.record, kind: source.kind, receivedAt: receivedAt))
     }
 
     private mutating func admission(

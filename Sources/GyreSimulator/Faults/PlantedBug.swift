@@ -66,6 +66,8 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case recoverToAbort
     /// A decision is forgotten before all holders have the outcome.
     case forgetBeforeDone
+    /// The removal of a prepared entry survives a power cut, and the unsynced merge before it does not.
+    case removalOvertakesMerge
     /// A write that was handed to an owner is handed to it again over their next connection.
     case forwardAgain
     /// A clear takes what was written after it had begun.

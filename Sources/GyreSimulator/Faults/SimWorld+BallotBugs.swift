@@ -119,10 +119,10 @@ extension SimWorld {
         let ignoresPromises =
             self.options.plantedBug == .ignorePromise || self.ballotBugs.nodesWithoutPromises.contains(index)
         guard ignoresPromises,
-            case .merge(let tag, let name, let record, let isBackground, let receivedAt, let check?) = request
+            case .merge(let tag, let name, let record, let kind, let receivedAt, let check?) = request
         else { return request }
         let lax = BallotCheck(cluster: check.cluster, isProposal: check.isProposal, isBelowPromise: false)
-        return .merge(tag, name, record: record, isBackground: isBackground, receivedAt: receivedAt, check: lax)
+        return .merge(tag, name, record: record, kind: kind, receivedAt: receivedAt, check: lax)
     }
 
     private func forge(_ message: PeerMessage, from: Int, to: Int) {

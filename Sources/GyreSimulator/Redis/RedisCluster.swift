@@ -189,6 +189,9 @@ package final class RedisCluster {
     /// How many records of transactions the disk of a node has.
     package func transactionRecords(of node: Int) -> Int { self.world.nodes[node].disk.recovered.transactions.count }
 
+    /// How often the disk of a node has synced.
+    package func syncs(of node: Int) -> Int { self.world.nodes[node].disk.syncs }
+
     /// What each owner of a key has on its disk.
     package func records(of name: ObjectName) -> [Siblings] {
         self.world.owners(of: name).map { self.world.nodes[$0].disk.siblings(name) }

@@ -225,7 +225,8 @@ extension PlantedBug {
     var isOfBank: Bool {
         [
             .commitKeyByKey, .readWithoutProbe, .voteWithoutEntry, .forgetEntry, .forgetDecision,
-            .commitWithoutDecision, .recoverToAbort, .forgetBeforeDone, .voteWithoutComparison, .declineAfterAccept,
+            .commitWithoutDecision, .recoverToAbort, .forgetBeforeDone, .removalOvertakesMerge, .voteWithoutComparison,
+            .declineAfterAccept,
         ].contains(self)
     }
 }

@@ -7,6 +7,7 @@ import NIOCore
 /// The disk of one simulated node: an engine in memory behind a queue with the latencies of a disk.
 ///
 /// Writes wait until the batch before them is synced, then are written together, then synced; replies come only then.
+/// A group that consists of the merges of transactions is answered without a sync, and a power cut can undo it.
 /// Pure value with its own stream of randomness; not shared between threads.
 struct SimDisk: Sendable {
     /// The store.
@@ -16,6 +17,10 @@ struct SimDisk: Sendable {
     private var background: [StorageRequest] = []
     /// Whether a batch is being written or synced.
     private(set) var isBusy = false
+    /// Whether the group that is being written is answered without a sync.
+    private(set) var skipsSync = false
+    /// How many groups were synced.
+    private(set) var syncs = 0
     /// Replies that wait for the sync under way.
     private var due: [StorageReply] = []
     /// Records written and not synced, for the mistake of showing them.
@@ -153,6 +158,7 @@ struct SimDisk: Sendable {
         let piece = Array(self.background.prefix(Self.pieceMax))
         self.queue.removeFirst(taken.count)
         self.background.removeFirst(piece.count)
+        self.skipsSync = piece.isEmpty && taken.arePreparedMerges(in: taken.indices)
         return (taken + piece).map { request in
             let (asked, planted) = self.planted(request)
             var replies: [StorageReply] = []
@@ -180,9 +186,14 @@ struct SimDisk: Sendable {
         }
     }
 
-    /// Syncs what is written and returns the replies; `isBusy` stays true when more is queued.
+    /// Syncs what is written, unless the group `skipsSync`, and returns the replies; `isBusy` stays true when more is queued.
     mutating func sync() -> [StorageReply] {
-        self.engine.sync()
+        if self.skipsSync {
+            self.engine.publish()
+        } else {
+            self.engine.sync()
+            self.syncs += 1
+        }
         self.written.removeAll()
         if self.bug == .removeTombstoneEarly { self.removeTombstones() }
         self.isBusy = !self.queue.isEmpty || !self.background.isEmpty
@@ -190,18 +201,30 @@ struct SimDisk: Sendable {
         return self.due
     }
 
-    /// Stops: the queue is gone; of what is written, `keep` decides. Returns how many batches were written and how
-    /// many of them remain.
-    mutating func stop(losingPower: Bool) -> (written: Int, kept: Int) {
+    /// What a stop has left of the writes that were not synced.
+    struct Remains {
+        /// How many batches were written and not answered, and how many of them remain.
+        let written: Int
+        let kept: Int
+        /// The objects whose merges were answered without a sync and are now undone.
+        let lostMerges: [ObjectName]
+    }
+
+    /// Stops: the queue is gone, and a power cut keeps only a prefix of the unsynced writes.
+    mutating func stop(losingPower: Bool) -> Remains {
+        let published = self.engine.publishedBatches
         let written = self.engine.stagedBatches
-        let kept = losingPower ? Int(self.random.below(UInt64(written) + 1)) : written
+        let prefix = losingPower ? Int(self.random.below(UInt64(published + written) + 1)) : published + written
+        let isReordered = losingPower && self.bug == .removalOvertakesMerge
+        let lostMerges = self.engine.losePublished(keepingBatches: isReordered ? 0 : prefix)
+        let kept = isReordered ? written : max(0, prefix - published)
         self.engine.crash(keepingBatches: kept)
         self.queue.removeAll()
         self.background.removeAll()
         self.due.removeAll()
         self.written.removeAll()
         self.isBusy = false
-        return (written, kept)
+        return Remains(written: written, kept: kept, lostMerges: lostMerges)
     }
 }
 

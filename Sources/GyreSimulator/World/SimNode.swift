@@ -121,6 +121,7 @@ final class SimNode {
 
     /// How long the next sync of its disk takes.
     func drawSync() -> TimeSpan {
+        if self.disk.skipsSync { return .zero }
         guard case .slowDisk(let sync) = self.sickness else { return self.disk.drawSync() }
         return sync
     }

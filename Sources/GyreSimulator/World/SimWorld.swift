@@ -323,7 +323,10 @@ final class SimWorld {
         machine.life = nil
         machine.deferredEvents = nil
         self.trace?.note("node \(index) \(losingPower ? "loses power" : "is killed")")
-        let (written, kept) = machine.disk.stop(losingPower: losingPower)
+        let remains = machine.disk.stop(losingPower: losingPower)
+        let written = remains.written
+        let kept = remains.kept
+        try self.checkLostMerges(of: remains.lostMerges, at: index)
         if losingPower {
             if kept < written { self.marks[.powerCutLostStaged, default: 0] += 1 }
             if kept > 0, kept < written { self.marks[.powerCutTornQueue, default: 0] += 1 }

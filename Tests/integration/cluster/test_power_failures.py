@@ -1,0 +1,41 @@
+"""Acknowledged transactions survive when all nodes lose the writes that they have not synced."""
+
+import os
+
+import pytest
+from harness import until
+
+
+def lose_unsynced_writes(node):
+    """Cuts the write-ahead logs of a killed node back to their last sync."""
+    for log in (node.data / "store").glob("*.log"):
+        note = log.with_name(log.name + ".synced")
+        lengths = note.read_text().split() if note.exists() else []
+        os.truncate(log, int(lengths[-1]) if lengths else 0)
+
+
+@pytest.mark.parametrize("rounds", [2, pytest.param(20, marks=pytest.mark.long)])
+def test_transactions_survive_a_power_failure_of_all_nodes(cluster, rounds):
+    nodes = cluster(3, env=cluster.preload("synced_length"))
+    element = "x" * 300
+    commits = 0
+    for number in range(rounds):
+        client = nodes[number % 3].client()
+        for _ in range(10):
+            commits += 1
+            assert client.multi(["INCR", "count"], ["RPUSH", "list", element], ["SET", "last", commits]) == [commits, commits, "OK"]
+        # The read waits for the merges, so the power fails between them and the removal of the entries.
+        assert client("GET", "last") == str(commits)
+        nodes.kill()
+        for node in nodes:
+            lose_unsynced_writes(node)
+        nodes.start()
+        reader = nodes[(number + 1) % 3].client()
+        replies = []
+
+        def is_read(reader=reader, replies=replies):
+            replies.append(reader.multi(["GET", "count"], ["LLEN", "list"], ["GET", "last"]))
+            return isinstance(replies[-1], list)
+
+        until(is_read, "the keys are unlocked", 20)
+        assert replies[-1] == [str(commits), commits, str(commits)]
