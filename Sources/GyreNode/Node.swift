@@ -264,6 +264,7 @@ package struct Node: ~Copyable {
         case .drain:
             guard !self.draining else { return }
             self.draining = true
+            self.writeLog()
             self.answerEarly()
             self.continueAccess()
             self.withMembership { membership, _, out in membership.stop(into: &out) }

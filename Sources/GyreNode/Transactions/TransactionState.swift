@@ -81,12 +81,16 @@ struct TransactionState {
 
 /// The next write of records of transactions, and what follows once it is durable.
 struct TransactionLog {
+    /// How long a write for which no client waits is put off. It is well below `Attempt.delay`, so that no recovery begins.
+    static let cleanupDelay = TimeSpan.milliseconds(200)
+
     var changes: [(key: ByteBuffer, value: ByteBuffer?)] = []
     var letters: [TransactionState.Letter] = []
     /// Tags that are no longer under way then.
     var ended: [UInt64] = []
-    /// Whether a client waits for it. Otherwise it goes with the next write or tick, and so costs no sync of its own.
+    /// Whether a client waits for it. Otherwise it goes with the next write, or is written at `dueAt`.
     var isUrgent = false
+    var dueAt: Instant?
 
     var isEmpty: Bool { self.changes.isEmpty && self.letters.isEmpty && self.ended.isEmpty }
 }

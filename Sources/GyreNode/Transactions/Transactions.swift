@@ -152,7 +152,7 @@ extension Node {
     /// Time passes.
     mutating func continueTransactions(random: inout SeededRandom) {
         self.enableTransactions()
-        guard self.transactions.count > 0 || !self.transactions.parts.isEmpty else { return self.writeLog() }
+        guard self.transactions.count > 0 || !self.transactions.parts.isEmpty else { return self.writeLogIfDue() }
         let (early, now) = (self.transactions.early, self.now.instant)
         self.transactions.early = []
         for (request, target, deadline) in early { self.onTransactionRequest(request, target, deadline: deadline) }
@@ -167,7 +167,7 @@ extension Node {
         }
         self.expireProbes()
         self.openGates()
-        self.writeLog()
+        self.writeLogIfDue()
     }
 
     /// `node` can no longer be reached.
@@ -187,7 +187,7 @@ extension Node {
             for (_, id, message) in inbox { self.onTransaction(from: self.me, id, message) }
         }
         self.openGates()
-        if self.transactions.log.isUrgent { self.writeLog() }
+        if self.transactions.log.isUrgent || self.draining { self.writeLog() }
     }
 
     // MARK: - Messages and the disk
@@ -215,7 +215,16 @@ extension Node {
         self.transactions.log.changes.append((kind.key(of: id), nil))
     }
 
-    private mutating func writeLog() {
+    /// Cleanup waits for the next transaction, whose sync it can share.
+    private mutating func writeLogIfDue() {
+        guard !self.transactions.log.isEmpty else { return }
+        guard self.diskFormat >= .fastCommits, !self.draining else { return self.writeLog() }
+        let dueAt = self.transactions.log.dueAt ?? self.now.instant.advanced(by: TransactionLog.cleanupDelay)
+        self.transactions.log.dueAt = dueAt
+        if self.now.instant >= dueAt { self.writeLog() }
+    }
+
+    mutating func writeLog() {
         guard !self.transactions.log.isEmpty else { return }
         let log = self.transactions.log
         self.transactions.log = TransactionLog()
