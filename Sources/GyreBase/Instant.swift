@@ -62,6 +62,7 @@ package struct TimeSpan: Hashable, Comparable, Sendable {
         self.nanoseconds = overflow ? (count > 0 ? .max : .min) : product
     }
 
+    package static func + (a: Self, b: Self) -> Self { Self(nanoseconds: a.nanoseconds + b.nanoseconds) }
     package static func * (span: Self, factor: Int64) -> Self { Self(nanoseconds: span.nanoseconds * factor) }
     package static func / (span: Self, divisor: Int64) -> Self { Self(nanoseconds: span.nanoseconds / divisor) }
     package static prefix func - (span: Self) -> Self { Self(nanoseconds: -span.nanoseconds) }

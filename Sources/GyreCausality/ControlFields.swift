@@ -21,6 +21,8 @@ struct ControlField {
     static let journal = ControlField("\0journal")
     /// The put appends to the journal that goes up to this mark.
     static let appends = ControlField("\0appends")
+    /// A `JournalTrim`. Only on the way to the coordinator's disk.
+    static let trim = ControlField("\0trim")
     /// A `Life`.
     static let life = ControlField("\0life")
     /// The writes whose members are gone, where something else has followed a collection.

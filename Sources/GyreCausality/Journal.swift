@@ -10,28 +10,37 @@ package struct JournalMark: Hashable, Sendable {
     package private(set) var name: UInt64 = 0
     /// The hash of the last entry, seeded with the checksum of those before it.
     private var checksum: UInt64 = 0
-    private var bytes: UInt32 = 0
+    /// The bytes of all entries, including those that a large journal has dropped.
+    package private(set) var length = 0
 
     /// Of whoever knows nothing of a journal.
     package static let start = JournalMark()
 
-    private init() {}
+    /// With this mark a get asks for all entries, even of a large journal. No journal has it.
+    package static let whole = JournalMark(checksum: 1)
 
-    /// The bytes of all entries.
-    package var length: Int { Int(self.bytes) }
+    /// The size of an encoded mark whose length is below 4 GiB.
+    static let encodedBytesMin = 20
 
-    /// Appends name (8), checksum (8) and length (4).
+    private init(checksum: UInt64 = 0) { self.checksum = checksum }
+
+    /// Appends name (8), checksum (8) and length (4). A length that 4 bytes cannot hold is 0xFFFFFFFF and 8 more bytes.
     package func encode(into writer: inout ByteWriter) {
         writer.writeInteger(self.name)
         writer.writeInteger(self.checksum)
-        writer.writeInteger(self.bytes)
+        writer.writeInteger(UInt32(clamping: self.length))
+        if self.length >= UInt32.max { writer.writeInteger(UInt64(self.length)) }
     }
 
     /// Reads what `encode` wrote.
     package init(decoding reader: inout ByteReader) throws(DecodeError) {
-        (self.name, self.checksum, self.bytes) = (
-            try reader.readFixed(), try reader.readFixed(), try reader.readFixed()
-        )
+        self.name = try reader.readFixed()
+        self.checksum = try reader.readFixed()
+        self.length = Int(try reader.readFixed(as: UInt32.self))
+        guard self.length == UInt32.max else { return }
+        let length = try reader.readFixed(as: UInt64.self)
+        guard length >= UInt32.max, length < 1 << 60 else { throw .invalid(field: "journal length") }
+        self.length = Int(length)
     }
 
     fileprivate init?(_ field: ByteBuffer) {
@@ -39,22 +48,22 @@ package struct JournalMark: Hashable, Sendable {
         try? self.init(decoding: &reader)
     }
 
-    fileprivate var field: ByteBuffer {
-        var writer = ByteWriter(capacity: 20)
+    fileprivate func field(with window: JournalWindow? = nil) -> ByteBuffer {
+        var writer = ByteWriter(capacity: window == nil ? Self.encodedBytesMin : 64)
         self.encode(into: &writer)
+        window?.encode(into: &writer)
         return writer.finish()
     }
 
     /// Where it stands behind further entries; nil for bytes that are none.
-    fileprivate func advanced(over entries: ByteBuffer) -> JournalMark? {
-        guard self.length + entries.readableBytes <= Version.valueBytesMax else { return nil }
+    func advanced(over entries: ByteBuffer) -> JournalMark? {
         var (mark, reader) = (self, ByteReader(entries))
         while reader.readableBytes > 0 {
             let before = reader.readableBytes
             guard (try? JournalEntry(decoding: &reader)) != nil else { return nil }
             mark.checksum = reader.xxh3(ofLast: before - reader.readableBytes, seed: mark.checksum)
-            if mark.bytes == 0 { mark.name = mark.checksum }
-            mark.bytes += UInt32(before - reader.readableBytes)
+            if mark.length == 0 { mark.name = mark.checksum }
+            mark.length += before - reader.readableBytes
         }
         return mark
     }
@@ -74,13 +83,28 @@ struct JournalEntry {
         self.bytes = try reader.readCounted(bytesMax: Version.valueBytesMax)
     }
 
-    fileprivate static func encoded(_ put: Version) -> ByteBuffer {
-        var writer = ByteWriter(capacity: 40 + put.value.readableBytes)
+    /// The entry of a put, or several with the same dot for a long value of a large collection. Returns nil if such a
+    /// value cannot be read.
+    fileprivate static func encoded(_ put: Version, pieceBytes: Int?) -> ByteBuffer? {
+        let bytes = put.value.readableBytes
+        var writer = ByteWriter(capacity: 40 + bytes + (pieceBytes == nil ? 0 : bytes / 64))
+        guard let pieceBytes, bytes > 2 * pieceBytes || !put.metadata.isAppending else {
+            Self.write(put.value, of: put, into: &writer)
+            return writer.finish()
+        }
+        do {
+            try Collection.forEachPiece(of: put.value, pieceBytes: max(64, pieceBytes)) {
+                Self.write($0, of: put, into: &writer)
+            }
+        } catch { return nil }
+        return writer.finish()
+    }
+
+    private static func write(_ value: ByteBuffer, of put: Version, into writer: inout ByteWriter) {
         writer.writeInteger(put.dot.node.rawValue)
         writer.writeVarint(put.dot.counter)
         writer.writeInteger(put.time.rawValue)
-        writer.writeCounted(put.value)
-        return writer.finish()
+        writer.writeCounted(value)
     }
 }
 
@@ -93,7 +117,7 @@ extension VersionMetadata {
 
     /// The same for a put whose value is the entry behind `mark`.
     package func appending(to mark: JournalMark) -> VersionMetadata {
-        self.replacing([.appends], by: [(.appends, mark.field)])
+        self.replacing([.appends], by: [(.appends, mark.field())])
     }
 }
 
@@ -102,19 +126,27 @@ extension Version {
     package var journal: JournalMark? { self.metadata.control(.journal).flatMap(JournalMark.init) }
 
     /// The bytes of its journal that lie before its value.
-    package var bytesMissing: Int { self.journal.map { $0.length - self.value.readableBytes } ?? 0 }
+    package var bytesMissing: Int {
+        self.journal.map { $0.length - self.journalStart.length - self.value.readableBytes } ?? 0
+    }
 
-    /// The entries behind `mark`; nil unless it has them all and goes on from exactly what the mark stands for.
+    /// The entries behind `mark`; nil unless it has them all and goes on from exactly what the mark stands for. The mark
+    /// `start` stands for the oldest entry that is still stored.
     package func entries(after mark: JournalMark) -> ByteBuffer? {
+        let mark = mark == .start ? self.journalStart : mark
         guard let own = self.journal, let entries = self.last(own.length - mark.length),
             mark.advanced(over: entries) == own
         else { return nil }
         return entries
     }
 
-    /// How many bytes are news to who knows the journal up to `mark`; none where that is another journal.
+    /// How many bytes are news to who knows the journal up to `mark`; none where that is another journal, or where the entries
+    /// that follow the mark have been dropped.
     package func bytes(after mark: JournalMark) -> Int {
-        self.journal.map { $0.name == mark.name ? max(0, $0.length - mark.length) : 0 } ?? 0
+        guard let own = self.journal, own.name == mark.name, own.length > mark.length,
+            mark.length >= self.journalStart.length
+        else { return 0 }
+        return own.length - mark.length
     }
 
     /// The last bytes of the value; nil when it has fewer.
@@ -125,18 +157,26 @@ extension Version {
 
     /// This put as the entry behind `mark`: a tail, or the whole of a new journal. Nil where the journal would be too long.
     package func entry(after mark: JournalMark) -> Version? {
-        let entry = JournalEntry.encoded(self)
-        return mark.advanced(over: entry).map {
-            self.with(
-                metadata: self.metadata.replacing([.appends, .journal], by: [(.journal, $0.field)]), value: entry)
-        }
+        let trim = self.metadata.trim
+        let start = trim?.window.start ?? .start
+        guard start.length <= mark.length, start == .start || start.name == mark.name,
+            let entries = JournalEntry.encoded(self, pieceBytes: trim?.pieceBytes),
+            mark.length - start.length + entries.readableBytes <= Self.valueBytesMax,
+            let end = mark.advanced(over: entries)
+        else { return nil }
+        let field = end.field(with: trim?.window)
+        return self.with(
+            metadata: self.metadata.replacing([.appends, .trim, .journal], by: [(.journal, field)]), value: entries)
     }
 
     /// This tail with what `earlier` has before it; nil where it does not go on from there.
     package func joined(behind earlier: Version) -> Version? {
-        guard let entries = earlier.journal.flatMap(self.entries) else { return nil }
-        var value = ByteBufferAllocator().buffer(capacity: earlier.value.readableBytes + entries.readableBytes)
-        value.writeImmutableBuffer(earlier.value)
+        guard let entries = earlier.journal.flatMap(self.entries),
+            self.journalStart.length >= earlier.journalStart.length,
+            let kept = earlier.last(min(earlier.value.readableBytes, self.journalBytes - entries.readableBytes))
+        else { return nil }
+        var value = ByteBufferAllocator().buffer(capacity: kept.readableBytes + entries.readableBytes)
+        value.writeImmutableBuffer(kept)
         value.writeImmutableBuffer(entries)
         return self.with(metadata: self.metadata, value: value)
     }

@@ -30,5 +30,5 @@ extension Siblings {
 }
 
 extension Version {
-    fileprivate var needsLargeValues: Bool { self.isStringJournal }
+    fileprivate var needsLargeValues: Bool { self.isStringJournal || self.isLargeJournal }
 }

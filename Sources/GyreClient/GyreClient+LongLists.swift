@@ -8,10 +8,10 @@ import NIOCore
 extension GyreClient {
     private static let (segmentTimeout, pinSeconds) = (Duration.seconds(30), 3_600 as UInt64)
 
-    /// The answer to a get as it is stored, which for a long list is its head.
+    /// The answer to a get as it is stored, which for a long list is its head and for a large collection its journal.
     package func stored(_ name: ObjectName) async throws(GyreError) -> ClientResponse {
         var get = GetRequest(name: name, reads: .quorum, primaryReads: .matching)
-        get.journal = .start
+        get.journal = .whole
         return try await self.call(.get(get), timeout: Self.segmentTimeout)
     }
 

@@ -101,8 +101,8 @@ extension GyreError {
         command: "correct the clocks that 'gyre status' reports, or start the nodes that are down")
 
     private static let longList = GyreError(
-        .badRequest, "the list is larger than 32 MiB and is stored in segments",
-        try: "read it with LRANGE from a Redis client")
+        .badRequest, "the collection is larger than 32 MiB and cannot be read with one request",
+        try: "read it with LRANGE, HSCAN, SSCAN, ZSCAN or XRANGE from a Redis client")
 
     private static let corrupt = GyreError(
         .corrupt, "every replica that responded has a corrupt copy of the key",

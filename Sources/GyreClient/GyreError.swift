@@ -83,7 +83,7 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Whether a write was refused because the home of its bucket is another region.
     package var isReadOnly: Bool { if case .readOnly = self.cause { true } else { false } }
 
-    /// Whether a get was refused because its key is a long list.
+    /// Whether a get was refused because its key is a long list or a large collection.
     package var isLongList: Bool { self.cause == .longList }
 
     /// Whether the same request may succeed later, when nodes are back or less busy.

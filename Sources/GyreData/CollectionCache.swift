@@ -16,7 +16,7 @@ final class CollectionCache {
         var bytes: Int {
             switch self.journal {
             case .collection(let journal):
-                1_024 + journal.mark.length * 2 + journal.all.count(at: 0) * journal.all.memberFootprint
+                1_024 + journal.bytes * 2 + journal.all.count(at: 0) * journal.all.memberFootprint
             case .string(let journal): 1_024 + journal.string.count + PagedString.pageBytes
             }
         }
@@ -27,9 +27,12 @@ final class CollectionCache {
 
     /// So many bytes of a collection are decoded, encoded or freed in a few milliseconds; more is done aside.
     static let quickBytes = 1 << 20
+    /// A read fails if a large collection has changed beyond recognition during so many loads in a row.
+    private static let loadsMax = 3
 
     private unowned let store: any Store
     private let timeouts: Timeouts
+    let loader: CollectionLoader
     /// How much of the memory it takes at most.
     let bytesMax: Int
     private var known: [ObjectName: Known] = [:]
@@ -37,13 +40,14 @@ final class CollectionCache {
     private var reservation: Reservation
     private var sweptAt = Instant.start
     /// Large collections that are no longer needed, until their last users are likely to be done.
-    private var discarded: [(all: Collection, at: Instant)] = []
+    private var discarded: [(value: any Sendable, at: Instant)] = []
     /// By key, who waits for the next read; a key is there while one is under way.
     private var readers: [ObjectName: [Reader]] = [:]
 
     init(_ store: any Store, _ memory: any Memory, _ timeouts: Timeouts) {
         (self.store, self.timeouts, self.bytesMax) = (store, timeouts, memory.most / 2)
         self.reservation = Reservation(in: memory)
+        self.loader = CollectionLoader(store)
     }
 
     /// Reads a key. Those who take no lock and come while a read is under way share the next one: a large collection is loaded once.
@@ -71,6 +75,7 @@ final class CollectionCache {
                 Result { () throws(Failure) in
                     var key = try KeyState(response, get.name, at: self.store.clusterTime, isHead: true)
                     key.lock = get.lock
+                    key.limits = self.store.collectionLimits(in: get.name.bucket)
                     return key
                 })
         }
@@ -104,13 +109,20 @@ final class CollectionCache {
         if let sender { sender.ask(request, then: then) } else { self.store.ask(request, timeout: timeout, then: then) }
     }
 
-    private func fetch(_ get: GetRequest, through sender: (any RequestSender)? = nil, then: @escaping Reader) {
+    private func fetch(
+        _ get: GetRequest, through sender: (any RequestSender)? = nil, loads: Int = 0, then: @escaping Reader
+    ) {
         let (name, lock) = (get.name, get.lock)
         // The reply goes on from this, whatever becomes of what is known meanwhile.
         var before = self.known[name]?.journal
         var get = get
         get.journal = before?.mark ?? .start
         self.ask(.get(get), through: sender, timeout: self.timeout(lock)) { response in
+            if case .found(let record) = response, let large = Siblings.largeJournal(in: record),
+                large.bytesMissing > 0, before?.collection?.isContinued(by: large) != true
+            {
+                return self.reload(get, through: sender, loads: loads, then: then)
+            }
             if case .found(let record) = response, record.readableBytes > Self.quickBytes,
                 (try? Siblings(encoded: record))?.versions.contains(where: {
                     $0.collectionKind != nil || $0.isStringJournal
@@ -121,17 +133,44 @@ final class CollectionCache {
             if let old = before?.collection, case .found(let record) = response, old.all.bytes > Self.quickBytes,
                 Siblings(journal: record)?.versions.first?.journal?.name != old.mark.name
             {
-                self.discard(old.all)
+                self.discard(old)
             }
             do throws(Failure) {
                 var key = try KeyState(response, name, at: self.store.clusterTime) { version in
                     version.journal.flatMap { self.follow(name, to: version, $0, from: before.take()) }
                 }
                 if before != nil { self.forget(name) }
+                guard !key.lacksLargeJournal else { return self.reload(get, through: sender, loads: loads, then: then) }
                 key.lock = lock
+                key.limits = self.store.collectionLimits(in: name.bucket)
                 then(.success(key))
             } catch { then(.failure(error)) }
         }
+    }
+
+    /// The cache cannot continue the journal of a large collection, which takes seconds to load. A read without a lock
+    /// waits for that. A locked read fails at once, so that its execution waits without its locks.
+    private func reload(_ get: GetRequest, through sender: (any RequestSender)?, loads: Int, then: @escaping Reader) {
+        guard loads < Self.loadsMax else { return then(.failure(.overloaded)) }
+        let cached = self.known[get.name]?.journal.collection
+        let again: (Failure?) -> Void = { failure in
+            guard get.lock == nil else { return }
+            if let failure { return then(.failure(failure)) }
+            self.fetch(get, through: sender, loads: loads + 1, then: then)
+        }
+        if let cached, cached.isLarge, cached.mark != get.journal {
+            // A load has ended since this read began.
+            again(nil)
+        } else {
+            self.forget(get.name)
+            self.loader.load(get.name, after: get.journal, keep: { self.replace(get.name, with: $0) }, then: again)
+        }
+        if get.lock != nil { then(.failure(.conflict)) }
+    }
+
+    private func replace(_ name: ObjectName, with journal: CollectionJournal) {
+        self.forget(name)
+        self.set(name, to: .collection(journal))
     }
 
     private func follow(
@@ -151,16 +190,23 @@ final class CollectionCache {
     private func load(
         _ response: ClientResponse, _ get: GetRequest, from before: CachedJournal?, then: @escaping Reader
     ) {
+        let began = self.store.instant
+        let limits = self.store.collectionLimits(in: get.name.bucket)
         self.store.doAside { [now = self.store.clusterTime] in
             Result { () throws(Failure) in
                 var key = try KeyState(response, get.name, at: now) { before?.following($0) ?? CachedJournal($0) }
                 key.lock = get.lock
+                key.limits = limits
                 return key
             }
         } then: { result in
-            if let old = before?.collection { self.discard(old.all) }
+            if let old = before?.collection { self.discard(old) }
             self.set(get.name, to: (try? result.get())?.cachedJournal)
-            then(result)
+            guard case .success(let key) = result else { return then(result) }
+            if key.lacksLargeJournal { return self.reload(get, through: nil, loads: Self.loadsMax - 1, then: then) }
+            // Too little may be left of the lease, and the next attempt finds the collection in the cache.
+            let isLate = get.lock != nil && key.wasLarge && self.store.instant.since(began) > Execution.renewInterval
+            then(isLate ? .failure(.conflict) : result)
         }
     }
 
@@ -219,7 +265,9 @@ final class CollectionCache {
                 request.isAppending ? { self.write(key, id, mayAppend: false, through: sender, then: then) } : nil
             self.ask(request, through: sender, timeout: self.timeouts.locked) { response in
                 if case .stored = response { return then(nil) }
-                if let again, response.refusesAppending { return again() }
+                // Writing a large collection whole would take longer than any lease.
+                if key.wasLarge, Failure(response).isRetryableConflict { return then(.failed(.overloaded)) }
+                if let again, response.refusesAppending, !key.wasLarge { return again() }
                 then(.failed(Failure(response)))
             }
         }
@@ -236,16 +284,23 @@ final class CollectionCache {
 
     /// Has a collection freed aside, which takes a tenth of a second for a million members.
     func discard(_ all: Collection) {
-        guard all.count(at: 0) > Self.quickBytes / 32 else { return }
-        self.discarded.append((all, self.store.instant))
+        if all.count(at: 0) > Self.quickBytes / 32 { self.freeLater(all) }
+    }
+
+    private func discard(_ journal: CollectionJournal) {
+        if journal.all.count(at: 0) > Self.quickBytes / 32 || journal.isLarge { self.freeLater(journal) }
+    }
+
+    private func freeLater(_ value: any Sendable) {
+        self.discarded.append((value, self.store.instant))
         if self.discarded.count > 2 { self.freeOldest() }
     }
 
-    private func freeOldest() { self.store.freeAside(self.discarded.removeFirst().all) }
+    private func freeOldest() { self.store.freeAside(self.discarded.removeFirst().value) }
 
     private func forget(_ name: ObjectName) {
         guard let old = self.known[name]?.journal else { return }
-        if let all = old.collection?.all { self.discard(all) }
+        if let journal = old.collection { self.discard(journal) }
         self.set(name, to: nil)
     }
 
@@ -268,7 +323,8 @@ final class CollectionCache {
             if self.bytes > self.bytesMax {
                 let oldest = self.known.map { ($0.value.usedAt, $0.key) }.sorted { $0 < $1 }
                 for (_, other) in oldest where self.bytes > self.bytesMax - self.bytesMax / 8 {
-                    self.bytes -= self.known.removeValue(forKey: other)?.bytes ?? 0
+                    self.bytes -= self.known[other]?.bytes ?? 0
+                    if let evicted = self.known.removeValue(forKey: other)?.journal.collection { self.discard(evicted) }
                 }
             }
             self.known[name] = new

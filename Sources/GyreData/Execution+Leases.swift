@@ -34,8 +34,8 @@ extension Execution {
 
     func commitInStages() {
         let stages = self.transaction.stages
-        if stages.joined().contains(where: { self.transaction.keys[$0].isTooLarge() }) {
-            return self.end(.key(.collectionTooLarge))
+        if let place = stages.joined().first(where: { self.transaction.keys[$0].isTooLarge() }) {
+            return self.end(.key(self.transaction.keys[place].sizeError))
         }
         // Also those of keys that were only read: all must have been locked at one moment.
         let least = stages.isEmpty ? .zero : Self.renewInterval

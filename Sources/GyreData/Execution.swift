@@ -101,6 +101,8 @@ package final class Execution {
     // MARK: - Locking and reading
 
     func begin() {
+        let loader = self.executor.cache.loader
+        if !loader.isIdle, loader.awaitLoad(ofAny: self.names, then: self.begin) { return }
         guard self.names.count != 1 || self.mode.contains(.exclusive) else {
             self.earlyCount = self.jobs.isEmpty ? self.queue?.waiting.count ?? .max : .max
             return self.read(0, waits: true) { result in
@@ -109,6 +111,8 @@ package final class Execution {
                 case .success(let key):
                     self.forwardAt = self.executor.store.instant
                     self.apply(to: CollectionOfOne(key))
+                // A large collection is being loaded.
+                case .failure(.conflict) where self.way != .unlocked: self.retry()
                 case .failure(let failure): self.end(.failed(failure))
                 }
             }

@@ -10,6 +10,8 @@ package enum KeyError: Error, Hashable, Sendable {
     case valueTooLarge(limit: Int)
     /// The collection would grow beyond `Collection.bytesMax`.
     case collectionTooLarge
+    /// The command concerns a collection above `Collection.bytesMax`.
+    case largeCollection(LargeCollectionError)
     /// Its collection cannot be read.
     case corrupt
     /// The list would grow beyond `Collection.listBytesMax` or `segmentsMax`.

@@ -153,6 +153,8 @@ extension Failure {
             case .overflow: .badRequest("the sum would overflow 64 bits; nothing was added")
             case .valueTooLarge(let limit): .tooLarge(limit: UInt64(limit))
             case .collectionTooLarge: .tooLarge(limit: UInt64(Collection.bytesMax))
+            case .largeCollection(.full): .tooLarge(limit: UInt64(CollectionLimits.large.bytesMax))
+            case .largeCollection(let error): .badRequest(error.description)
             case .listTooLarge, .longList, .needsOwners: .longList
             case .corrupt, .deferred: .corrupt
             }

@@ -40,7 +40,7 @@ extension KeyState {
         byRules: Bool = false, wholeBytesMax: Int = .max, removalTime: UInt64 = .max
     ) throws(KeyError) -> ClientRequest? {
         guard self.needsWrite else { return nil }
-        guard !self.isTooLarge() else { throw .collectionTooLarge }
+        guard !self.isTooLarge() else { throw self.sizeError }
         var put = PutRequest(
             id: id, name: self.name, seen: .given(self.context), value: self.value ?? ByteBuffer(),
             timeToLiveMilliseconds: self.ttl.map { max(1, $0) } ?? (self.isTouched ? PutRequest.forever : nil),
@@ -50,7 +50,7 @@ extension KeyState {
         if !self.exists, byRules {
             put.metadata = Counter.ending
             // The node has only the tail of a journal.
-            if var members = self.stored?.journal?.all, members.hasNumbers {
+            if var members = self.stored?.journal?.all, members.hasNumbers, !self.wasLarge {
                 members.removeAll()
                 intent.note(members)
                 (put.value, put.metadata) = (members.encodedWithHidden, Counter.ending(members.kind).intending(intent))
@@ -129,14 +129,22 @@ extension KeyState {
     ) throws(KeyError) {
         guard var members = self.members ?? self.stored.flatMap({ Collection($0.version) }) else { throw .corrupt }
         members.see(self.context)
+        let removalTime = removalTime - min(removalTime, Self.expiredMargin)
+        if byRules,
+            try self.encodeLarge(
+                members, into: &put, mayAppend: mayAppend, workBytesMax: wholeBytesMax, removalTime: removalTime)
+        {
+            return
+        }
+        if !byRules, self.wasLarge { throw .largeCollection(.notStrict) }
         defer { intent.note(members) }
         if mayAppend, let entry = self.stored?.journal?.entry(for: members) {
             (put.value, put.metadata) = entry
             return
         }
         guard members.bytes <= wholeBytesMax else { throw .deferred }
-        if !self.isHollow { members.removeEnded(by: removalTime - min(removalTime, Self.expiredMargin)) }
-        if byRules, self.isReplaced, let old = self.stored?.journal?.all, old.kind == kind {
+        if !self.isHollow { members.removeEnded(by: removalTime) }
+        if byRules, self.isReplaced, !self.wasLarge, let old = self.stored?.journal?.all, old.kind == kind {
             members.hideNumbers(of: old)
         }
         (put.value, put.metadata) = (byRules ? members.encodedWithHidden : members.encoded, kind.metadata)

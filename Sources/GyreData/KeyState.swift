@@ -56,6 +56,8 @@ package struct KeyState: Sendable {
     package var lock: RequestID?
     /// The newest format that its write may use.
     var format = FormatVersion.first
+    /// How large the collections of its bucket may grow.
+    package var limits = CollectionLimits.ordinary
 
     let stored: Stored?
     /// Nil where there is nothing. Empty where only the head was read, for a collection that was changed, and for `pages`.
@@ -251,6 +253,7 @@ package struct KeyState: Sendable {
             self.pages = other.pages
             return
         }
+        guard kind == .list || other.bytes <= TransactionLimits.bytesMax else { throw .largeCollection(.notCopied) }
         self.pages = nil
         self.writtenRanges = nil
         self.members = try other.collection(kind, byName: true).copied
@@ -350,7 +353,9 @@ package struct KeyState: Sendable {
 
     /// Whether it is a collection above the limit that has grown since it had so many bytes, or since it was read.
     package func isTooLarge(after bytes: Int? = nil) -> Bool {
-        guard let kind = self.kind, self.bytes > (kind == .stream ? StreamState.bytesMax : Collection.bytesMax) else {
+        guard let kind = self.kind,
+            self.bytes > (kind == .stream ? self.limits.streamBytesMax : self.collectionBytesMax)
+        else {
             return false
         }
         return self.bytes > bytes ?? self.stored.flatMap { $0.journal?.all ?? Collection($0.version) }?.bytes ?? 0

@@ -1,4 +1,5 @@
 package import GyreBase
+package import GyreCausality
 package import GyreMessages
 package import NIOCore
 
@@ -51,6 +52,8 @@ package protocol Store: AnyObject {
     func commitsAtomically(_ names: [ObjectName]) -> Bool
     /// Whether the keys of that bucket are strict: reads and writes with majority quorums are linearizable.
     func usesBallots(in bucket: ByteBuffer) -> Bool
+    /// How large the collections of that bucket may grow.
+    func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits
     /// More than half of N.
     var majority: Int { get }
     /// Whether the siblings of that key are read as `Heads`.

@@ -4,9 +4,8 @@ package import NIOCore
 
 /// The collection of a stream as entries, groups, consumers and pending entries (docs/internals/streams.md). Pure value.
 package struct StreamState: Sendable {
-    /// Groups may fill so much beyond `Collection.bytesMax`, so that a full stream can still be consumed.
-    package static let bytesMax = Collection.bytesMax + Collection.bytesMax / 16
-
+    /// The size up to which consumer groups may fill it.
+    package internal(set) var bytesMax = CollectionLimits.ordinary.streamBytesMax
     var members: Collection
     /// How many entries it has.
     package private(set) var count: Int
@@ -146,7 +145,11 @@ extension Collection {
 
 extension KeyState {
     /// Its stream, which is empty where there is nothing.
-    package mutating func stream() throws(KeyError) -> StreamState { StreamState(try self.collection(.stream)) }
+    package mutating func stream() throws(KeyError) -> StreamState {
+        var stream = StreamState(try self.collection(.stream))
+        stream.bytesMax = self.limits.streamBytesMax
+        return stream
+    }
 }
 
 extension Transaction {
@@ -155,8 +158,12 @@ extension Transaction {
         -> Result
     {
         let (context, mayAddHeader) = (self[key].context, self.format >= .streams)
+        let bytesMax = self[key].limits.streamBytesMax
         let (result, concernsReaders) = try self[key].change(.stream) { members in
-            StreamState.change(&members, after: context, mayAddHeader: mayAddHeader) { (body(&$0), $0.concernsReaders) }
+            StreamState.change(&members, after: context, mayAddHeader: mayAddHeader) { stream in
+                stream.bytesMax = bytesMax
+                return (body(&stream), stream.concernsReaders)
+            }
         }
         if concernsReaders { self[key].concernsReaders = true }
         return result

@@ -14,6 +14,8 @@ package struct LargestKeysQuestion: Question {
         package var bytes: UInt64
         /// Whether it is a collection that has `nearLimitPercent` of what one may have, or more.
         package var isNearLimit: Bool
+        /// Whether it is a collection that needs a strict bucket; nil before 0.19.0.
+        package var isLargeCollection: Bool?
 
         /// Joins the parts.
         package init(bucket: [UInt8], key: [UInt8], type: String, bytes: UInt64, isNearLimit: Bool) {
@@ -48,6 +50,12 @@ package struct LargestKeysQuestion: Question {
     /// How many are wanted.
     package let count: Int
 
+    /// Whether only collections that need a strict bucket are wanted. Nodes before 0.19.0 ignore it.
+    package let onlyLargeCollections: Bool?
+
     /// For so many.
-    package init(count: Int) { self.count = count }
+    package init(count: Int, onlyLargeCollections: Bool? = nil) {
+        self.count = count
+        self.onlyLargeCollections = onlyLargeCollections
+    }
 }

@@ -1,4 +1,5 @@
 package import GyreBase
+package import GyreCausality
 package import GyreMembership
 package import GyreMessages
 
@@ -36,6 +37,8 @@ package struct NodeOptions: Sendable {
     package var valueBytesMax = 32 << 20
     /// A collection of more bytes becomes a journal.
     package var wholeBytesMax = 2 << 10
+    /// The limits of collections in strict buckets without linked regions.
+    package var strictCollectionLimits = CollectionLimits.large
     /// Operations in flight, of clients and of peers; more are refused as overloaded.
     package var inFlightMax = 16_384
     /// Bytes of records of other coordinators, and of own puts whose clients gave up, that wait for the disk, each; with more, what

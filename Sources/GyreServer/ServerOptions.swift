@@ -258,6 +258,7 @@ package struct ServerOptions: Sendable {
                 slowThreshold: self.slowThreshold, pace: self.pace, antiEntropyInterval: self.antiEntropyInterval,
                 scrubPeriod: self.scrubPeriod))
         options.replaceAfter = self.replaceAfter
+        options.exchange.recordsAllowance = .transfer(ofBytes: options.recordBytesMax)
         options.ringChange.suit(processors: System.coreCount)
         options.membership.formsCluster = !self.isHeld
         options.hasSharedSeedName = self.hasSharedSeedName

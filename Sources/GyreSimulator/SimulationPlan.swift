@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreNode
 
 /// The cluster, the workload and the rates of faults that one seed draws (swarm testing, Groce et al., ISSTA 2012: runs
@@ -52,6 +53,8 @@ struct SimulationPlan: Sendable {
     var isSloppy = true
     /// How many bytes of hints a node takes.
     var hintBytesMax: UInt64 = 1 << 30
+    /// The limits of collections in strict buckets.
+    var collectionLimits = CollectionLimits.large
     /// How often each partition is compared with its other owners.
     var exchangeInterval = TimeSpan.seconds(10)
     /// The bucket of all keys.

@@ -11,6 +11,8 @@ package struct Footprint: Hashable, Sendable {
     package var bytes: UInt32 = 0
     /// The type of a large collection.
     package var kind: Collection.Kind?
+    /// Whether it is a collection whose journal drops its oldest entries.
+    package var isLargeCollection = false
     /// Whether it has siblings, of which one has an expiry. The index of endings does not say when such a key ends.
     package var hasMixedEnds = false
     /// When its last version expires, in milliseconds; the greatest number for never.
@@ -45,11 +47,12 @@ package struct Footprint: Hashable, Sendable {
             let version = try? Siblings(encoded: record.body).versions.first
         else { return }
         self.kind = version.collectionKind
-        guard let mark = version.journal else { return }
+        guard version.journal != nil else { return }
+        self.isLargeCollection = version.isLargeJournal
         // A tail and the whole journal must come to the same.
         let entries = version.value.readableBytes
         let lengthBytes = max(1, (Int.bitWidth - entries.leadingZeroBitCount + 6) / 7)
-        self.bytes = UInt32(clamping: record.body.readableBytes - entries - lengthBytes + mark.length)
+        self.bytes = UInt32(clamping: record.body.readableBytes - entries - lengthBytes + version.journalBytes)
     }
 
     private mutating func readEnds(_ versions: [Version]) {

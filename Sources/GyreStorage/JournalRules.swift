@@ -61,10 +61,11 @@ extension ObjectRecord {
     /// From where on a read wants entries that lie before this tail; nil when it has all that is wanted.
     package func startMissing(for depth: ReadDepth) -> Int? {
         if case .digest = depth { return nil }
-        guard let version = Siblings(journal: self.body)?.versions.first else { return nil }
-        var start = 0
-        if case .tail(let mark) = depth { start = (version.journal?.length ?? 0) - version.bytes(after: mark) }
-        return start < version.bytesMissing ? start : nil
+        guard let version = Siblings(journal: self.body)?.versions.first, let end = version.journal?.length else {
+            return nil
+        }
+        let wanted = if case .tail(let mark) = depth { version.bytes(after: mark) } else { version.journalBytes }
+        return wanted > version.value.readableBytes ? end - wanted : nil
     }
 
     func tail(after mark: JournalMark) -> ByteBuffer {

@@ -121,7 +121,13 @@ package enum RecordRules {
                 if !byRules {
                     version = Counter.version(version, beside: siblings, covered: { seen.covers($0.dot) }, at: now)
                 }
-                if mark != nil { version = version.entry(after: .start) ?? version }
+                if mark != nil {
+                    let whole = version.entry(after: .start)
+                    if whole == nil, version.metadata.trim != nil {
+                        return RecordDecision(.refused(.recordTooLarge(limit: Siblings.restoredBytesMax)))
+                    }
+                    version = whole ?? version
+                }
             }
             siblings.put(version, seen: seen)
             if let proposal { siblings.propose(proposal.ballot, of: proposal.cluster, adding: version.dot) }

@@ -92,12 +92,14 @@ package enum StorageKey {
     }
 
     /// The key of the entries of a journal that end at `end`: table, length of the key (2 bytes), then as that of an object, then the end (4 bytes).
+    /// An end that 4 bytes cannot hold is 0xFFFFFFFF and 8 more bytes, which keeps the order.
     package static func run(of name: ObjectName, end: Int) -> ByteBuffer {
         var buffer = ByteWriter()
         buffer.writeInteger(StorageTable.journals.rawValue)
         buffer.writeInteger(UInt16(clamping: name.key.readableBytes))
         self.writeRest(name, into: &buffer)
         buffer.writeInteger(UInt32(clamping: end))
+        if end >= UInt32.max { buffer.writeInteger(UInt64(end)) }
         return buffer.finish()
     }
 

@@ -351,7 +351,8 @@ package struct Collection: Equatable, Sendable {
     mutating func apply(_ members: [Member], removed: [ByteBuffer], seen: VersionVector, by dot: Dot?) {
         for member in members { self.set(member.key, to: member) }
         for key in removed { self.set(key, to: nil) }
-        for earlier in self.dots { self.seen.record(earlier) }
+        // A long write to a large collection has several entries.
+        for earlier in self.dots where earlier != dot { self.seen.record(earlier) }
         self.seen.merge(seen)
         self.dots = dot.map { [$0] } ?? []
     }

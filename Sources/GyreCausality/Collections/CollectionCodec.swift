@@ -37,7 +37,7 @@ extension Version {
 }
 
 extension Collection {
-    private static let form: UInt8 = 1
+    static let form: UInt8 = 1
     private static let isOwn: UInt8 = 1
     private static let isCount: UInt8 = 2
     private static let hasEnd: UInt8 = 4
@@ -51,6 +51,13 @@ extension Collection {
         guard let kind = version.collectionKind, version.bytesMissing == 0 else { return nil }
         var (bytes, own) = (version.value, Origin?(Origin(time: version.time, dot: version.dot)))
         var entries = ByteReader(version.journal == nil ? ByteBuffer() : version.value)
+        if version.isLargeJournal {
+            // Its oldest entry is a change like any other.
+            self.init(kind)
+            guard self.replay(&entries, isStored: isStored) else { return nil }
+            self.hidden = HiddenNumbers()
+            return
+        }
         if entries.readableBytes > 0 {
             guard let first = try? JournalEntry(decoding: &entries) else { return nil }
             (bytes, own) = (first.bytes, Origin(time: first.time, dot: first.dot))
@@ -79,7 +86,7 @@ extension Collection {
             while entries.readableBytes > 0 {
                 let entry = try JournalEntry(decoding: &entries)
                 let own = isStored || entries.readableBytes > 0 ? Origin(time: entry.time, dot: entry.dot) : nil
-                var reader = ByteReader(entry.bytes)
+                var reader = try Self.reader(of: entry)
                 let (members, seen) = try Self.members(&reader, own)
                 var removed: [ByteBuffer] = []
                 while reader.readableBytes > 0 { removed.append(try reader.readCounted(bytesMax: Self.keyBytesMax)) }
@@ -87,6 +94,37 @@ extension Collection {
             }
             return true
         } catch { return false }
+    }
+
+    /// The members that an entry of a journal puts; nil if it cannot be read.
+    static func members(putBy entry: JournalEntry) -> [Member]? {
+        guard var reader = try? Self.reader(of: entry) else { return nil }
+        return try? Self.members(&reader, Origin(time: entry.time, dot: entry.dot)).0
+    }
+
+    /// Skips the hidden numbers that a first entry may have from before its collection became large.
+    private static func reader(of entry: JournalEntry) throws(DecodeError) -> ByteReader {
+        var reader = ByteReader(entry.bytes)
+        if entry.bytes.getInteger(at: entry.bytes.readerIndex) == Self.formWithHidden {
+            _ = try reader.readFixed(as: UInt8.self)
+            _ = try HiddenNumbers(decoding: &reader)
+        }
+        return reader
+    }
+
+    /// Moves past one member, and returns its key.
+    static func skipMember(_ reader: inout ByteReader) throws(DecodeError) -> ByteBuffer {
+        let flags = try reader.readFixed(as: UInt8.self)
+        if flags & Self.isOwn == 0 {
+            _ = try reader.readVarint()
+            _ = try reader.readVarint()
+            _ = try reader.readFixed(as: UInt64.self)
+        }
+        if flags & Self.hasEnd != 0 { _ = try reader.readVarint() }
+        let key = try reader.readCounted(bytesMax: Self.keyBytesMax)
+        _ = try reader.skipCounted(bytesMax: Self.keyBytesMax)
+        if flags & Self.isCount != 0 { _ = try reader.readVarint() }
+        return key
     }
 
     private static func members(
@@ -160,10 +198,18 @@ extension Collection {
     }
 
     /// The same with only the members that were changed, and behind them the keys of those that were removed; nil where that is not known.
-    var encodedChanges: ByteBuffer? {
+    var encodedChanges: ByteBuffer? { self.encodedChanges(copying: [], removing: []) }
+
+    /// The same with further members that were not changed, which keep their origins, and further keys to remove.
+    func encodedChanges(copying copies: [Member], removing expired: [ByteBuffer]) -> ByteBuffer? {
         guard let changes = self.changes else { return nil }
-        var (members, removed) = ([Member](), [ByteBuffer]())
-        members.reserveCapacity(changes.count)
+        var members: [Member] = []
+        var removed = expired
+        members.reserveCapacity(changes.count + copies.count)
+        for copy in copies {
+            if let rivals = copy.rivals { members += rivals }
+            members.append(copy)
+        }
         for (key, member) in changes { if let member { members.append(member) } else { removed.append(key) } }
         // The order of a dictionary must reach nobody.
         let order = members.indices.sorted { a, b in
@@ -171,7 +217,7 @@ extension Collection {
                 ? members[a].precedes(members[b]) : members[a].outline < members[b].outline
         }
         removed.sort { Self.order($0, $1) < 0 }
-        var writer = ByteWriter(capacity: 96 + changes.count * 64)
+        var writer = ByteWriter(capacity: 96 + (changes.count + copies.count) * 64)
         let seen = self.writeHead(count: members.count, &writer)
         for place in order { Self.write(&members[place], seen, &writer) }
         for key in removed { writer.writeCounted(key) }

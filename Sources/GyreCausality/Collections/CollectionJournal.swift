@@ -10,6 +10,17 @@ package struct CollectionJournal: Sendable {
     package private(set) var mark: JournalMark
     /// About how many bytes the collection had when the journal began.
     private let firstBytes: Int
+    /// Whether the journal drops its oldest entries instead of being rewritten.
+    package private(set) var isLarge: Bool
+    /// The mark before the oldest entry that is stored.
+    private(set) var start: JournalMark
+    /// The entries from `start` to `mark`. A list has none here, because it never becomes large.
+    private(set) var entries = JournalEntries()
+    /// The length of the journal when its start was last seen to move.
+    private(set) var trimmedAt = 0
+
+    /// The bytes of the entries that are stored.
+    package var bytes: Int { self.mark.length - self.start.length }
 
     /// Reads a whole journal; nil for a version that is none.
     package init?(_ version: Version) {
@@ -17,7 +28,12 @@ package struct CollectionJournal: Sendable {
         guard let mark = version.journal, let all = Collection(version),
             let first = try? JournalEntry(decoding: &reader)
         else { return nil }
-        (self.all, self.mark, self.firstBytes) = (all, mark, first.bytes.readableBytes)
+        self.all = all
+        self.mark = mark
+        self.firstBytes = first.bytes.readableBytes
+        self.isLarge = version.isLargeJournal
+        self.start = version.journalStart
+        if all.kind != .list { self.entries.append(version.value) }
         self.all.keepForLong()
     }
 
@@ -28,10 +44,27 @@ package struct CollectionJournal: Sendable {
         }
         guard entries.readableBytes > 0 else { return self }
         // A copy, since members would keep alive all that came with these bytes.
-        var reader = ByteReader(ByteBuffer(bytes: entries.readableBytesView))
+        let copy = ByteBuffer(bytes: entries.readableBytesView)
+        var reader = ByteReader(copy)
         guard self.all.replay(&reader, isStored: true) else { return nil }
         self.mark = mark
+        if self.all.kind != .list { self.entries.append(copy) }
+        guard let window = version.journalWindow else { return self }
+        self.isLarge = true
+        self.all.hidden = HiddenNumbers()
+        if window.start.length > self.start.length {
+            self.entries.removeFirst(bytes: window.start.length - self.start.length)
+            self.start = window.start
+            self.trimmedAt = mark.length
+        }
         return self
+    }
+
+    /// Whether this journal is large, and a tail has all entries from its mark on. Their checksums are not compared.
+    package func isContinued(by tail: Version) -> Bool {
+        guard self.isLarge else { return false }
+        let bytes = tail.bytes(after: self.mark)
+        return bytes == 0 ? tail.journal == self.mark : bytes <= tail.value.readableBytes
     }
 
     /// Makes pages of a scan quick from now on.
@@ -41,6 +74,7 @@ package struct CollectionJournal: Sendable {
     ///
     /// That is when most of the journal is out of date or came after its beginning, which makes each change pay a constant share of it.
     package func entry(for changed: Collection) -> (value: ByteBuffer, metadata: VersionMetadata)? {
+        guard !self.isLarge else { return nil }
         // The head of a long list begins anew with each seal.
         let base =
             changed.isLong
@@ -62,7 +96,9 @@ extension Siblings {
             if version.isStringJournal { return version.withoutStringJournal ?? version }
             var reader = ByteReader(version.value)
             let first = try? JournalEntry(decoding: &reader)
-            let isPlain = reader.readableBytes == 0 && first?.bytes.readableBytesView.first != Collection.formWithHidden
+            let isPlain =
+                reader.readableBytes == 0 && !version.isLargeJournal
+                && first?.bytes.readableBytesView.first != Collection.formWithHidden
             let value = isPlain ? first?.bytes : Collection(version, isStored: false)?.encoded
             return version.with(metadata: version.metadata.with([]), value: value ?? version.value)
         }

@@ -9,7 +9,7 @@ protocol Keyed: Sendable {
 /// Elements in an order that the caller keeps, found by key or by rank. A B-tree of arrays: a change of a copy copies one path and shares the
 /// rest, so a command works on a copy of a large collection at the price of a small one.
 ///
-/// Nodes that become small are not joined, since a collection is built anew whenever its journal is. Pure value.
+/// A node is removed when it becomes empty, and nodes that become small are not joined. Pure value.
 struct RankedTree<Element: Keyed>: Sendable {
     private static var widthMax: Int { 16 }
 
@@ -136,6 +136,8 @@ struct RankedTree<Element: Keyed>: Sendable {
 
     /// Puts an element in the place of one with the same key.
     mutating func replace(at rank: Int, with element: Element) {
+        // The bytes of the old key may be the last reference to an entry that its journal has dropped.
+        if rank == 0 { self.firstKey = element.key }
         guard !self.children.isEmpty else {
             self.elements[rank] = element
             return

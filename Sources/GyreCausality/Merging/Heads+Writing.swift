@@ -19,7 +19,9 @@ extension Heads {
         let isSet = !continues && !isEnd && kind == nil && addition == nil
         // Whoever ends a journal that it has read brings its numbers along.
         let hasThem = told != nil && (continues || isEnd && kind != nil)
-        if !hasThem, kind != nil || isEnd, !intent.has(.settles), !metadata.isAppending {
+        // A large collection keeps no hidden numbers.
+        let trim = metadata.control(.trim)
+        if !hasThem, kind != nil || isEnd, !intent.has(.settles), !metadata.isAppending, trim == nil {
             self.carryNumbers(&metadata, &value, &intent, inherits: !isRestore)
         }
 
@@ -61,6 +63,7 @@ extension Heads {
         if !counter.isEmpty { controls.append((.tally, counter.encoded)) }
         if let addition { controls.append((.addition, addition)) }
         if let appends { controls.append((.appends, appends)) }
+        if let trim { controls.append((.trim, trim)) }
         controls.append((.intent, intent.encoded))
         metadata = metadata.with(controls)
     }

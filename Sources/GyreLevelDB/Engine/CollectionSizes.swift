@@ -65,6 +65,12 @@ package final class CollectionSizes: Sendable {
     }
 
     private static func bytes(of name: ObjectName, _ engine: LevelDBEngine) -> Int {
+        // A large collection records its size, which is scaled to the ordinary limit here.
+        if case .record(let tail, _)? = try? engine.read(name, .tail(after: .start)),
+            let window = Siblings.largeJournal(in: tail)?.journalWindow
+        {
+            return window.liveBytes / (CollectionLimits.large.bytesMax / Collection.bytesMax)
+        }
         // A record that cannot be read is found out by those who need it.
         guard case .record(let record, _)? = try? engine.read(name, .record),
             let version = try? Siblings(encoded: record).showingLatest(at: .ended).versions.first

@@ -365,11 +365,18 @@ package struct CommitWriter: ~Copyable {
         let current = try self.current(place)
         if self.offer?.follows(current) == false { self.declineOffer() }
         var decision = self.offer?.decision ?? decide(current)
-        if place.target == nil, current.mayHaveRuns, let next = decision.write, !HeldRecord.held(next).mayHaveRuns {
-            // Something takes the place of a journal, or becomes its sibling.
-            if self.runsChanged.contains(place.name) { return nil }
-            if next.versionCount > 1 || mayKeepValue() { decision = decide(try self.whole(current, of: place.name)) }
-            if decision.write != nil { try self.removeRuns(of: place.name) }
+        if place.target == nil, current.mayHaveRuns, let next = decision.write {
+            if !HeldRecord.held(next).mayHaveRuns {
+                // Something takes the place of a journal, or becomes its sibling.
+                if self.runsChanged.contains(place.name) { return nil }
+                if next.versionCount > 1 || mayKeepValue() {
+                    decision = decide(try self.whole(current, of: place.name))
+                }
+                if decision.write != nil { try self.removeRuns(of: place.name) }
+            } else if let dropped = Self.droppedEntries(from: current, to: next) {
+                if self.runsChanged.contains(place.name) { return nil }
+                try self.removeRuns(of: place.name, in: dropped)
+            }
         }
         guard var record = decision.write else { return decision.outcome }
         if place.target == nil { record = try self.sealed(record, after: current, of: place.name) }

@@ -26,7 +26,9 @@ extension LevelDBEngine {
     /// A tail with the runs from `start` on; nil where they do not fit. Whoever wants less than all checks the entries by its own mark.
     func completed(_ tail: ObjectRecord, of name: ObjectName, from start: Int) throws(StorageFailure) -> ObjectRecord? {
         guard let journal = Siblings(journal: tail.body), let version = journal.versions.first else { return nil }
-        let missing = version.bytesMissing
+        let first = version.journalStart.length
+        let start = max(start, first)
+        let missing = first + version.bytesMissing
         var entries = ByteBufferAllocator().buffer(capacity: missing - start + version.value.readableBytes)
         for run in try self.runs(of: name, from: start, to: missing) {
             var bytes = run.value
@@ -40,7 +42,7 @@ extension LevelDBEngine {
         }
         guard entries.readableBytes == missing - start else { return nil }
         entries.writeImmutableBuffer(version.value)
-        if start == 0, journal.with(entries: entries).versions.first?.entries(after: .start) == nil { return nil }
+        if start == first, journal.with(entries: entries).versions.first?.entries(after: .start) == nil { return nil }
         return tail.with(journal, entries: entries)
     }
 
@@ -48,12 +50,15 @@ extension LevelDBEngine {
     func runs(of name: ObjectName, from start: Int, to end: Int) throws(StorageFailure) -> [(
         end: Int, value: ByteBuffer
     )] {
-        let first = StorageKey.run(of: name, end: start + 1)
-        let prefix = Array(first.readableBytesView.dropLast(4))
+        let prefix = Array(StorageKey.run(of: name, end: 0).readableBytesView.dropLast(4))
         var runs: [(end: Int, value: ByteBuffer)] = []
-        try self.scan(from: first) { key, value in
-            guard key.count == prefix.count + 4, key.starts(with: prefix) else { return .end }
-            let own = Int(UInt32(bigEndian: key.loadUnaligned(fromByteOffset: prefix.count, as: UInt32.self)))
+        try self.scan(from: StorageKey.run(of: name, end: start + 1)) { key, value in
+            let isLong = key.count == prefix.count + 12
+            guard key.count == prefix.count + 4 || isLong, key.starts(with: prefix) else { return .end }
+            let own =
+                isLong
+                ? Int(clamping: UInt64(bigEndian: key.loadUnaligned(fromByteOffset: prefix.count + 4, as: UInt64.self)))
+                : Int(UInt32(bigEndian: key.loadUnaligned(fromByteOffset: prefix.count, as: UInt32.self)))
             runs.append((own, ByteBuffer(bytes: value)))
             return own < end ? .next : .end
         }
@@ -68,6 +73,9 @@ extension CommitWriter {
     /// What was appended last stays with the record up to so many bytes, since the next read asks for just that.
     private static let keptBytesMost = 12 << 10
 
+    /// A run is freed only when its journal has dropped all of it, so those of a large journal are kept short.
+    private static let largeRunBytesMax = 1 << 20
+
     /// What the object keeps of `record`, which follows what was `held`: of a journal with many entries the earlier ones go into a run.
     mutating func sealed(_ record: ObjectRecord, after held: HeldRecord, of name: ObjectName) throws(StorageFailure)
         -> ObjectRecord
@@ -80,10 +88,19 @@ extension CommitWriter {
             new = version.bytes(after: before)
         }
         var kept = version.value
-        guard let run = kept.readSlice(length: kept.readableBytes - (new > Self.keptBytesMost ? 0 : new)),
-            run.readableBytes > 0
-        else { return record }
-        var key = StorageKey.run(of: name, end: mark.length - kept.readableBytes)
+        let keptBytes = new > Self.keptBytesMost ? 0 : min(new, kept.readableBytes)
+        guard kept.readableBytes > keptBytes else { return record }
+        let runBytesMax = version.isLargeJournal ? Self.largeRunBytesMax : .max
+        while kept.readableBytes > keptBytes,
+            let run = kept.readSlice(length: min(kept.readableBytes - keptBytes, runBytesMax))
+        {
+            try self.put(run: run, of: name, end: mark.length - kept.readableBytes)
+        }
+        return record.with(journal, entries: kept)
+    }
+
+    private mutating func put(run: ByteBuffer, of name: ObjectName, end: Int) throws(StorageFailure) {
+        var key = StorageKey.run(of: name, end: end)
         let keyBytes = key.readableBytes
         var writer = ByteWriter(taking: &key)
         if run.readableBytes > self.engine.options.storeBytesMax {
@@ -97,12 +114,20 @@ extension CommitWriter {
         self.batch.put(writer.finish(), keyBytes: keyBytes)
         self.batchBytes += run.readableBytes
         self.runsChanged.insert(name)
-        return record.with(journal, entries: kept)
     }
 
-    /// Removes the runs of an object, which the commit under way has not changed.
-    mutating func removeRuns(of name: ObjectName) throws(StorageFailure) {
-        for run in try self.engine.runs(of: name, from: 0, to: .max) {
+    /// The entries that a large journal drops when `next` follows what is `held`; nil if it drops none.
+    static func droppedEntries(from held: HeldRecord, to next: ObjectRecord) -> Range<Int>? {
+        guard let new = Siblings.largeJournal(in: next.body)?.journalStart.length, case .held(let record) = held,
+            let old = Siblings(journal: record.body)?.versions.first?.journalStart.length, old < new
+        else { return nil }
+        return old..<new
+    }
+
+    /// Removes the runs of an object that end within `range` or at its end. The commit under way has not changed them.
+    mutating func removeRuns(of name: ObjectName, in range: Range<Int> = 0..<Int.max) throws(StorageFailure) {
+        for run in try self.engine.runs(of: name, from: range.lowerBound, to: range.upperBound)
+        where run.end <= range.upperBound {
             let key = StorageKey.run(of: name, end: run.end)
             self.batch.delete(key)
             self.batch.garbageBytes += key.readableBytes + run.value.readableBytes

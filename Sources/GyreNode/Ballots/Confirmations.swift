@@ -114,6 +114,7 @@ extension Node {
         self.locks[index].rounds = max(self.locks[index].rounds, 3)
         let behind = siblings.hasTail ? stale.filter { !RecordRules.fits(record, onto: $0.held, name: name) } : []
         guard behind.isEmpty else {
+            self.locks[index].allowTransfer(of: record, at: self.now.instant)
             self.locks[index].wish.widen(toReach: behind.map(\.held), of: siblings)
             return self.readAgain(index)
         }
@@ -163,7 +164,7 @@ extension Node {
         for owner in self.allOwners(of: name.token) {
             let place = self.locks[index].readers.firstIndex(of: owner)
             if let place, self.locks[index].answers[place]?.isReading ?? false { continue }
-            if owner != self.me, Siblings.isTail(record) {
+            if owner != self.me, Siblings.isTail(record) || Siblings.largeJournal(in: record) != nil {
                 self.owe(name, to: owner)
             } else if self.isReachable(owner), !self.peers.quiet.contains(owner) {
                 self.repair(name, at: owner, with: record)
@@ -180,7 +181,7 @@ extension ReadOptions {
         let marks = records.compactMap { Siblings(journal: $0)?.versions.first?.journal }
         guard let own = journal.versions.first?.journal, marks.count == records.count,
             marks.allSatisfy({ $0.name == own.name }), let shortest = marks.min(by: { $0.length < $1.length }),
-            shortest.length < journal.versions[0].bytesMissing, shortest != self.after
+            shortest.length < own.length - journal.versions[0].value.readableBytes, shortest != self.after
         else {
             self.after = nil
             return

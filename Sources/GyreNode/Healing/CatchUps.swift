@@ -65,7 +65,16 @@ extension Node {
         }
         let need = self.puts.index(of: tag).map { self.puts[$0].request.diskNeed } ?? .addition
         var role = RecordRole.copy
-        if let ballot = self.puts.index(of: tag).flatMap({ self.puts[$0].ballot }) {
+        var ballot = self.puts.index(of: tag).flatMap { self.puts[$0].ballot }
+        if let index = self.puts.index(of: tag), Siblings.largeJournal(in: record) != nil {
+            // The put stays open during the transfer, so that later writes do not start another one.
+            let deadline = self.now.instant.advanced(by: .transfer(ofBytes: record.readableBytes))
+            self.puts[index].deadline = max(self.puts[index].deadline, deadline)
+            self.puts[index].resendAt = .distantFuture
+            // Once the client has its answer, the acknowledgment counts for nothing, and a later record serves as well.
+            if self.puts[index].machine.isAnswered { ballot = nil }
+        }
+        if let ballot {
             // A later ballot may have dropped the put, so its acceptance proves nothing.
             guard self.clusterID.map({ Siblings.ballot(of: $0, in: record) }) == ballot else {
                 return self.onReplicated(from: lag.node, tag, .overwritten)

@@ -25,6 +25,8 @@ package struct ExchangeOptions: Sendable {
     /// How long the answer to the first question may take, which is given from memory: one that does not come as a rule
     /// means that the other node is not connected to this one yet.
     package var rootTimeout = TimeSpan.seconds(1)
+    /// The additional time for an answer that may contain records, whose size is not known beforehand.
+    package var recordsAllowance = TimeSpan.zero
     /// Bytes sent and received for exchanges in a second.
     package var bytesPerSecond: Int64 = 64 << 20
     /// Records of one message, and their bytes; one record always fits.

@@ -69,7 +69,12 @@ extension Node {
         self.healing.exchanges[index].step &+= 1
         self.healing.exchanges[index].isAsking = true
         var timeout = self.options.exchange.timeout
-        if case .root = question { timeout = self.options.exchange.rootTimeout }
+        switch question {
+        case .root: timeout = self.options.exchange.rootTimeout
+        case .records, .objects: timeout = timeout + self.options.exchange.recordsAllowance
+        case .merge: timeout = timeout + .transfer(ofBytes: question.bytes)
+        case .leaves, .keys, .suspect: break
+        }
         // A link loses nothing, but may be slow.
         if self.healing.exchanges[index].purpose.region != nil { timeout = .seconds(120) }
         self.healing.exchanges[index].deadline = self.now.instant.advanced(by: timeout)
@@ -313,7 +318,8 @@ extension Node {
             let next = self.healing.exchanges[index].machine.onFailure(.noAnswer)
             return self.follow(index, next)
         }
-        self.healing.exchanges[index].deadline = self.now.instant.advanced(by: self.options.exchange.timeout)
+        let transfer = TimeSpan.transfer(ofBytes: readable.reduce(0) { $0 + $1.bytes })
+        self.healing.exchanges[index].deadline = self.now.instant.advanced(by: self.options.exchange.timeout + transfer)
         self.healing.exchanges[index].pending += readable.count
         self.settle(index)
     }

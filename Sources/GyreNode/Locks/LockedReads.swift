@@ -174,11 +174,12 @@ extension Node {
             transaction == nil || self.locks[index].strict != nil || wish.headOnly || wish.after == nil
             || !Siblings.isTail(record)
             || stale.allSatisfy { RecordRules.fits(record, onto: $0.held, name: name) }
-        guard wish.isMet(by: record), canRepair, !wish.lacksNumbers(of: record, at: self.now.wall) else {
+        guard wish.suffices(record), canRepair, !wish.lacksNumbers(of: record, at: self.now.wall) else {
             self.locks[index].wish.after = nil
             if let transaction { self.locks[index].readers.removeAll { transaction.holder($0) == nil } }
             // All have just answered, and a long journal takes its time.
             self.locks[index].rounds += 3
+            self.locks[index].allowTransfer(of: record, at: self.now.instant)
             return self.readLocked(index)
         }
         if self.locks[index].strict != nil {

@@ -226,7 +226,10 @@ extension Node {
         }
         let unasked = self.options.lockLease.nanoseconds - LockOperation.renewBefore.nanoseconds
         let timeout = TimeSpan(nanoseconds: left.nanoseconds + (self.locks[index].renewal == nil ? unasked : 0))
-        self.onRequest(.write(write), .lock(self.locks.tag(index)), timeout: timeout)
+        let transfer = TimeSpan.transfer(ofBytes: ClientRequest.write(write).valueBytes)
+        self.onRequest(
+            .write(write), .lock(self.locks.tag(index)),
+            timeout: timeout + transfer)
     }
 
     /// The write with everything that it takes from the locked read.

@@ -184,13 +184,18 @@ extension Node {
                     return .tooLarge(limit: UInt64(self.valueBytesMax))
                 }
                 // What a join has made larger must be written back by who has read it here, or it could never shrink.
-                if put.time == nil, !put.skipsClientLimits, put.value.readableBytes > Collection.bytesMax {
+                if put.time == nil, !put.skipsClientLimits, put.metadata.trim == nil,
+                    put.value.readableBytes > Collection.bytesMax
+                {
                     return .tooLarge(limit: UInt64(Collection.bytesMax))
                 }
-                if put.skipsClientLimits, put.value.readableBytes > Siblings.restoredBytesMax {
+                if put.skipsClientLimits || put.metadata.trim != nil,
+                    put.value.readableBytes > Siblings.restoredBytesMax
+                {
                     return .tooLarge(limit: UInt64(Siblings.restoredBytesMax))
                 }
             }
+            if case .put(let put) = write, let failure = self.refusal(ofLarge: put) { return failure }
             if request.metadata.hasTooManyFields { return .tooLarge(limit: UInt64(VersionMetadata.fieldsMax)) }
             if case .put(let put) = write, let failure = Self.refusal(ofJournalEntry: put) { return failure }
             if self.writes.silentBytes >= self.options.recordBytesMax { return .overloaded }

@@ -42,8 +42,12 @@ extension Node {
             isOrdered = true
         }
         let latest = isWrite ? now.advanced(by: self.options.resendMost) : deadline
-        let resendAt = min(self.now.halfWay(to: deadline), latest)
-        let hedgeAt = isWrite || refuser != nil ? .distantFuture : now.advanced(by: Self.forwardHedgeDelay)
+        var resendAt = min(self.now.halfWay(to: deadline), latest)
+        // A long transfer is slow rather than lost, and repeating it would only delay it.
+        var isLong = TimeSpan.transfer(ofBytes: request.valueBytes) > .zero
+        if case .get(let get) = request, get.journal == .whole { isLong = true }
+        if isLong { resendAt = .distantFuture }
+        let hedgeAt = isWrite || isLong || refuser != nil ? .distantFuture : now.advanced(by: Self.forwardHedgeDelay)
         let tag = self.forwards.insert(
             ForwardOperation(
                 target: target, request: request, to: owner, isSecond: refuser != nil, started: now, deadline: deadline,

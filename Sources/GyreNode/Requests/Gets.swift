@@ -10,6 +10,8 @@ extension Node {
     /// Reads the own disk and asks others.
     mutating func beginGet(_ operation: GetOperation) {
         let index = self.gets.place(operation)
+        // A second replica would send all of a large journal as well.
+        if operation.wish.isLoad { self.gets[index].hedged = true }
         self.traces.keep(self.gets.tag(index))
         self.readOwn(index)
         let step = self.gets[index].machine.start(own: operation.ownPlace)
@@ -97,7 +99,7 @@ extension Node {
         case .askRecord(let slots): self.ask(index, slots, whole: true)
         case .agreed(let record):
             let operation = self.gets.remove(index)
-            guard operation.wish.isMet(by: record) else { return self.readWhole(operation) }
+            guard operation.wish.suffices(record) else { return self.readWhole(operation) }
             if record.readableBytes == 0,
                 operation.machine.answered.intersection(operation.replicas.primaries).isEmpty
             {
@@ -115,7 +117,7 @@ extension Node {
         case .differ:
             let operation = self.gets.remove(index)
             let record = self.merged(operation.machine.records).encoded
-            guard operation.wish.isMet(by: record) else { return self.readWhole(operation) }
+            guard operation.wish.suffices(record) else { return self.readWhole(operation) }
             self.counters.readsAnswered += 1
             self.answer(
                 operation.target, self.found(record, operation.name, operation.wish, self.now.wall))
@@ -197,6 +199,12 @@ extension Node {
             siblings.versions.contains(where: { $0.collectionKind == .list }),
             !(self.showsOne(in: name.bucket) ? siblings.merged(at: wall) : siblings.hidingExpired(at: wall)).versions
                 .segments.isEmpty
+        {
+            return .failed(.longList)
+        }
+        // Converting a large journal would stall the node for seconds.
+        if !wish.knowsJournals, !wish.headOnly, summary.hasJournal, let large = Siblings.largeJournal(in: record),
+            !large.isExpired(at: wall)
         {
             return .failed(.longList)
         }

@@ -94,11 +94,12 @@ extension Node {
             return WallTime(milliseconds: overflow ? .max : end)
         }
         let beginsJournal =
-            (put.value.readableBytes > self.options.wholeBytesMax || put.metadata.isOfLongList(put.value))
+            (put.value.readableBytes > self.options.wholeBytesMax || put.metadata.trim != nil
+                || put.metadata.isOfLongList(put.value))
             && put.metadata.shownFields.isEmpty
             && !put.metadata.isEnding && !put.metadata.isAppending
             && Collection.Kind(put.metadata) != nil && self.mayWrite(.journals)
-        var metadata = beginsJournal ? put.metadata.appending(to: .start) : put.metadata
+        var metadata = beginsJournal ? self.metadata(ofWhole: put).appending(to: .start) : put.metadata
         // The node that asks for the journal of a string may have adopted the format a moment before this one.
         if self.diskFormat < .largeValues, put.metadata.appendsTo == .start { metadata = metadata.withoutAppending }
         let version = Version(
@@ -247,7 +248,9 @@ extension Node {
         guard let stored = self.puts[index].stored else { return }
         let owner = self.puts[index].replicas.owners.node(at: place)
         guard owner != self.me else { return }
-        if Siblings.isTail(stored.record) { return self.owe(self.puts[index].name, to: owner) }
+        if Siblings.isTail(stored.record) || Siblings.largeJournal(in: stored.record) != nil {
+            return self.owe(self.puts[index].name, to: owner)
+        }
         self.keepHint(for: owner, self.puts[index].name, stored.record)
     }
 

@@ -9,13 +9,16 @@ struct ReadOptions {
     let headOnly: Bool
     /// Whether the reader takes a journal as it is.
     let knowsJournals: Bool
+    /// Whether the reader expects a large journal, and wants all of it.
+    let isLoad: Bool
     /// Replicas leave out what a journal has before this mark; nil for nothing.
     var after: JournalMark?
 
     init(headOnly: Bool, journal: JournalMark? = nil) {
         self.headOnly = headOnly
         self.knowsJournals = journal != nil
-        self.after = headOnly ? .start : journal
+        self.isLoad = journal == .whole
+        self.after = headOnly ? .start : journal == .whole ? nil : journal
     }
 
     var depth: ReadDepth { self.after.map { .tail(after: $0) } ?? .record }
@@ -32,6 +35,12 @@ struct ReadOptions {
             let version = Siblings(journal: record)?.versions.first
         else { return false }
         return version.bytesMissing != 0 && version.mayHaveNumbers
+    }
+
+    /// Whether a client may be answered with what the replicas have said. The tail of a large journal always suffices:
+    /// a reader that cannot continue with it asks for the whole journal separately, without a lock.
+    func suffices(_ record: ByteBuffer) -> Bool {
+        self.after != nil && Siblings.largeJournal(in: record) != nil || self.isMet(by: record)
     }
 
     /// Whether what the replicas have said, merged, is enough. Otherwise they have to be asked for all.

@@ -75,7 +75,7 @@ extension PartitionUsage {
             key.name.encode(into: &writer)
             writer.writeInteger(key.footprint.bytes)
             writer.writeInteger(key.footprint.kind?.rawValue ?? 0)
-            writer.writeVarint(key.footprint.hasMixedEnds ? 1 : 0)
+            writer.writeVarint(key.footprint.hasMixedEnds ? 1 : key.footprint.isLargeCollection ? 2 : 0)
             for number in [key.footprint.end, key.footprint.endByRules] { writer.writeInteger(number) }
         }
     }
@@ -107,7 +107,9 @@ extension PartitionUsage {
             var footprint = Footprint()
             footprint.bytes = try rest.readFixed()
             footprint.kind = Collection.Kind(rawValue: try rest.readFixed())
-            footprint.hasMixedEnds = try rest.readNumber(below: 2) == 1
+            let form = try rest.readNumber(below: 3)
+            footprint.hasMixedEnds = form == 1
+            footprint.isLargeCollection = form == 2
             footprint.end = try rest.readFixed()
             footprint.endByRules = try rest.readFixed()
             self.largest.append(LargeKey(name: name, footprint: footprint))

@@ -39,9 +39,12 @@ extension Node {
     }
 
     /// The largest keys of its partitions, the largest first. Where one may be missing, the partition is scanned for the next time.
-    package mutating func largestKeys(_ count: Int) -> (keys: [LargeKey], isComplete: Bool) {
+    package mutating func largestKeys(_ count: Int, onlyLargeCollections: Bool = false) -> (
+        keys: [LargeKey], isComplete: Bool
+    ) {
         let owned = (0..<self.options.partitionCount).filter { self.owns($0) }
         var keys = self.largeKeys(in: owned, bytesLeast: 0)
+        if onlyLargeCollections { keys.removeAll { !$0.footprint.isLargeCollection } }
         keys.sort { ($1.footprint.bytes, $0.name) < ($0.footprint.bytes, $1.name) }
         keys = Array(keys.prefix(count))
         let least = keys.count < count ? 0 : keys.last?.footprint.bytes ?? .max

@@ -204,7 +204,8 @@ package final class Command: Sendable {
         // A command that passes the limit fails by itself, so that others of the same write can still take something out.
         let mayPassLimit =
             !names.isEmpty && self.flags.contains(transaction.key.kind == .stream ? .write : .denyOOM)
-            && transaction.key.bytes + arguments.keptBytes > Collection.bytesMax
+            && transaction.key.bytes + arguments.keptBytes
+                > (transaction.key.exists ? transaction.key.collectionBytesMax : Collection.bytesMax)
             && !(transaction.maySeal && transaction.key.kind == .list)
         let before = mayPassLimit ? transaction : nil
         do {
@@ -213,7 +214,7 @@ package final class Command: Sendable {
                 !(transaction.maySeal && transaction.key.kind == .list)
             else { return reply }
             defer { transaction = before }
-            return transaction.key.kind == .list ? .unsealed : Reply(KeyError.collectionTooLarge)
+            return transaction.key.kind == .list ? .unsealed : Reply(transaction.key.sizeError)
         } catch { return Reply(thrown: error) }
     }
 }

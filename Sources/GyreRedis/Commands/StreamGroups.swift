@@ -123,7 +123,7 @@ enum StreamGroups {
                     + (stream.pending(one.id, in: self.reader.group) == nil
                         ? self.reader.pendingBytes : self.reader.consumer.readableBytes - one.consumer.readableBytes)
             }
-            guard growth <= max(0, StreamState.bytesMax - stream.bytes) else { throw GroupReader.noRoom }
+            guard growth <= max(0, stream.bytesMax - stream.bytes) else { throw GroupReader.noRoom }
             for var pending in all {
                 guard stream.contains(pending.id) else {
                     stream.acknowledge(pending.id, in: self.reader.group)
@@ -257,7 +257,7 @@ struct GroupReader {
 
     /// For how many of them the stream has room, beside the consumer itself and a longer header.
     func room(in stream: StreamState) -> Int {
-        max(0, (StreamState.bytesMax - stream.bytes - (64 << 10)) / self.pendingBytes)
+        max(0, (stream.bytesMax - stream.bytes - (64 << 10)) / self.pendingBytes)
     }
 
     /// Changes a stream that has the group, and notes that the consumer was there. `body` says whether the consumer got entries, or throws before it

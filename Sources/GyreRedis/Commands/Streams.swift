@@ -46,13 +46,14 @@ enum Streams {
             throw ReplyError("ERR The ID specified in XADD is equal or smaller than the target stream top item")
         }
         // The room beyond the limit of other collections is for consumers.
-        let before = transaction.key.bytes + arguments.keptBytes > Collection.bytesMax ? transaction : nil
+        let bytesMax = transaction.key.collectionBytesMax
+        let before = transaction.key.bytes + arguments.keptBytes > bytesMax ? transaction : nil
         try transaction.changeStream { $0.add(StreamValue.Entry(id: id, fields: arguments.from(trim.end + 1))) }
         transaction.notify(.stream, "xadd")
         _ = try trim.apply(in: &transaction)
-        if let before, transaction.key.bytes > max(before.key.bytes, Collection.bytesMax) {
+        if let before, transaction.key.bytes > max(before.key.bytes, bytesMax) {
             transaction = before
-            throw KeyError.collectionTooLarge
+            throw transaction.key.sizeError
         }
         return .text(id.text)
     }

@@ -5,7 +5,10 @@ package import NIOCore
 package struct ReplyParser: Sendable {
     /// In place of a string of more than `bytesMax`, which is dropped as it comes.
     package static let tooLarge = Reply.error("TOOLARGE the reply is too long")
-    private static let (bytesMax, lineBytesMax, depthMax, elementsMax) = (2 * Collection.bytesMax, 64 << 10, 8, 1 << 20)
+    private static let bytesMax = 2 * CollectionLimits.large.bytesMax
+    private static let lineBytesMax = 64 << 10
+    private static let depthMax = 8
+    private static let elementsMax = 1 << 20
 
     /// What was received and not read yet.
     package var rest = ByteBuffer()

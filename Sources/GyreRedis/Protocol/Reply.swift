@@ -200,6 +200,7 @@ extension Reply {
             self = .error(
                 "TOOLARGE the collection would exceed the limit of \(Collection.bytesMax >> 20) MiB; remove members, "
                     + "or use another key")
+        case .largeCollection(let error): self = .error("TOOLARGE \(error)")
         case .listTooLarge:
             self = .error(
                 "TOOLARGE the list would exceed the limit of \(Collection.listBytesMax >> 30) GiB or "

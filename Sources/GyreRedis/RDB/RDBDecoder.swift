@@ -179,8 +179,9 @@ struct RDBDecoder {
 extension RedisValue {
     /// Reads what `DUMP` replies: type, value, version and checksum.
     /// - Throws: `Unsupported` or `RDBError`.
-    package init(payload: ByteBuffer) throws {
+    package init(payload: ByteBuffer, mayBeLarge: Bool = false) throws {
         var decoder = try RDBDecoder(payload: payload)
+        if mayBeLarge { decoder.collectionBytesMax = CollectionLimits.large.bytesMax }
         let byte = try decoder.input.byte()
         guard let type = decoder.type(byte) else {
             throw Unsupported.type("type \(byte) of RDB version \(decoder.version)")

@@ -64,6 +64,10 @@ package struct RDBFileReader {
 
     /// What has been learned so far; complete at the end of the file.
     package private(set) var origin = RDBOrigin()
+    /// The databases whose collections may be large.
+    package var largeDatabases: Set<Int> = []
+    /// Whether the file is an export, whose collections are accepted up to the size of a record.
+    private var isUnlimited = false
     private var decoder: RDBDecoder
     private var version: Int { self.decoder.version }
     private var database = 0
@@ -80,7 +84,7 @@ package struct RDBFileReader {
         if takesLongLists { self.decoder.listBytesMax = Collection.listBytesMax }
         // Redis and Valkey begin a file with properties such as their version, and `gyre export` writes none.
         if takesLongLists, try self.decoder.input.peek() != RDBOpcode.property.rawValue {
-            self.decoder.collectionBytesMax = Siblings.restoredBytesMax
+            self.isUnlimited = true
         }
     }
 
@@ -133,6 +137,8 @@ package struct RDBFileReader {
 
     private mutating func entry(_ type: RDBType, expiry: UInt64?, hasMetadata: Bool) throws -> SourceEntry {
         let key = try self.text()
+        let limits: CollectionLimits = self.largeDatabases.contains(self.database) ? .large : .ordinary
+        self.decoder.collectionBytesMax = self.isUnlimited ? Siblings.restoredBytesMax : limits.bytesMax
         do {
             return try SourceEntry(SourceKey(self.database, key), expiry: expiry) {
                 let value = try self.decoder.value(type)

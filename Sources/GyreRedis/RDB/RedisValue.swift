@@ -49,7 +49,8 @@ package enum Unsupported: Error, Equatable, Sendable, CustomStringConvertible {
         switch self {
         case .tooLarge:
             "the value is too large: the limit is \(KeyState.valueBytesMax >> 20) MiB for a string, "
-                + "\(Collection.bytesMax >> 20) MiB for a collection, and \(Collection.listBytesMax >> 30) GiB for a "
+                + "\(Collection.bytesMax >> 20) MiB for a collection (\(CollectionLimits.large.bytesMax >> 20) MiB in a strict "
+                + "database), and \(Collection.listBytesMax >> 30) GiB for a "
                 + "list that is imported without --follow or --scan"
         case .type(let name): "Gyre does not support \(name)"
         case .key: "a key must be 1 to \(ObjectName.keyBytesMax) bytes long"

@@ -20,6 +20,8 @@ struct ShellUsage {
 
 /// What uses the disk, and which keys are the largest.
 extension NodeShell {
+    func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits { self.node.collectionLimits(in: bucket) }
+
     /// Sets the gauges of buckets, and watches the collections that may be near their limit; wanted once a second.
     func sampleUsage() {
         if self.now.instant >= self.usage.gauges.dueAt {
@@ -58,12 +60,16 @@ extension NodeShell {
 
     func largestKeys(_ question: LargestKeysQuestion) -> LargestKeysQuestion.Answer {
         let count = max(1, min(question.count, LargestKeysQuestion.countMax))
-        let found = self.withNode { $0.largestKeys(count) }
+        let found = self.withNode {
+            $0.largestKeys(count, onlyLargeCollections: question.onlyLargeCollections ?? false)
+        }
         let keys = found.keys.map { key in
-            LargestKeysQuestion.Key(
+            var shown = LargestKeysQuestion.Key(
                 bucket: Array(key.name.bucket.readableBytesView), key: Array(key.name.key.readableBytesView),
                 type: "\(key.footprint.kind?.typeName ?? "string")", bytes: UInt64(key.footprint.bytes),
                 isNearLimit: self.usage.nearLimit.contains(key.name))
+            shown.isLargeCollection = key.footprint.isLargeCollection
+            return shown
         }
         return LargestKeysQuestion.Answer(
             keys: keys, isComplete: found.isComplete, hasSegments: self.mayHaveKeys(in: SegmentID.bucket))

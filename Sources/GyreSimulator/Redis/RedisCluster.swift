@@ -30,12 +30,14 @@ package final class RedisCluster {
 
     /// Starts the nodes with programs that read at most `format`. The `spares` are machines that can `join` later.
     package convenience init(
-        nodes: Int, format: FormatVersion, spares: Int = 0, isStrict: Bool = false, seed: UInt64 = 1
+        nodes: Int, format: FormatVersion, spares: Int = 0, isStrict: Bool = false,
+        limits: CollectionLimits = .large, seed: UInt64 = 1
     ) throws {
         var plan = Self.plan(nodes: nodes, collects: false)
         plan.format = format
         plan.spareCount = spares
         plan.isStrictRedis = isStrict
+        plan.collectionLimits = limits
         try self.init(booting: plan, seed: seed)
         if isStrict { try self.world.awaitStrictness() }
     }

@@ -126,6 +126,10 @@ final class SimRedisHost: RedisHost {
         return isAtomic
     }
 
+    func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits {
+        self.machine.life?.node.collectionLimits(in: bucket) ?? .ordinary
+    }
+
     func usesBallots(in bucket: ByteBuffer) -> Bool {
         // The executor then relies on the probe for strict keys too, and the planted bug skips the probe.
         if self.world.options.plantedBug == .readWithoutProbe { return false }

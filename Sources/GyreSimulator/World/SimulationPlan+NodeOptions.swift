@@ -13,6 +13,7 @@ extension SimulationPlan {
         options.isSloppy = self.isSloppy
         options.regions = self.regions
         options.wholeBytesMax = 128
+        options.strictCollectionLimits = self.collectionLimits
         options.exchange.interval = self.exchangeInterval
         options.exchange.hasRounds = self.comparesInRounds
         options.exchange.comparesMissedWrites = self.comparesMissedWrites

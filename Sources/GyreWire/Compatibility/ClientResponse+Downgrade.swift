@@ -10,6 +10,8 @@ extension ClientResponse {
     package func downgraded(to format: FormatVersion) -> ClientResponse {
         if format < .largeValues, case .compared(let answer) = self { return .compared(answer.downgraded(to: format)) }
         if format < .largeValues, case .found(let record) = self {
+            // This may be only the tail, which cannot be converted.
+            guard Siblings.largeJournal(in: record) == nil else { return .failed(.longList) }
             return .found(record: Siblings.downgraded(record, to: format))
         }
         if format < .ballots, case .explained(let report) = self { return .explained(report.withoutBallots) }

@@ -39,6 +39,10 @@ struct StrictRedisCommand: AsyncParsableCommand {
             guard let isOn = self.value.flatMap(SwitchText.value) else {
                 return self.write(try await self.look(client))
             }
+            if !isOn {
+                try await client.requireStrictLargeCollections(
+                    isRedisStrict: false, timeout: self.cluster.timeout.duration / 2)
+            }
             let inquiry = Inquiry(topic: isOn ? .strictRedisOn : .strictRedisOff, body: ByteBuffer())
             _ = try await client.call(.admin(.inquire(inquiry)))
             let summary = try await self.awaitAgreement(on: isOn, client)

@@ -26,6 +26,8 @@ final class RDBFile: KeySource {
     private(set) var length = 0
     /// Off where changes are followed, which come by `DUMP`.
     var takesLongLists = true
+    /// The databases whose collections may be large.
+    var largeDatabases: Set<Int> = []
     /// What the last complete `read` has learned about the file.
     private(set) var origin = RDBOrigin()
 
@@ -110,6 +112,7 @@ final class RDBFile: KeySource {
         var (batch, bytes) = ([SourceEntry](), 0)
         do {
             var reader = try RDBFileReader(takesLongLists: self.takesLongLists, more: try self.contents())
+            reader.largeDatabases = self.largeDatabases
             while let item = try reader.next() {
                 switch item {
                 case .library(let code):

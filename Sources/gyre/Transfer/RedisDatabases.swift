@@ -7,6 +7,7 @@ import GyreData
 import GyreMembership
 import GyreMessages
 import GyreRedis
+import GyreReports
 import GyreSystem
 import NIOCore
 import Synchronization
@@ -71,6 +72,13 @@ final class RedisDatabases: Sendable {
                     + "bucket set \(name) conflicts=lww' first"
             )
         }
+    }
+
+    /// The databases whose collections may be large.
+    func largeDatabases() async -> Set<Int> {
+        let names = Database.buckets.map { String(buffer: $0) }
+        let allowed = await self.client.allowingLargeCollections(names, timeout: .seconds(2))
+        return Set(names.indices.filter { allowed.contains(names[$0]) })
     }
 
     /// Hands over the keys of a database, page by page, while `body` returns true.

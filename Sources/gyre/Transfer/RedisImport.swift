@@ -85,6 +85,9 @@ final class RedisImport {
         } else {
             source = try self.openFile()
         }
+        let largeDatabases = await self.cluster.largeDatabases()
+        self.server?.largeDatabases = largeDatabases
+        (source as? RDBFile)?.largeDatabases = largeDatabases
         // This also fails if the server's data or slots have changed while it made the snapshot.
         let statusAfterSnapshot = try await self.server?.status()
         if self.command.redis.follow { self.server?.timeout = { nil } }

@@ -14,6 +14,8 @@ final class SourceServer: KeySource {
     var timeout: () -> Duration?
     /// Called before each retry, with the reason.
     var onWait: (SourceUnavailable) -> Void
+    /// The databases whose collections may be large.
+    var largeDatabases: Set<Int> = []
     /// Nil after it has failed.
     private var connection: SourceConnection?
     private var isClusterNode = false
@@ -228,7 +230,7 @@ final class SourceServer: KeySource {
             if replies[0] == .null || time == -2 { return nil }
             if replies[0] == ReplyParser.tooLarge { throw Unsupported.tooLarge }
             guard case .bulk(let payload) = replies[0] else { throw refusal(0) }
-            return try RedisValue(payload: payload)
+            return try RedisValue(payload: payload, mayBeLarge: self.largeDatabases.contains(key.database))
         }
     }
 }

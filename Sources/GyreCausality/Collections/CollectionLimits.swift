@@ -1,0 +1,50 @@
+/// How large the collections of a bucket may grow (docs/internals/large-collections.md). Pure value.
+package struct CollectionLimits: Hashable, Sendable {
+    /// The limits where concurrent writes can leave siblings, all of which must fit into one frame.
+    package static let ordinary = CollectionLimits(largeAboveBytes: Collection.bytesMax, bytesMax: Collection.bytesMax)
+    /// The limits in a strict bucket without linked regions.
+    package static let large = CollectionLimits(largeAboveBytes: Collection.bytesMax, bytesMax: 128 << 20)
+
+    /// A collection that grows beyond this size becomes *large*: its journal is trimmed instead of being rewritten.
+    package let largeAboveBytes: Int
+    /// Commands let no hash, set, sorted set or stream grow beyond about this size.
+    package let bytesMax: Int
+
+    /// Tests and simulations choose smaller limits.
+    package init(largeAboveBytes: Int, bytesMax: Int) {
+        precondition(largeAboveBytes > 0 && largeAboveBytes <= bytesMax, "collection limits are out of order")
+        self.largeAboveBytes = largeAboveBytes
+        self.bytesMax = bytesMax
+    }
+
+    /// Whether a collection may become large, and a large one be changed.
+    package var allowsLarge: Bool { self.bytesMax > self.largeAboveBytes }
+
+    /// The size that a collection of this kind may reach. A list continues in segments instead.
+    package func bytesMax(of kind: Collection.Kind?) -> Int { kind == .list ? Collection.bytesMax : self.bytesMax }
+
+    /// Consumer groups may fill a stream up to this size, so that a full stream can still be consumed.
+    package var streamBytesMax: Int { self.bytesMax + self.bytesMax / 16 }
+
+    /// Whether a collection is stored as a large one. It stays large until it has shrunk by a quarter of the threshold,
+    /// so that a size near the threshold does not cause a rewrite again and again.
+    package func isLarge(_ collection: Collection, wasLarge: Bool) -> Bool {
+        guard collection.kind != .list else { return false }
+        if wasLarge { return collection.bytes > self.largeAboveBytes - self.largeAboveBytes / 4 }
+        return self.allowsLarge && collection.bytes > self.largeAboveBytes
+    }
+
+    /// What the put of a whole large collection tells its coordinator.
+    package func trim(ofWhole liveBytes: Int) -> JournalTrim {
+        JournalTrim(window: JournalWindow(start: .start, liveBytes: liveBytes), pieceBytes: self.pieceBytes)
+    }
+
+    /// The usual size of an entry of a large journal, and of one step of trimming.
+    var pieceBytes: Int { max(64, self.largeAboveBytes / 2_048) }
+    /// One write drops no further entries after it has copied this much.
+    var copiedBytesMax: Int { max(4 * self.pieceBytes, self.largeAboveBytes / 2) }
+    /// Every write trims a journal that is longer.
+    var urgentJournalBytes: Int { self.bytesMax + self.bytesMax / 2 }
+    /// A write that would make a journal longer stores the whole collection instead.
+    var journalBytesMax: Int { 2 * self.bytesMax - self.bytesMax / 8 }
+}

@@ -1,0 +1,66 @@
+import GyreBase
+package import NIOCore
+
+/// Cuts the value of a put into several entries of a journal, without building its members.
+extension Collection {
+    /// What `bytes` is at most for a collection that was encoded whole; nil if the value is not one.
+    ///
+    /// The result is close for a collection whose members are all new, as in a restore or an import.
+    package static func estimatedBytes(ofEncoded value: ByteBuffer) -> Int? {
+        var reader = ByteReader(value)
+        guard let count = try? Self.readHead(&reader).count else { return nil }
+        // A member counts for 16 bytes besides its key and its value, of which at least 3 are stored.
+        return value.readableBytes + 13 * count
+    }
+
+    /// Shows values that have the same effect as `value` when they are applied in order. Each has about `pieceBytes`,
+    /// and the removed keys are in the last one. Hidden numbers are left out.
+    static func forEachPiece(of value: ByteBuffer, pieceBytes: Int, _ body: (ByteBuffer) -> Void) throws(DecodeError) {
+        var reader = ByteReader(value)
+        let (head, count) = try Self.readHead(&reader)
+        var start = reader.readableBytes
+        var members = 0
+        func finishPiece(_ bytes: ByteBuffer) {
+            var writer = ByteWriter(capacity: head.readableBytes + 10 + bytes.readableBytes)
+            writer.writeImmutableBuffer(head)
+            writer.writeVarint(UInt64(members))
+            writer.writeImmutableBuffer(bytes)
+            body(writer.finish())
+        }
+        // The key of the member that has filled the piece. Its rivals follow it, and must stay with it.
+        var lastKey: ByteBuffer?
+        for _ in 0..<count {
+            if let key = lastKey {
+                var ahead = reader
+                if try Self.skipMember(&ahead) != key {
+                    finishPiece(reader.slice(ofLast: start - reader.readableBytes))
+                    start = reader.readableBytes
+                    members = 0
+                    lastKey = nil
+                }
+            }
+            let key = try Self.skipMember(&reader)
+            members += 1
+            if start - reader.readableBytes >= pieceBytes { lastKey = key }
+        }
+        _ = reader.readSlice(length: reader.readableBytes)
+        finishPiece(reader.slice(ofLast: start))
+    }
+
+    /// Reads up to the first member. `head` is the form and the writes that were seen.
+    private static func readHead(_ reader: inout ByteReader) throws(DecodeError) -> (head: ByteBuffer, count: Int) {
+        var start = reader.readableBytes
+        var form = try reader.readFixed(as: UInt8.self)
+        if form == Self.formWithHidden {
+            _ = try HiddenNumbers(decoding: &reader)
+            start = reader.readableBytes
+            form = try reader.readFixed(as: UInt8.self)
+        }
+        guard form == Self.form else { throw .invalid(field: "collection form") }
+        _ = try VersionVector(decoding: &reader)
+        let head = reader.slice(ofLast: start - reader.readableBytes)
+        let count = try reader.readVarint()
+        guard count <= UInt64(reader.readableBytes / 3) else { throw .truncated }
+        return (head, Int(count))
+    }
+}

@@ -1,0 +1,92 @@
+import GyreBase
+package import NIOCore
+
+/// The part of a large collection's journal that is still stored (docs/internals/large-collections.md). Pure value.
+package struct JournalWindow: Hashable, Sendable {
+    /// The mark before the oldest entry that is stored.
+    package let start: JournalMark
+    /// The size of the collection, by the measure of its limit.
+    package let liveBytes: Int
+
+    /// Joins the two.
+    package init(start: JournalMark, liveBytes: Int) {
+        self.start = start
+        self.liveBytes = liveBytes
+    }
+
+    /// Appends the start, and the live bytes as a varint.
+    func encode(into writer: inout ByteWriter) {
+        self.start.encode(into: &writer)
+        writer.writeVarint(UInt64(self.liveBytes))
+    }
+
+    init(decoding reader: inout ByteReader) throws(DecodeError) {
+        self.start = try JournalMark(decoding: &reader)
+        self.liveBytes = Int(try min(reader.readVarint(), UInt64(UInt32.max)))
+    }
+}
+
+/// What a put of a large collection tells its coordinator. It is never stored. Pure value.
+package struct JournalTrim: Hashable, Sendable {
+    /// The window of the journal after the put.
+    package let window: JournalWindow
+    /// A long value is stored as several entries of about this size, so that later writes can drop them one by one.
+    package let pieceBytes: Int
+
+    /// Joins the two.
+    package init(window: JournalWindow, pieceBytes: Int) {
+        self.window = window
+        self.pieceBytes = pieceBytes
+    }
+
+    fileprivate init?(_ field: ByteBuffer) {
+        var reader = ByteReader(field)
+        guard let window = try? JournalWindow(decoding: &reader), let pieceBytes = try? reader.readVarint() else {
+            return nil
+        }
+        self.init(window: window, pieceBytes: Int(min(pieceBytes, UInt64(Version.valueBytesMax))))
+    }
+}
+
+extension VersionMetadata {
+    /// Nil unless it is the metadata of a put that writes a large collection.
+    package var trim: JournalTrim? { self.control(.trim).flatMap(JournalTrim.init) }
+
+    /// The same for a put that writes a large collection.
+    package func trimming(_ trim: JournalTrim) -> VersionMetadata {
+        var writer = ByteWriter()
+        trim.window.encode(into: &writer)
+        writer.writeVarint(UInt64(trim.pieceBytes))
+        return self.replacing([.trim], by: [(.trim, writer.finish())])
+    }
+}
+
+extension Version {
+    /// Nil unless it is the journal of a large collection. The window follows the mark in the same field.
+    package var journalWindow: JournalWindow? {
+        guard let field = self.metadata.control(.journal), field.readableBytes > 2 * JournalMark.encodedBytesMin else {
+            return nil
+        }
+        var reader = ByteReader(field)
+        guard let mark = try? JournalMark(decoding: &reader), let window = try? JournalWindow(decoding: &reader),
+            (0...Self.valueBytesMax).contains(mark.length - window.start.length)
+        else { return nil }
+        return window
+    }
+
+    /// Whether it is the journal of a large collection, which drops its oldest entries instead of being rewritten.
+    package var isLargeJournal: Bool { self.journalWindow != nil }
+
+    /// The mark before the oldest entry that its journal still has.
+    package var journalStart: JournalMark { self.journalWindow?.start ?? .start }
+
+    /// The bytes of all entries that its journal still has, whether or not its value has them; 0 for any other value.
+    package var journalBytes: Int { self.journal.map { $0.length - self.journalStart.length } ?? 0 }
+}
+
+extension Siblings {
+    /// The only version of an encoded record, if that is the journal of a large collection.
+    package static func largeJournal(in record: ByteBuffer) -> Version? {
+        Siblings(journal: record)?.versions.first.flatMap { $0.isLargeJournal ? $0 : nil }
+    }
+}

@@ -1,0 +1,51 @@
+package import GyreBase
+package import GyreCausality
+import GyreMessages
+package import NIOCore
+
+/// Where collections may be large (docs/internals/large-collections.md).
+extension Node {
+    /// The limits of the collections in a bucket. Two large siblings would not fit into a frame, so the higher limit
+    /// applies only where writes leave no siblings.
+    package mutating func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits {
+        guard self.diskFormat >= .largeValues, !self.isLinked, self.usesBallots(in: bucket) else { return .ordinary }
+        return self.options.strictCollectionLimits
+    }
+
+    /// The metadata of a put of a whole collection. A restore or an import does not know the limits of the bucket, so
+    /// the coordinator decides whether its collection is large.
+    mutating func metadata(ofWhole put: PutRequest) -> VersionMetadata {
+        guard put.skipsClientLimits, put.metadata.trim == nil, Collection.Kind(put.metadata) != .list else {
+            return put.metadata
+        }
+        let limits = self.collectionLimits(in: put.name.bucket)
+        guard limits.allowsLarge, let bytes = Collection.estimatedBytes(ofEncoded: put.value),
+            bytes > limits.largeAboveBytes
+        else { return put.metadata }
+        return put.metadata.trimming(limits.trim(ofWhole: bytes))
+    }
+
+    /// Refuses a put of a large collection where none may be written. A put with a ballot was checked when it took the lock.
+    mutating func refusal(ofLarge put: PutRequest) -> Failure? {
+        guard put.proposal == nil, put.metadata.trim != nil, !self.collectionLimits(in: put.name.bucket).allowsLarge
+        else { return nil }
+        return .badRequest("a large collection can be written only in a strict bucket without linked regions")
+    }
+}
+
+extension TimeSpan {
+    /// The additional time for sending and storing a record, at 10 MB per second. The usual deadlines suffice for
+    /// records of up to 16 MiB.
+    package static func transfer(ofBytes bytes: Int) -> TimeSpan {
+        bytes > 16 << 20 ? .microseconds(Int64(bytes / 10)) : .zero
+    }
+}
+
+extension LockOperation {
+    /// Allows for reading, and perhaps confirming, all of a large journal of which `record` has a part.
+    mutating func allowTransfer(of record: ByteBuffer, at now: Instant) {
+        guard let version = Siblings.largeJournal(in: record), version.journalBytes > 16 << 20 else { return }
+        self.rounds += 4
+        self.deadline = max(self.deadline, min(now.advanced(by: Node.waitMost), self.began.advanced(by: .seconds(10))))
+    }
+}
