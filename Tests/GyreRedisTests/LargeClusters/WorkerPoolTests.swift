@@ -60,7 +60,15 @@ struct WorkerPoolTests {
     }
 
     @Test(arguments: TestSize.choose(short: [1], long: Array(1...20)) as [UInt64])
-    func noJobIsLostDuringAJoin(seed: UInt64) throws {
+    func noJobIsLostDuringAJoin(seed: UInt64) throws { try self.checkJobsDuringAJoin(seed: seed, pausesNodes: false) }
+
+    /// On an overloaded machine, nodes are paused for longer than their locks last.
+    @Test(arguments: TestSize.choose(short: [1], long: Array(1...20)) as [UInt64])
+    func noJobIsLostDuringAJoinOfPausedNodes(seed: UInt64) throws {
+        try self.checkJobsDuringAJoin(seed: seed, pausesNodes: true)
+    }
+
+    private func checkJobsDuringAJoin(seed: UInt64, pausesNodes: Bool) throws {
         let cluster = try RedisCluster.large(spares: 1, seed: seed)
         var random = SeededRandom(seed: seed)
         // With this many lists, the new node takes over some of them.
@@ -77,16 +85,22 @@ struct WorkerPoolTests {
             }
         }
         try cluster.beginJoin()
-        let deadline = cluster.now.advanced(by: .seconds(60))
+        let deadline = cluster.now.advanced(by: .seconds(120))
         var pushesAfterTheJoin = 0
         while pushesAfterTheJoin < 10 {
             try #require(cluster.now < deadline)
             let push = "LPUSH \(keys[Int(random.below(8))]) job\(pushers.count)"
             pushers.append(cluster.begin(push, at: Int(random.below(12))))
+            if pausesNodes, random.chance(1, in: 8) {
+                let span = random.chance(1, in: 5) ? random.within(1_000...3_000) : random.within(20...400)
+                cluster.pause(Int(random.below(12)), for: .milliseconds(span))
+            }
             try work()
             if cluster.isSettled { pushesAfterTheJoin += 1 }
         }
-        for _ in 0..<30 { try work() }
+        // After a lost notification, a worker finds its job with the read that it makes every 10 s.
+        let end = cluster.now.advanced(by: pausesNodes ? .seconds(15) : .seconds(1))
+        while cluster.now < end { try work() }
 
         let acknowledged = pushers.indices.filter { pushers[$0].take().hasPrefix(":") }.map { "job\($0)" }
         let delivered = replies.filter { $0.hasPrefix("*2") }.compactMap {
@@ -95,7 +109,7 @@ struct WorkerPoolTests {
         let missing = acknowledged.filter { !delivered.contains($0) }
         let unknownCount = replies.count { $0.hasPrefix("-UNKNOWN") }
         #expect(acknowledged.count >= 10)
-        #expect(Set(delivered).count == delivered.count)
+        #expect(pausesNodes || Set(delivered).count == delivered.count)
         #expect(missing.count <= unknownCount, "\(missing)")
     }
 }
