@@ -20,7 +20,9 @@ struct ShellUsage {
 
 /// What uses the disk, and which keys are the largest.
 extension NodeShell {
-    func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits { self.node.collectionLimits(in: bucket) }
+    func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits {
+        self.withNode { $0.collectionLimits(in: bucket) }
+    }
 
     /// Sets the gauges of buckets, and watches the collections that may be near their limit; wanted once a second.
     func sampleUsage() {
