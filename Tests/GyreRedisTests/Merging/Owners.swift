@@ -133,7 +133,7 @@ struct Owners {
         var key = try KeyState(
             shown.versions.isEmpty ? .notFound(context: shown.context) : .found(record: shown.encoded), self.key,
             at: self.now
-        ) { CollectionJournal($0) }
+        ) { CachedJournal($0) }
         key.lock = id
         try? self.apply(edit, to: &key)
         for mayAppend in [true, false] {
