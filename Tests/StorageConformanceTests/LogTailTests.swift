@@ -144,6 +144,14 @@ struct LogTailTests {
         }
     }
 
+    @Test(arguments: 0...2)
+    func aSyncedWriteThatWasReplacedByZerosIsReported(number: Int) throws {
+        let crashed = try Self.crashed(valueBytes: [100, 100, 100, 100])
+        var bytes = crashed.bytes
+        bytes.resetBytes(in: (number == 0 ? 0 : crashed.ends[number - 1])..<crashed.ends[number])
+        #expect(throws: StorageFailure.self) { try Self.keys(crashed, log: bytes) }
+    }
+
     @Test func whatLooksLikeAWriteInsideAValueIsNone() throws {
         let before = ByteBuffer(repeating: 7, count: 300)
         let first = try Self.crashed(values: [before])

@@ -9,7 +9,7 @@ import GyreSystem
 ///
 /// The two can be distinguished because there is one writer. It either begins a write after the previous one is synced, or
 /// says in an `UnsyncedMarker` how many changes are not synced yet. An invalid record is therefore damage if a later write
-/// shows that it had been synced, and otherwise ends the log. Damage is left for LevelDB to report. A value may hold bytes
+/// shows that it had been synced, and otherwise ends the log. A damaged log does not open. A value may hold bytes
 /// that look like the beginning of a write, so one counts only if LevelDB would have numbered it as it is.
 /// The format of logs: LevelDB, `doc/log_format.md`; that of writes: `db/write_batch.cc`.
 enum LogTail {
@@ -37,6 +37,13 @@ enum LogTail {
         let kind: Kind
         let start: Int
         let end: Int
+    }
+
+    private enum Verdict {
+        /// The last whole write ends here.
+        case ends(at: Int)
+        /// The record here is invalid, although it had been synced.
+        case damaged(at: Int)
     }
 
     private struct WriteHead {
@@ -82,11 +89,16 @@ enum LogTail {
         guard count > 0, count <= self.logBytesMax else { return 0 }
         // Read and not mapped: a sector that cannot be read is then an error and not a signal.
         let bytes = try Files.read(path, bytesMax: count) ?? []
-        let (end, remains) = bytes.withUnsafeBytes { log in
-            let end = self.end(of: log)
-            return (end, log[end...].lastIndex { $0 != 0 }.map { $0 + 1 - end } ?? 0)
+        let end: Int
+        switch bytes.withUnsafeBytes({ self.verdict(on: $0) }) {
+        case .ends(let position): end = position
+        case .damaged(let position):
+            // LevelDB takes a record without a length and a type for preallocated space, and silently skips its block.
+            guard bytes.dropFirst(position + 4).starts(with: [0, 0, 0]) else { return 0 }
+            throw FileError("recover", path, because: "the log is corrupt: synced writes at byte \(position) are lost")
         }
         guard end < count else { return 0 }
+        let remains = bytes[end...].lastIndex { $0 != 0 }.map { $0 + 1 - end } ?? 0
         guard ftruncate(descriptor, off_t(end)) == 0 else { throw FileError("truncate", path) }
         guard fsync(descriptor) == 0 else { throw FileError("sync", path) }
         return remains
@@ -94,6 +106,10 @@ enum LogTail {
 
     /// How long the log is without the write that was cut off; all of it when it is whole, or damaged elsewhere.
     static func end(of log: UnsafeRawBufferPointer) -> Int {
+        if case .ends(let position) = self.verdict(on: log) { position } else { log.count }
+    }
+
+    private static func verdict(on log: UnsafeRawBufferPointer) -> Verdict {
         var position = 0
         var whole = 0
         var isWithin = false
@@ -114,7 +130,7 @@ enum LogTail {
             whole = position
             if let next { number = next }
         }
-        return self.wasSynced(at: position, number: number, in: log) ? log.count : whole
+        return self.wasSynced(at: position, number: number, in: log) ? .damaged(at: position) : .ends(at: whole)
     }
 
     /// The record at `position`, if it is one, with the right checksum.
