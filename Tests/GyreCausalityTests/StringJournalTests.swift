@@ -85,7 +85,9 @@ struct StringJournalTests {
             "000000000000000a", "01", "0000000000000001", "05", "68656c6c6f",
             "000000000000000a", "02", "0000000000000002", "0a", "ac02", "00014a", "c801026163",
         ]
-        #expect(hex == "GOLDEN" + entries.joined())
+        let record = "210101000000000000000a020002000000000000000202000108006a6f75726e616c14"
+        let mark = "f7096049187a4daf590c3d025668495000000033"
+        #expect(hex == record + mark + "33" + entries.joined())
     }
 
     @Test(
