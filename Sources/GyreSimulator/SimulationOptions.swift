@@ -314,11 +314,13 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case lastWriteKept
     /// A reader saw a write of a pipeline, and then found an earlier write of that pipeline.
     case pipelineOrdered
+    /// The journal of a large hash had dropped entries at the end, and had all acknowledged writes.
+    case trimmed
 
     /// The marks that only runs of the strict workload can meet.
     package static let ofStrictKeys: [CoverageMark] = [
         .strictRead, .strictWrite, .strictTransaction, .strictRefused, .strictFenced, .strictUnknown, .becameStrict,
-        .diskStalled, .leasesCutShort, .lastWriteKept, .pipelineOrdered,
+        .diskStalled, .leasesCutShort, .lastWriteKept, .pipelineOrdered, .trimmed,
     ]
 
     /// The marks that only runs of the family `addresses` can meet.

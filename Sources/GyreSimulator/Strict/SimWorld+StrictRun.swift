@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreHistory
 import GyreMessages
 import GyreNode
@@ -26,6 +27,7 @@ extension SimWorld {
         if !isStrictAtFirst { clients.history.restart(afterReads: clients.keys.count) }
         let pipelineOrder = PipelineOrder(self)
         clients.pipelineOrder = pipelineOrder
+        if self.plan.collectionLimits == LargeHash.limits { clients.largeHash = LargeHash(self) }
 
         // The first second has no faults, so that every run has acknowledged writes to lose.
         clients.expectsSuccess = true
@@ -43,6 +45,7 @@ extension SimWorld {
         try self.readAll(clients, through: self.finalReaders)
         try self.checkHistory(clients)
         try pipelineOrder.check()
+        try clients.largeHash?.check(through: self.finalReaders)
         for key in clients.keys where key.kind == .mixedQuorums {
             try clients.history.checkLastWrite(of: key)
             self.mark(.lastWriteKept)

@@ -30,6 +30,8 @@ final class StrictClients {
     var isStrict = true
     /// Sends pipelines beside the clients, once the guarantee is in force.
     var pipelineOrder: PipelineOrder?
+    /// Changes a large hash beside the clients, once the guarantee is in force.
+    var largeHash: LargeHash?
     /// Most requests go to one group for a while. This causes contention, and lets the other keys rest long enough for
     /// their tombstones to be collected.
     private var focus = 0
@@ -65,6 +67,7 @@ final class StrictClients {
     func onWake(_ client: Int, turn: Int) {
         guard self.world.isServing, self.turns[client] == turn else { return }
         self.pipelineOrder?.sendIfDue()
+        self.largeHash?.sendIfDue()
         self.turns[client] += 1
         let group = self.drawGroup()
         guard let host = self.drawHost(for: group) else { return self.wake(client, after: .milliseconds(50)) }

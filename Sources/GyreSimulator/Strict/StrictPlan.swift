@@ -59,6 +59,8 @@ extension SimulationPlan {
         self.faultInterval = .milliseconds(random.within(1_000...4_000) * Int64(max(1, self.faults.count)))
         self.thinkTime = .milliseconds([5, 20, 60][Int(random.below(3))])
         self.drawStrictClients(&random)
+        // An injected bug is to be caught by the history.
+        if options.seed % 3 == 1, options.plantedBug == nil { self.collectionLimits = LargeHash.limits }
     }
 
     /// Whether the ballots of all nodes follow the true time closely. A wrong clock or a restart puts a counter ahead.
