@@ -140,7 +140,7 @@ extension Version {
         return entries
     }
 
-    /// How many bytes are news to who knows the journal up to `mark`; none where that is another journal, or where the entries
+    /// How many bytes are new to a reader that has the journal up to `mark`; none where that is another journal, or where the entries
     /// that follow the mark have been dropped.
     package func bytes(after mark: JournalMark) -> Int {
         guard let own = self.journal, own.name == mark.name, own.length > mark.length,

@@ -8,7 +8,7 @@ package struct JournalWindow: Hashable, Sendable {
     /// The size of the collection, by the measure of its limit.
     package let liveBytes: Int
 
-    /// Joins the two.
+    /// Creates a window.
     package init(start: JournalMark, liveBytes: Int) {
         self.start = start
         self.liveBytes = liveBytes
@@ -33,7 +33,7 @@ package struct JournalTrim: Hashable, Sendable {
     /// A long value is stored as several entries of about this size, so that later writes can drop them one by one.
     package let pieceBytes: Int
 
-    /// Joins the two.
+    /// Creates the instruction for one put.
     package init(window: JournalWindow, pieceBytes: Int) {
         self.window = window
         self.pieceBytes = pieceBytes

@@ -27,7 +27,7 @@ final class CollectionCache {
 
     /// So many bytes of a collection are decoded, encoded or freed in a few milliseconds; more is done aside.
     static let quickBytes = 1 << 20
-    /// A read fails if a large collection has changed beyond recognition during so many loads in a row.
+    /// A read fails if the journal of a large collection cannot be continued after this many loads.
     private static let loadsMax = 3
 
     private unowned let store: any Store

@@ -3,14 +3,14 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// Reads and decodes large collections for the `CollectionCache`, without a lock and once for all who wait.
+/// Reads and decodes large collections for the `CollectionCache`, without a lock and once for all waiting readers.
 ///
 /// Any replica's copy will do, because every command still asks a majority for the entries that follow it.
 final class CollectionLoader {
     private static let timeout = TimeSpan.seconds(30)
 
     private unowned let store: any Store
-    /// By key, who waits for the load that is under way.
+    /// The readers that wait for each load, by key.
     private var waiting: [ObjectName: [(Failure?) -> Void]] = [:]
     /// The mark of the collection that was loaded last.
     private var lastLoaded: JournalMark?

@@ -13,7 +13,7 @@ package struct LargeCollections: Sendable {
     /// How many members the cluster has.
     package let memberCount: Int
 
-    /// Joins the two.
+    /// Creates a summary.
     package init(examples: [String: String], memberCount: Int) {
         self.examples = examples
         self.memberCount = memberCount

@@ -13,8 +13,8 @@ extension Collection {
         return value.readableBytes + 13 * count
     }
 
-    /// Shows values that have the same effect as `value` when they are applied in order. Each has about `pieceBytes`,
-    /// and the removed keys are in the last one. Hidden numbers are left out.
+    /// Calls `body` with values that have the same effect as `value` when they are applied in order. Each has about
+    /// `pieceBytes`, and the removed keys are in the last one. Hidden numbers are left out.
     static func forEachPiece(of value: ByteBuffer, pieceBytes: Int, _ body: (ByteBuffer) -> Void) throws(DecodeError) {
         var reader = ByteReader(value)
         let (head, count) = try Self.readHead(&reader)

@@ -29,7 +29,7 @@ struct JournalEntries: Sendable {
         }
     }
 
-    /// Shows each entry with its encoding, until `body` returns false.
+    /// Calls `body` with each entry and its encoding, until it returns false.
     func visit(_ body: (JournalEntry, _ encoded: ByteBuffer) -> Bool) {
         self.runs.forEach(0..<self.runs.count) { run in
             var reader = ByteReader(run.bytes)
@@ -69,7 +69,7 @@ extension CollectionJournal {
     /// While a journal is trimmed, this many old bytes are examined for each byte of new changes.
     private static let trimRatio = 4
 
-    /// The put that makes `changed` of this collection. Fields that had expired by `removalTime` are not copied.
+    /// The put that turns this collection into `changed`. Fields that had expired by `removalTime` are not copied.
     package func largeWrite(
         for changed: Collection, limits: CollectionLimits, removalTime: UInt64, workBytesMax: Int = .max
     ) -> LargeWrite {
