@@ -42,13 +42,16 @@ struct PipelineGroupTests {
         let templates = [
             "HSET hash<a> f v", "EVAL 'INCR KEYS[1];INCR total' 1 counter<a>",
             "MULTI | INCR left<a> | INCR right | EXEC",
-            "RPUSH list<a> e | LLEN list<a> | PUBLISH news m", "INCR one",
+            "INCR one",
         ]
         for template in templates {
             let commands = (0..<100).flatMap { pipelineCommands(template, "\($0)", "") }
             let commits = try self.commits(of: commands, in: cluster)
             #expect(commits == 1, "\(template)")
         }
+        // The first write starts at once if a read follows it.
+        let mixed = (0..<100).flatMap { ["RPUSH list\($0) e", "LLEN list\($0)", "PUBLISH news m"] }
+        #expect(try self.commits(of: mixed, in: cluster) == 2)
         try converse("MGET total right one | HGET hash99 f -> *3 $3 101 $3 100 $3 100 $1 v", in: cluster)
     }
 
