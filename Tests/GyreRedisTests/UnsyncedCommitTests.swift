@@ -13,7 +13,7 @@ struct UnsyncedCommitTests {
             #expect(try cluster.ask(client, ["MSET a \(number) b \(number)"]) == "+OK")
             try cluster.pass(.milliseconds(50))
         }
-        for node in 0..<3 { #expect(cluster.syncs(of: node) - before[node] <= 2 * 20 + 4, "node \(node)") }
+        for node in 0..<3 { #expect(cluster.syncs(of: node) - before[node] <= 20 + 4, "node \(node)") }
         try cluster.pass(.milliseconds(500))
         #expect((0..<3).map(cluster.transactionRecords) == [0, 0, 0])
     }
