@@ -24,6 +24,18 @@ package struct JournalMark: Hashable, Sendable {
 
     private init(checksum: UInt64 = 0) { self.checksum = checksum }
 
+    /// With this mark a get asks for a *page* of this journal: a bounded number of its bytes from `offset` on. The
+    /// value of the answer is that page, and not a tail.
+    package func page(at offset: Int) -> JournalMark {
+        var mark = JournalMark.whole
+        mark.name = self.name
+        mark.length = offset
+        return mark
+    }
+
+    /// Whether it asks for a page.
+    package var isPage: Bool { self.checksum == Self.whole.checksum && self.name != 0 }
+
     /// Appends name (8), checksum (8) and length (4). A length that 4 bytes cannot hold is 0xFFFFFFFF and 8 more bytes.
     package func encode(into writer: inout ByteWriter) {
         writer.writeInteger(self.name)

@@ -80,6 +80,13 @@ extension Version {
     /// The mark before the oldest entry that its journal still has.
     package var journalStart: JournalMark { self.journalWindow?.start ?? .start }
 
+    /// The offsets of the bytes that a mark asks for with `isPage`; empty if this journal does not have the first.
+    package func page(_ mark: JournalMark) -> Range<Int> {
+        mark.length..<mark.length + min(self.bytes(after: mark), Self.pageBytesMax)
+    }
+
+    private static let pageBytesMax = 1 << 20
+
     /// The bytes of all entries that its journal still has, whether or not its value has them; 0 for any other value.
     package var journalBytes: Int { self.journal.map { $0.length - self.journalStart.length } ?? 0 }
 }

@@ -7,6 +7,23 @@ import NIOCore
 ///
 /// Any replica's copy will do, because every command still asks a majority for the entries that follow it.
 final class CollectionLoader {
+    /// Consecutive bytes of one journal.
+    private struct Pages: Sendable {
+        let start: Int
+        var end: Int
+        var all: [ByteBuffer] = []
+
+        /// The whole journal that `version` describes; nil if these are not its bytes.
+        func journal(of version: Version) -> Version? {
+            var entries = ByteBufferAllocator().buffer(capacity: self.end - self.start)
+            for page in self.all { entries.writeImmutableBuffer(page) }
+            let offset = version.journalStart.length - self.start
+            guard let value = entries.getSlice(at: offset, length: version.journalBytes) else { return nil }
+            let whole = version.with(metadata: version.metadata, value: value)
+            return whole.entries(after: .start) == nil ? nil : whole
+        }
+    }
+
     private static let timeout = TimeSpan.seconds(30)
 
     private unowned let store: any Store
@@ -38,32 +55,76 @@ final class CollectionLoader {
             return
         }
         self.waiting[name] = [then]
-        var get = GetRequest(name: name)
-        get.journal = .whole
         // If the last load was of no use, its replica may be out of date.
-        if unusable == nil || unusable != self.lastLoaded {
-            get.reads = .one
-            get.primaryReads = .one
+        guard unusable == nil || unusable != self.lastLoaded else { return self.readWhole(name, keep: keep) }
+        self.read(name, after: .start, from: .one) { version in
+            guard let version, let mark = version.journal else { return self.readWhole(name, keep: keep) }
+            let start = version.journalStart.length
+            self.readPages(name, of: mark, after: Pages(start: start, end: start), keep: keep)
         }
-        self.store.ask(.get(get), timeout: Self.timeout) { response in
-            guard case .found(let record) = response else {
-                guard case .failed(let failure) = response else { return self.finish(name, nil) }
-                return self.finish(name, failure)
-            }
-            self.store.doAside { () -> CollectionJournal? in
-                var journal = Siblings.largeJournal(in: record).flatMap { CollectionJournal($0) }
-                // The first scan would otherwise sort all members on the node's thread.
-                if journal?.all.kind != .stream { journal?.keepHashOrder() }
-                return journal
-            } then: { journal in
-                self.lastLoaded = journal?.mark
-                if let journal { keep(journal) }
-                self.finish(name, nil)
+    }
+
+    /// Pages keep the node's thread, its reader thread and its connections free for other requests.
+    private func readPages(
+        _ name: ObjectName, of journal: JournalMark, after pages: Pages, keep: @escaping (CollectionJournal) -> Void
+    ) {
+        self.read(name, after: journal.page(at: pages.end), from: .one) { version in
+            guard let version, let mark = version.journal, mark.name == journal.name, version.value.readableBytes > 0,
+                pages.end - pages.start <= 2 * Version.valueBytesMax
+            else { return self.readWhole(name, keep: keep) }
+            var longer = pages
+            longer.all.append(version.value)
+            longer.end += version.value.readableBytes
+            guard longer.end >= mark.length else { return self.readPages(name, of: journal, after: longer, keep: keep) }
+            self.store.doAside { [longer] in
+                longer.journal(of: version).flatMap { Self.decoded($0) }
+            } then: { loaded in
+                guard let loaded else { return self.readWhole(name, keep: keep) }
+                self.finish(name, with: loaded, keep: keep)
             }
         }
     }
 
-    private func finish(_ name: ObjectName, _ failure: Failure?) {
+    /// Reads the journal in one piece from a quorum. This is needed if its pages came from replicas that differ.
+    private func readWhole(_ name: ObjectName, keep: @escaping (CollectionJournal) -> Void) {
+        self.read(name, after: .whole, from: .standard) { version in
+            self.store.doAside {
+                version.flatMap { Self.decoded($0) }
+            } then: { loaded in
+                self.finish(name, with: loaded, keep: keep)
+            }
+        }
+    }
+
+    /// Calls `then` with the journal, or with nil if the key is no longer a large collection. A failure ends the load.
+    private func read(
+        _ name: ObjectName, after mark: JournalMark, from reads: QuorumSize, then: @escaping (Version?) -> Void
+    ) {
+        var get = GetRequest(name: name, reads: reads, primaryReads: reads)
+        get.journal = mark
+        self.store.ask(.get(get), timeout: Self.timeout) { response in
+            switch response {
+            case .found(let record): then(Siblings.largeJournal(in: record))
+            case .failed(let failure): self.wake(name, after: failure)
+            default: then(nil)
+            }
+        }
+    }
+
+    private static func decoded(_ version: Version) -> CollectionJournal? {
+        var journal = CollectionJournal(version)
+        // The first scan would otherwise sort all members on the node's thread.
+        if journal?.all.kind != .stream { journal?.keepHashOrder() }
+        return journal
+    }
+
+    private func finish(_ name: ObjectName, with journal: CollectionJournal?, keep: (CollectionJournal) -> Void) {
+        self.lastLoaded = journal?.mark
+        if let journal { keep(journal) }
+        self.wake(name, after: nil)
+    }
+
+    private func wake(_ name: ObjectName, after failure: Failure?) {
         for waiter in self.waiting.removeValue(forKey: name) ?? [] { waiter(failure) }
     }
 }

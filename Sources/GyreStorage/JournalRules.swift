@@ -68,10 +68,12 @@ extension ObjectRecord {
         return wanted > version.value.readableBytes ? end - wanted : nil
     }
 
+    /// The entries after a mark, or the page that it asks for.
     func tail(after mark: JournalMark) -> ByteBuffer {
         guard let journal = Siblings(journal: self.body), let version = journal.versions.first,
-            let entries = version.last(version.bytes(after: mark))
+            var entries = version.last(version.bytes(after: mark))
         else { return self.body }
+        if mark.isPage { entries = entries.readSlice(length: version.page(mark).count) ?? entries }
         return journal.with(entries: entries).encoded
     }
 }

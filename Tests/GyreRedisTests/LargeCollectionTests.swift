@@ -102,8 +102,9 @@ struct LargeCollectionTests {
         try cluster.wait(.seconds(1))
         #expect(connections.map { $0.take() } == [":1", "$7 value:1", "+OK +QUEUED +QUEUED *2 :1 :1"])
         var loads: [GetRequest] = []
-        for case (_, .get(let get)) in cluster.takeRequests() where get.journal == .whole { loads.append(get) }
-        #expect(loads.count == 1 && loads.allSatisfy { $0.lock == nil })
+        for case (_, .get(let get)) in cluster.takeRequests() where get.journal?.isPage == true || get.journal == .whole
+        { loads.append(get) }
+        #expect(loads.count == 1 && loads.allSatisfy { $0.lock == nil && $0.journal != .whole })
     }
 
     /// The owner misses either a few tails, or all entries up to the new start.

@@ -61,6 +61,15 @@ struct TrimmedRunTests {
                 StorageRequest.read(store.tag(), name, $0)
             }
             #expect(try store.commit(reads).map(\.facts) == twin.commit(reads).map(\.facts))
+            var paged = ByteBuffer()
+            while marks[start].length + paged.readableBytes < marks[marks.count - 1].length {
+                let page = origin.page(at: marks[start].length + paged.readableBytes)
+                guard case .record(let record, _) = try store.commit([.read(store.tag(), name, .tail(after: page))])[0],
+                    let bytes = Siblings.largeJournal(in: record)?.value, bytes.readableBytes > 0
+                else { break }
+                paged.writeImmutableBuffer(bytes)
+            }
+            #expect(try paged == twin.siblings(name)?.versions.first?.value)
             let runs = try store.engine?.runs(of: name, from: 0, to: .max) ?? []
             #expect(runs.allSatisfy { $0.end > marks[start].length })
 

@@ -102,7 +102,7 @@ package final class LevelDBEngine: Sendable {
     package func read(_ name: ObjectName, _ depth: ReadDepth) throws(StorageFailure) -> StorageOutcome {
         var scratch = ByteBuffer()
         let held = try self.held(RecordPlace(name), scratch: &scratch)
-        return RecordRules.read(try self.completed(held, of: name, for: depth), depth: depth)
+        return try self.outcome(ofReading: held, of: name, depth)
     }
 
     /// The answer to a read that needs neither LevelDB nor its thread; nil for any other. From any
@@ -141,7 +141,7 @@ package final class LevelDBEngine: Sendable {
                 if let ticket { self.cache.add(name, record, ticket) }
                 if isOneOfMany, record.startMissing(for: depth) != nil { return nil }
             }
-            return RecordRules.read(try self.completed(held, of: name, for: depth), depth: depth)
+            return try self.outcome(ofReading: held, of: name, depth)
         }
     }
 

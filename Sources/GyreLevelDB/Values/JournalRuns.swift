@@ -7,6 +7,37 @@ import Synchronization
 /// The record of a journal has only its last entries; those before lie in runs of their own (`StorageTable.journals`), which are written once.
 /// So a put that appends writes a few KiB, however long the journal is.
 extension LevelDBEngine {
+    /// The answer to a read of what was `held`.
+    func outcome(ofReading held: HeldRecord, of name: ObjectName, _ depth: ReadDepth) throws(StorageFailure)
+        -> StorageOutcome
+    {
+        guard case .tail(let mark) = depth, mark.isPage, case .held(let record) = held,
+            record.startMissing(for: depth) != nil, let journal = Siblings(journal: record.body),
+            let version = journal.versions.first
+        else { return RecordRules.read(try self.completed(held, of: name, for: depth), depth: depth) }
+        let wanted = version.page(mark)
+        let end = min(wanted.upperBound, version.journalStart.length + version.bytesMissing)
+        var page = ByteBufferAllocator().buffer(capacity: wanted.count)
+        // A page ends early where a run is missing. Its reader verifies the checksum of the whole journal.
+        for run in try self.runs(of: name, from: wanted.lowerBound, to: end) {
+            var bytes = run.value
+            if let place = ValuePlace(bytes) { bytes = try self.values.read(place) ?? ByteBuffer() }
+            let offset = wanted.lowerBound + page.readableBytes
+            guard bytes.readInteger(as: UInt8.self) == RecordFormat.version, run.end - offset <= bytes.readableBytes,
+                let part = bytes.getSlice(
+                    at: bytes.writerIndex - (run.end - offset), length: min(run.end, end) - offset)
+            else { break }
+            page.writeImmutableBuffer(part)
+        }
+        // Without the record's own entries, the reader of a busy journal might never reach its end.
+        if wanted.lowerBound + page.readableBytes == end,
+            let rest = version.value.getSlice(at: version.value.readerIndex, length: wanted.upperBound - end)
+        {
+            page.writeImmutableBuffer(rest)
+        }
+        return .record(journal.with(entries: page).encoded, record.digest)
+    }
+
     /// What was `held`, with as much of its journal as a read wants.
     func completed(_ held: HeldRecord, of name: ObjectName, for depth: ReadDepth) throws(StorageFailure) -> HeldRecord {
         var held = held
