@@ -26,7 +26,7 @@ public struct KeyChange: Sendable {
     /// What a get has shown, and the time by which its expiries are judged, in milliseconds since 1970.
     package let shown: Siblings
     package let readAt: UInt64
-    /// Whether it is a list of more than 32 MiB, which comes without its elements.
+    /// Whether it is a list or another collection of more than 32 MiB, which comes without its elements.
     public let isLongList: Bool
 
     /// Its bucket.
