@@ -31,17 +31,7 @@ extension PeerMessage {
             .region(.askBacklog) where format < .clusterIdentity,
             .region(.backlog) where format < .clusterIdentity:
             return nil
-        case .transaction where format < .transactions: return nil
-        case .transaction(_, .vote) where format < .fastCommits,
-            .transaction(_, .validated) where format < .fastCommits,
-            .transaction(_, .declined) where format < .fastCommits:
-            return nil
-        case .transaction(let id, .locked(let round, let count, let grant, _, _?))
-        where format < .safeguards:
-            return .transaction(id, .locked(round: round, count: count, grant: grant, dot: nil))
-        case .transaction(let id, .prepare(let grant, let parties, let records, _))
-        where format < .safeguards:
-            return .transaction(id, .prepare(grant: grant, parties, records))
+        case .transaction(let id, let message): return message.downgraded(to: format).map { .transaction(id, $0) }
         case .replicate(let tag, let name, let record, _, _) where format < .safeguards:
             return .replicate(tag: tag, name: name, record: record)
         case .forward(let tag, let milliseconds, let request)
@@ -77,6 +67,20 @@ extension PeerMessage {
         case .forward(let tag, let milliseconds, .get(var get)) where format < .journals:
             get.journal = nil
             return .forward(tag: tag, timeoutMilliseconds: milliseconds, .get(get))
+        default: return self
+        }
+    }
+}
+
+extension TransactionMessage {
+    fileprivate func downgraded(to format: FormatVersion) -> TransactionMessage? {
+        guard format >= .transactions else { return nil }
+        switch self {
+        case .vote, .validated, .declined: return format < .fastCommits ? nil : self
+        case .locked(let round, let count, let grant, _, _?) where format < .safeguards:
+            return .locked(round: round, count: count, grant: grant, dot: nil)
+        case .prepare(let grant, let parties, let records, _) where format < .safeguards:
+            return .prepare(grant: grant, parties, records)
         default: return self
         }
     }
