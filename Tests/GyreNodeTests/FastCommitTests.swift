@@ -67,6 +67,7 @@ struct FastCommitTests {
         let first = try StrictKey(count: nodes)
         let keys = [first, try StrictKey("other", in: first.cluster)]
         for key in keys { #expect(key.put("old", at: key.owners[0]).isStored) }
+        first.cluster.advance(.milliseconds(10))
         first.cluster.sent = []
         return keys
     }
@@ -74,7 +75,7 @@ struct FastCommitTests {
     /// Stores "newer" on two of three nodes. No hint is delivered before time passes.
     private func write(_ key: StrictKey, without stale: Int) throws {
         let writer = (stale + 1) % 3
-        let record = key.record("newer", under: key.ballot(1), over: try #require(key.record(at: writer)))
+        let record = key.record("newer", under: key.ballot(11), over: try #require(key.record(at: writer)))
         key.cluster.advance(.milliseconds(10))
         for index in 0..<3 where index != stale { key.copy(record, to: index) }
         #expect(key.stored(at: writer) == ["newer"])
@@ -176,6 +177,8 @@ struct FastCommitTests {
         let transaction = DeferredTransaction(on: [keys[0]], at: coordinator)
         #expect(keys[0].cluster.sentPromises == 1)
         #expect(transaction.commit("new").isStored)
+        // This cluster delivers each message at once, so the outcome reaches the last holder before its vote request.
+        keys[0].cluster.advance(.seconds(3))
         for owner in keys[0].owners { #expect(keys[0].stored(at: owner) == ["new"]) }
     }
 }
