@@ -263,6 +263,8 @@ package final class Execution {
             case .success(let key):
                 keys.append(key)
                 self.readInOrder(after: keys.takeAll())
+            // A large collection is being loaded.
+            case .failure(.conflict) where self.way != .unlocked: self.retry()
             case .failure(let failure): self.end(.failed(failure))
             }
         }

@@ -1,4 +1,3 @@
-import GyreCausality
 import GyreInquiries
 import GyreMessages
 
@@ -9,9 +8,8 @@ extension StatusSummary {
         let count = counters.filter { $0.name == LargestKeysQuestion.nearLimitCounter }.reduce(0) { $0 &+ $1.value }
         guard count > 0 else { return [] }
         let (subject, it) = count == 1 ? ("1 collection is", "it") : ("\(count) collections are", "them")
-        let limit = byteText(UInt64(Collection.bytesMax))
         return [
-            "\(subject) at \(LargestKeysQuestion.nearLimitPercent)% or more of the \(limit) size limit, at "
+            "\(subject) at \(LargestKeysQuestion.nearLimitPercent)% or more of the size limit, at "
                 + "which additions are refused: find \(it) with 'gyre top', then trim or split \(it)"
         ]
     }

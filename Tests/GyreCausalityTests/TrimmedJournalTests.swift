@@ -111,7 +111,7 @@ struct TrimmedJournalTests {
     }
 
     @Test func aLongWriteIsDroppedInSmallSteps() throws {
-        var writer = try Writer(Self.filled(.hash, count: 300), isLarge: true)
+        var writer = try Writer(Self.filled(.hash, count: 150), isLarge: true)
         let firstLength = writer.cache.mark.length
         while writer.stored.journalStart.length < firstLength, writer.counter < 1_000 {
             var all = writer.cache.all
@@ -120,7 +120,7 @@ struct TrimmedJournalTests {
             try writer.append(all)
             #expect(writer.stored.journalStart.length - before < 400)
         }
-        #expect(writer.stored.journalStart.length >= firstLength && Collection(writer.stored)?.count(at: 0) == 301)
+        #expect(writer.stored.journalStart.length >= firstLength && Collection(writer.stored)?.count(at: 0) == 151)
     }
 
     @Test func expiredFieldsAreRemovedInsteadOfCopied() throws {

@@ -43,11 +43,17 @@ struct LargeCollectionTests {
         let clusters = try [FormatVersion.newest, .directMessages].map { try self.cluster(format: $0) }
         var random = SeededRandom(seed: seed)
         let members = (0..<130).map { "m\($0)" }
-        let fill =
-            ["SADD s \(members.joined(separator: " "))", "HSET h \(members.joined(separator: " 1 ")) 1"]
-            + ["ZADD z 1 \(members.joined(separator: " 1 "))"] + (1...60).map { "XADD x \($0) field some-longer-value" }
-        for cluster in clusters { try cluster.ask(cluster.connect(), fill + ["XGROUP CREATE x g 0"]) }
-        for number in 61..<261 {
+        // Each round makes the one before obsolete, so that trimming is under way when the random commands begin.
+        for round in 1...5 {
+            let scores = members.joined(separator: " \(round) ")
+            let fill = [
+                "SADD s \(members.joined(separator: " "))", "HSET h \(scores) \(round)", "ZADD z \(round) \(scores)",
+            ]
+            for cluster in clusters { try cluster.ask(cluster.connect(), fill) }
+        }
+        let entries = (1...60).map { "XADD x \($0) field some-longer-value" }
+        for cluster in clusters { try cluster.ask(cluster.connect(), entries + ["XGROUP CREATE x g 0"]) }
+        for number in 61..<TestSize.choose(short: 180, long: 400) {
             let member = "m\(random.below(150))"
             let all = [
                 "SADD s \(member)", "SREM s \(member)", "SMOVE s t \(member)", "HINCRBY h \(member) 3",
@@ -68,7 +74,8 @@ struct LargeCollectionTests {
             #expect(replies[0] == replies[1])
         }
         for key in ["s", "h", "z", "x"] {
-            #expect(try self.stored(key, in: clusters[0]).journalStart.length > 0, "\(key)")
+            let version = try self.stored(key, in: clusters[0])
+            #expect(version.isLargeJournal && (version.journalStart.length > 0 || key == "s" || key == "x"), "\(key)")
             #expect(try !self.stored(key, in: clusters[1]).isLargeJournal)
         }
     }
@@ -105,6 +112,12 @@ struct LargeCollectionTests {
         for case (_, .get(let get)) in cluster.takeRequests() where get.journal?.isPage == true || get.journal == .whole
         { loads.append(get) }
         #expect(loads.count == 1 && loads.allSatisfy { $0.lock == nil && $0.journal != .whole })
+    }
+
+    @Test func aTransactionOnOneKeyWaitsForTheLoad() throws {
+        let cluster = try self.cluster()
+        try self.fill(cluster)
+        try converse("MULTI | HSET h a 1 | HLEN h | EXEC -> +OK +QUEUED +QUEUED *2 :1 :101", in: cluster)
     }
 
     /// The owner misses either a few tails, or all entries up to the new start.

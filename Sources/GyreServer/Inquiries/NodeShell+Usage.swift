@@ -34,7 +34,13 @@ extension NodeShell {
             self.usage.gauges.dueAt = began.advanced(by: min(.seconds(15), self.now.instant.since(began) * 500))
         }
         let least = Collection.bytesMax / 100 * LargestKeysQuestion.nearLimitPercent
-        let large = self.withNode { $0.largeCollections(bytesLeast: least / CollectionSizes.factorMost) }
+        let large = self.withNode { node in
+            node.largeCollections(bytesLeast: least / CollectionSizes.factorMost).filter { key in
+                // A collection that may still become large is far from its limit.
+                key.footprint.isLargeCollection || key.footprint.kind == .list
+                    || !node.collectionLimits(in: key.name.bucket).allowsLarge
+            }
+        }
         let wanted = Dictionary(large.map { ($0.name, Int($0.footprint.bytes)) }) { first, _ in first }
         self.usage.nearLimit = self.usage.sizes?.watch(wanted, bytesLeast: least) ?? []
         self.usage.gauges.nearLimit.record(self.usage.nearLimit.count)

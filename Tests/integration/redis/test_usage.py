@@ -111,6 +111,8 @@ def test_node_reports_each_database_and_the_largest_buckets(cluster):
 
 def test_status_reports_a_collection_near_its_limit(cluster):
     (node,) = cluster(1)
+    # The limit is 32 MiB only in a database that is not strict.
+    node.gyre("bucket", "set", "redis", "conflicts=siblings")
     client = node.client()
 
     def push(count):
@@ -118,7 +120,7 @@ def test_status_reports_a_collection_near_its_limit(cluster):
             assert client("HSET", "jobs", number, "j" * 65_536) == 1
 
     def is_named():
-        return "1 collection is at 80% or more of the 32.0 MiB size limit" in run(node, "status", code=None).stdout
+        return "1 collection is at 80% or more of the size limit" in run(node, "status", code=None).stdout
 
     push(27)
     until(is_named, "status names it")
