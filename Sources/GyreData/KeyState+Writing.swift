@@ -57,22 +57,7 @@ extension KeyState {
             }
             return .put(put)
         }
-        if !self.exists, let found = self.stored?.version {
-            // Removes exactly what was read: a write that came meanwhile stays, and so does what was added elsewhere.
-            if let kind = found.collectionKind {
-                var members = Collection(found) ?? Collection(kind)
-                members.removeAll()
-                members.see(self.context)
-                (put.value, put.metadata) = (members.encoded, Counter.ending(kind))
-            } else if found.isCounter {
-                put.metadata = Counter.ending
-            } else {
-                return .delete(
-                    DeleteRequest(id: id, name: self.name, seen: put.seen, writes: writes, primaryWrites: primaryWrites)
-                )
-            }
-            return .put(put)
-        }
+        if !self.exists, let found = self.stored?.version { return self.removal(of: found, from: put) }
         switch self.edit {
         case .expiry where byRules:
             put.metadata = self.stored?.version.withoutControls.metadata ?? .none
@@ -105,6 +90,26 @@ extension KeyState {
         intent.set(.adds, if: self.gainedAt > 0)
         intent.set(.givesLife, if: self.hasNewLife)
         if self.kind != nil || intent != Intent() { put.metadata = put.metadata.intending(intent) }
+        return .put(put)
+    }
+
+    /// Removes exactly what was read, where siblings do not merge by the rules. A concurrent write stays, and so does
+    /// what was added elsewhere.
+    private func removal(of found: Version, from put: PutRequest) -> ClientRequest {
+        var put = put
+        if let kind = found.collectionKind {
+            var members = Collection(found) ?? Collection(kind)
+            members.removeAll()
+            members.see(self.context)
+            put.value = members.encoded
+            put.metadata = Counter.ending(kind)
+        } else if found.isCounter {
+            put.metadata = Counter.ending
+        } else {
+            return .delete(
+                DeleteRequest(
+                    id: put.id, name: put.name, seen: put.seen, writes: put.writes, primaryWrites: put.primaryWrites))
+        }
         return .put(put)
     }
 

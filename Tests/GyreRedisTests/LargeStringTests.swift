@@ -196,6 +196,18 @@ struct LargeStringTests {
         #expect(try self.value(in: cluster) == Self.filled)
     }
 
+    @Test func aNodeRefusesToTrimTheJournalOfAString() throws {
+        let cluster = try RedisCluster(nodes: 3, format: .newest, isStrict: true)
+        try converse("SETRANGE k 99999 z\nwait 100", in: cluster)
+        let mark = try #require(cluster.records(of: try name("k"))[0].versions[0].journal)
+        let trim = JournalTrim(window: JournalWindow(start: mark, liveBytes: 1), pieceBytes: 1_024)
+        let put = PutRequest(
+            id: RequestID(client: 7, sequence: 1), name: try name("k"), seen: .overwrite, value: ByteBuffer(bytes: [5]),
+            metadata: VersionMetadata.none.appending(to: mark).trimming(trim))
+        guard case .failed(.badRequest) = try cluster.ask(.put(put)) else { return #expect(Bool(false)) }
+        try converse("STRLEN k -> :100000", in: cluster)
+    }
+
     @Test func aStringReachesItsLimit() throws {
         let refusal = "-TOOLARGE the data exceeds the limit of 33554432 bytes"
         try converse(

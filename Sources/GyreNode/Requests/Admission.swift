@@ -217,7 +217,7 @@ extension Node {
         }
         let isValid =
             mark == .start ? put.value.readableBytes > StringJournal.thresholdBytes : StringJournal.isEntry(put.value)
-        guard isValid, !put.metadata.isEnding, put.metadata.increment == nil else {
+        guard isValid, !put.metadata.isEnding, put.metadata.increment == nil, put.metadata.trim == nil else {
             return .badRequest("the value is not a valid entry for the journal of a string")
         }
         return nil
