@@ -209,8 +209,9 @@ struct LargeCollectionTests {
         try self.fill(cluster)
         for key in keys { try converse("COPY h \(key)", in: cluster) }
         try cluster.beginJoin()
-        for number in 0..<40 {
-            for key in keys { try converse("HSET \(key) hot \(number)", in: cluster) }
+        let fields = (0..<20).map { "f\($0) value" }.joined(separator: " ")
+        for number in 25..<40 {
+            for key in keys { try converse("HSET \(key) hot \(number) \(fields)", in: cluster) }
         }
         try cluster.wait(.seconds(60))
         #expect(try keys.contains { try cluster.owners(of: name($0)).contains(4) })

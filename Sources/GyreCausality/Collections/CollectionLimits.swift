@@ -1,14 +1,16 @@
 /// How large the collections of a bucket may grow (docs/internals/large-collections.md). Pure value.
 package struct CollectionLimits: Hashable, Sendable {
     /// The limits where concurrent writes can leave siblings, all of which must fit into one frame.
-    package static let ordinary = CollectionLimits(largeAboveBytes: Collection.bytesMax, bytesMax: Collection.bytesMax)
+    package static let ordinary = CollectionLimits.large.withoutLarge
     /// The limits in a strict bucket without linked regions.
     package static let large = CollectionLimits(largeAboveBytes: Collection.bytesMax, bytesMax: 128 << 20)
 
     /// A collection that grows beyond this size becomes *large*: its journal is trimmed instead of being rewritten.
     package let largeAboveBytes: Int
     /// Commands let no hash, set, sorted set or stream grow beyond about this size.
-    package let bytesMax: Int
+    package private(set) var bytesMax: Int
+    /// Whether a collection may become large, and a large one be changed.
+    package private(set) var allowsLarge = true
 
     /// Tests and simulations choose smaller limits.
     package init(largeAboveBytes: Int, bytesMax: Int) {
@@ -17,8 +19,13 @@ package struct CollectionLimits: Hashable, Sendable {
         self.bytesMax = bytesMax
     }
 
-    /// Whether a collection may become large, and a large one be changed.
-    package var allowsLarge: Bool { self.bytesMax > self.largeAboveBytes }
+    /// The limits for a bucket that allows no large collections. It may still have some from an earlier time.
+    package var withoutLarge: CollectionLimits {
+        var limits = self
+        limits.bytesMax = Collection.bytesMax
+        limits.allowsLarge = false
+        return limits
+    }
 
     /// The size that a collection of this kind may reach. A list continues in segments instead.
     package func bytesMax(of kind: Collection.Kind?) -> Int { kind == .list ? Collection.bytesMax : self.bytesMax }

@@ -8,8 +8,8 @@ extension Node {
     /// The limits of the collections in a bucket. Two large siblings would not fit into a frame, so the higher limit
     /// applies only where writes leave no siblings.
     package mutating func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits {
-        guard self.diskFormat >= .largeValues, !self.isLinked, self.usesBallots(in: bucket) else { return .ordinary }
-        return self.options.strictCollectionLimits
+        let allowsLarge = self.diskFormat >= .largeValues && !self.isLinked && self.usesBallots(in: bucket)
+        return allowsLarge ? self.options.strictCollectionLimits : self.options.strictCollectionLimits.withoutLarge
     }
 
     /// The metadata of a put of a whole collection. A restore or an import does not know the limits of the bucket, so
