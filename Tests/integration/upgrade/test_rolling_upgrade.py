@@ -37,6 +37,7 @@ class Upgrade:
         # The earliest versions lack the interfaces that the clients of counters and sets use.
         self.old_has_collections = old_format >= REGIONS_FORMAT
         self.cluster_id = None
+        self.restarting = None
         self.completed = threading.Event()
         self.stopping = threading.Event()
 
@@ -67,6 +68,7 @@ class Upgrade:
         """Restarts a node with this program, and checks what the status and the disks say afterwards."""
         (node,) = (node for node in self.nodes if node.name == name)
         print(f"{time.strftime('%H:%M:%S')} restarting {name} with {binary} after {how.name}")
+        self.restarting = node
         node.restart(how, binary=binary)
         self.wait_until_healthy()
         old_nodes = self.old_nodes

@@ -43,6 +43,9 @@ class Client:
         first = None
         for _ in range(2):
             node = self.nodes[next(self.turn) % len(self.nodes)]
+            # A request also fails at a node that has forwarded it to the restarting one, which must then not get the retry.
+            if first is not None and node is self.upgrade.restarting:
+                node = self.nodes[next(self.turn) % len(self.nodes)]
             try:
                 return first is not None, request(node)
             except (Failed, OSError, http.client.HTTPException) as error:
