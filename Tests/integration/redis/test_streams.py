@@ -77,8 +77,13 @@ def test_groups_are_backed_up_and_not_shown_as_entries(nodes, tmp_path):
     assert [member["id"] for member in sibling["members"]] == ["1-0", "2-0", "3-0"]
 
 
-def test_full_stream_can_be_consumed(nodes):
+@pytest.mark.parametrize("writes", ["1", pytest.param("default", marks=pytest.mark.long)])
+def test_full_stream_can_be_consumed(nodes, writes):
+    """With W = 1 the database is not strict, and the stream is full at 32 MiB instead of 128 MiB."""
+    nodes[0].gyre("bucket", "set", "redis:9", f"w={writes}")
+    until(lambda: (nodes[0].json("bucket", "show", "redis:9")["strict"] == "in_force") == (writes == "default"), "the mode has changed")
     client = nodes[0].client()
+    assert client("SELECT", 9) == "OK"
     for size in (1 << 20, 1 << 14, 100, 1):
         while not isinstance(reply := client("XADD", "full", "*", "f", "x" * size), Error):
             pass

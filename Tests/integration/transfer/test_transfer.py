@@ -74,21 +74,21 @@ def test_existing_keys_are_kept_without_overwrite_or_prune(gyre, ours, redis_ser
 
 def test_what_does_not_fit_is_named_before_anything_is_written(gyre, ours, redis_server):
     theirs = redis_server("--databases", 20)
-    theirs.do(
-        "SET fits 1",
-        f"SETRANGE long {32 << 20} x",
-        ["SADD", "wide", *(f"{n:01048576}" for n in range(33))],
-        ["MSET", "", 1, "k" * 4097, 1],
-    )
+    # A strict database would accept the set.
+    gyre("bucket", "set", "redis:15", "w=1")
+    theirs.do("SELECT 15", ["SADD", "wide", *(f"{n:01048576}" for n in range(33))])
+    wide = theirs("DUMP", "wide")
+    theirs.do("SELECT 0", "SET fits 1", f"SETRANGE long {32 << 20} x", ["MSET", "", 1, "k" * 4097, 1])
     others = [words for words in ("VADD vector VALUES 2 1 2 a", "ARSET array 0 a 1 2.5 a-long-string") if theirs.knows(words.split()[0])]
     theirs.do(*others, "SELECT 19", "SET beyond 1", "SELECT 0")
     for way in ([], ["--scan"]):
         said = gyre("import", theirs.url, *way, code=64)
-        assert f"cannot store {5 + len(others)} of" in said and "'wide' in database 0 (the value is too large" in said, said
-    assert is_error(ours("RESTORE", "wide", 0, theirs("DUMP", "wide")), "TOOLARGE")
+        assert f"cannot store {5 + len(others)} of" in said and "'wide' in database 15 (the value is too large" in said, said
+    assert is_error(ours("RESTORE", "wide", 0, wide), "TOOLARGE")
     assert ours("DBSIZE") == 0
     gyre("import", theirs.url, "--skip-unsupported")
     assert ours("KEYS", "*") == [b"fits"]
+    gyre("bucket", "set", "redis:15", "w=default")
     # What fits by itself also fits beside the tombstone of its key.
     theirs.do("FLUSHALL", ["RPUSH", "fits", *["x" * (1 << 20)] * 10], "SAVE")
     ours.do("DEL fits")

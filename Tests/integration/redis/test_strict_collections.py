@@ -1,0 +1,245 @@
+"""Collections above 32 MiB in strict databases, as docs/internals/large-collections.md describes them."""
+
+import contextlib
+import os
+import threading
+import time
+from pathlib import Path
+
+import pytest
+from harness import is_error, served, until
+
+MIB = 1 << 20
+
+
+def member(number, size):
+    # Neighbors in time are far apart in the order of keys, as with random IDs.
+    return f"{number * 2654435761 % 2**32:08x}".ljust(size, "x")
+
+
+class Hash:
+    length = "HLEN"
+
+    def __init__(self, key, size):
+        self.key = key
+        self.size = size
+
+    def add(self, numbers):
+        return [["HSET", self.key, *(word for n in numbers for word in (member(n, 8), "v" * self.size))]]
+
+    def remove(self, numbers):
+        return [["HDEL", self.key, *(member(n, 8) for n in numbers)]]
+
+    def read(self, number):
+        return ["HEXISTS", self.key, member(number, 8)]
+
+
+class Set(Hash):
+    length = "SCARD"
+
+    def add(self, numbers):
+        return [["SADD", self.key, *(member(n, self.size) for n in numbers)]]
+
+    def remove(self, numbers):
+        return [["SREM", self.key, *(member(n, self.size) for n in numbers)]]
+
+    def read(self, number):
+        return ["SISMEMBER", self.key, member(number, self.size)]
+
+
+class SortedSet(Hash):
+    length = "ZCARD"
+
+    def add(self, numbers):
+        return [["ZADD", self.key, *(word for n in numbers for word in (n, member(n, self.size)))]]
+
+    def remove(self, numbers):
+        return [["ZREM", self.key, *(member(n, self.size) for n in numbers)]]
+
+    def read(self, number):
+        return ["ZCOUNT", self.key, number, number]
+
+
+class Stream(Hash):
+    length = "XLEN"
+
+    def add(self, numbers):
+        return [["XADD", self.key, n + 1, "f", "v" * self.size] for n in numbers]
+
+    def remove(self, numbers):
+        return [["XDEL", self.key, *(n + 1 for n in numbers)]]
+
+    def read(self, number):
+        return ["XRANGE", self.key, number + 1, number + 1]
+
+
+class Queue:
+    """A collection whose first `kept` members stay, while the others come and go in order."""
+
+    def __init__(self, kind, batch):
+        self.kind = kind
+        self.batch = batch
+        self.kept = 0
+        self.live = range(0)
+
+    def send(self, client, commands):
+        errors = [reply for reply in client.pipeline(commands) if is_error(reply)]
+        assert not errors, errors[0]
+
+    def fill(self, client, count):
+        for first in range(0, count, self.batch):
+            self.send(client, self.kind.add(range(first, min(count, first + self.batch))))
+        self.kept = count // 2
+        self.live = range(self.kept, count)
+
+    def turn(self, client, count):
+        """Replaces the oldest members that may go."""
+        self.send(client, self.kind.remove(self.live[:count]))
+        self.send(client, self.kind.add(range(self.live.stop, self.live.stop + count)))
+        self.live = range(self.live.start + count, self.live.stop + count)
+
+    def check(self, nodes):
+        present = [*range(0, self.kept, self.kept // 50 + 1), *self.live[:: len(self.live) // 50 + 1], self.live[-1]]
+        for node in nodes:
+            with node.client() as client:
+                assert served(lambda client=client: client(self.kind.length, self.kind.key)) == self.kept + len(self.live), node
+                replies = client.pipeline([self.kind.read(number) for number in present])
+                assert all(reply and not is_error(reply) for reply in replies), node
+                assert self.live.start == self.kept or not client(*self.kind.read(self.live.start - 1))
+
+
+def gyre(nodes, *words, **options):
+    return nodes.running[0].gyre(*words, **options)
+
+
+def strict_cluster(cluster, count, **options):
+    nodes = cluster(count, strict_redis="on", partitions=64, **options)
+    until(lambda: nodes[0].json("status")["strict"]["databases_in_force"] == 16, "the guarantee is in force")
+    return nodes
+
+
+def record_bytes(nodes, key):
+    return next(row["bytes"] for row in gyre(nodes, "top", "--json").json()["largest"] if row["key"] == key)
+
+
+def is_in_sync(nodes, key):
+    return gyre(nodes, "explain", "--bucket=redis", key, "--json").json()["in_sync"]
+
+
+def copy_through_files(nodes, queue, directory):
+    for save, load, path in (("backup", "restore", directory / "backup"), ("export", "import", directory / "dump.rdb")):
+        gyre(nodes, save, path)
+        assert nodes[0].client()("DEL", queue.kind.key) == 1
+        gyre(nodes, load, path)
+        queue.turn(nodes[-1].client(), 3)
+        queue.check([nodes[0], nodes[-1]])
+
+
+def test_hash_above_32_mib_is_trimmed_copied_and_needs_a_strict_database(cluster, tmp_path):
+    nodes = strict_cluster(cluster, 4)
+    client = nodes[0].client()
+    queue = Queue(Hash("big", 4000), 250)
+    queue.fill(client, 9000)
+    for _ in range(40):
+        queue.turn(client, 250)
+    assert 34 * MIB < record_bytes(nodes, "big") < 56 * MIB
+    queue.check(nodes)
+
+    for words in (("strict-redis", "off"), ("bucket", "set", "redis", "w=1"), ("region", "add", "other", nodes[1].address)):
+        assert '"big" in redis has exceeded 32 MiB' in gyre(nodes, *words, code=64).stderr
+    gyre(nodes, "bucket", "set", "redis", "w=all")
+    gyre(nodes, "bucket", "set", "redis", "w=default")
+    assert is_error(client("GET", "big"), "WRONGTYPE")
+    assert "HSCAN" in gyre(nodes, "collection", "--bucket=redis", "big", code=64).stderr
+
+    copy_through_files(nodes, queue, tmp_path)
+    assert client("RENAME", "big", "other") == "OK"
+    assert client("DEL", "other") == 1
+    until(lambda: gyre(nodes, "strict-redis", "off", code=None).code == 0, "strict-redis can be turned off")
+
+
+def processor_seconds(nodes):
+    fields = [Path(f"/proc/{node.pid}/stat").read_text().rsplit(")", 1)[1].split() for node in nodes.running]
+    return sum(int(one[11]) + int(one[12]) for one in fields) / os.sysconf("SC_CLK_TCK")
+
+
+def cost_of_small_commands(nodes, client, queue):
+    """Processor seconds of all nodes for one command, each sent by itself."""
+    before = processor_seconds(nodes)
+    for _ in range(1500):
+        queue.turn(client, 1)
+        assert client(*queue.kind.read(queue.live[-1]))
+    return (processor_seconds(nodes) - before) / 4500
+
+
+@contextlib.contextmanager
+def longest_pause(nodes, pauses, phase):
+    """Records the longest time that a client of another key waits for a write and a read at any node."""
+    done = threading.Event()
+
+    def watch(node):
+        with node.client() as client:
+            while not done.wait(0.005):
+                for command in (("INCR", f"other:{node.name}"), ("GET", f"other:{node.name}")):
+                    began = time.monotonic()
+                    client(*command)
+                    pauses[phase] = max(pauses.get(phase, 0), round(time.monotonic() - began, 3))
+
+    threads = [threading.Thread(target=watch, args=[node]) for node in nodes.running]
+    for thread in threads:
+        thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        for thread in threads:
+            thread.join()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", [Hash, Set, SortedSet, Stream])
+def test_collection_of_128_mib(cluster, tmp_path, kind):
+    nodes = strict_cluster(cluster, 5, memory="4GiB")
+    client = nodes[0].client()
+    pauses = {}
+    queue = Queue(kind("big", 200), 500)
+    count = 127 * MIB // {Hash: 224, Set: 216, SortedSet: 222, Stream: 238}[kind]
+    with longest_pause(nodes, pauses, "growing"):
+        queue.fill(client, count)
+    assert is_error(client("RENAME", "big", "other"), "TOOLARGE")
+    with longest_pause(nodes, pauses, "trimming"):
+        for step in range(count // 500):
+            queue.turn(client, 500)
+            assert step % 100 or record_bytes(nodes, "big") < 200 * MIB
+    with longest_pause(nodes, pauses, "loading"):
+        queue.check(nodes)
+
+    small = Queue(kind("small", 200), 500)
+    small.fill(client, 200)
+    with longest_pause(nodes, pauses, "small commands"):
+        for _ in range(1000):
+            queue.turn(client, 1)
+    costs = [cost_of_small_commands(nodes, client, one) for one in (small, queue)]
+    print(f"{kind.__name__}: {record_bytes(nodes, 'big') / MIB:.0f} MiB stored, {costs[0] * 1e6:.0f} and {costs[1] * 1e6:.0f} µs, {pauses}")
+
+    for node in nodes[1:4]:
+        node.kill()
+        until(lambda: not is_error(client("EXPIRE", "big", 100_000)), "the lock of the dead node has ended")
+        for _ in range(20):
+            queue.turn(client, 500)
+        nodes.start()
+        until(lambda: is_in_sync(nodes, "big"), "the owners agree")
+    with longest_pause(nodes, pauses, "repair"):
+        gyre(nodes, "repair", "--wait")
+    with longest_pause(nodes, pauses, "join"):
+        nodes.add()
+    queue.check(nodes)
+    with longest_pause(nodes, pauses, "backup, restore, export and import"):
+        copy_through_files(nodes, queue, tmp_path)
+    print(pauses)
+
+    extra = range(queue.live.stop, queue.live.stop + 20_000)
+    replies = [reply for first in extra[::500] for reply in client.pipeline(queue.kind.add(range(first, first + 500)))]
+    assert is_error(replies[-1], "TOOLARGE") and "128 MiB" in replies[-1]
+    assert costs[1] <= 2 * costs[0]
+    assert max(pauses[phase] for phase in ("trimming", "loading", "small commands")) <= 0.1
