@@ -39,6 +39,8 @@ final class CollectionCache {
     private var bytes = 0
     private var reservation: Reservation
     private var sweptAt = Instant.start
+    /// The large collection that was last evicted for lack of room, until it is cached again.
+    private(set) var lastEvicted: ObjectName?
     /// Large collections that are no longer needed, until their last users are likely to be done.
     private var discarded: [(value: any Sendable, at: Instant)] = []
     /// By key, who waits for the next read; a key is there while one is under way.
@@ -318,12 +320,14 @@ final class CollectionCache {
     private func set(_ name: ObjectName, to journal: CachedJournal?) {
         self.bytes -= self.known.removeValue(forKey: name)?.bytes ?? 0
         if let journal {
+            if self.lastEvicted == name { self.lastEvicted = nil }
             let new = Known(journal: journal, usedAt: self.store.instant)
             self.bytes += new.bytes
             if self.bytes > self.bytesMax {
                 let oldest = self.known.map { ($0.value.usedAt, $0.key) }.sorted { $0 < $1 }
                 for (_, other) in oldest where self.bytes > self.bytesMax - self.bytesMax / 8 {
                     self.bytes -= self.known[other]?.bytes ?? 0
+                    if self.known[other]?.journal.collection?.isLarge ?? false { self.lastEvicted = other }
                     if let evicted = self.known.removeValue(forKey: other)?.journal.collection { self.discard(evicted) }
                 }
             }

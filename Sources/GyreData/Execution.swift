@@ -173,7 +173,8 @@ package final class Execution {
             self.extensions += 1
         }
         guard self.attempts < Self.attemptsMax || self.executor.store.instant.since(self.beganAt) < Self.patience else {
-            return self.end(.lockLost)
+            let isEvicted = self.executor.cache.lastEvicted.map { self.names.contains($0) } ?? false
+            return self.end(isEvicted ? .key(.largeCollection(.notCached)) : .lockLost)
         }
         self.beginAgain()
     }

@@ -11,6 +11,8 @@ package enum LargeCollectionError: Hashable, Sendable, CustomStringConvertible {
     case notStrict
     /// It does not fit into a transaction, which a copy needs.
     case notCopied
+    /// It was evicted from the cache each time before the command could run.
+    case notCached
 
     /// What failed and what to do, for every protocol.
     package var description: String {
@@ -21,6 +23,9 @@ package enum LargeCollectionError: Hashable, Sendable, CustomStringConvertible {
         case .notStrict:
             "a collection that has exceeded \(Collection.bytesMax >> 20) MiB can be changed only with majority "
                 + "quorums in a strict bucket without linked regions; run 'gyre strict-redis on' or delete the key"
+        case .notCached:
+            "the large collections in use do not fit into this node's cache together; raise --memory, of which the "
+                + "cache may use half"
         case .notCopied:
             "a collection larger than \(TransactionLimits.bytesMax >> 20) MiB cannot be renamed, moved or copied; "
                 + "copy its members in batches instead"

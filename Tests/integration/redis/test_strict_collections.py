@@ -158,6 +158,17 @@ def test_hash_above_32_mib_is_trimmed_copied_and_needs_a_strict_database(cluster
     until(lambda: gyre(nodes, "strict-redis", "off", code=None).code == 0, "strict-redis can be turned off")
 
 
+@pytest.mark.long
+def test_write_to_two_collections_that_do_not_fit_into_the_cache_names_the_cause(cluster):
+    (node,) = cluster(1, memory="256MiB")
+    client = node.client()
+    for key in ("a", "b"):
+        Queue(Set(key, 4000), 250).fill(client, 9000)
+    reply = client("SMOVE", "a", "b", member(0, 4000))
+    assert is_error(reply, "TOOLARGE") and "--memory" in reply, reply
+    assert [client("SCARD", key) for key in ("a", "b")] == [9000, 9000]
+
+
 def processor_seconds(nodes):
     fields = [Path(f"/proc/{node.pid}/stat").read_text().rsplit(")", 1)[1].split() for node in nodes.running]
     return sum(int(one[11]) + int(one[12]) for one in fields) / os.sysconf("SC_CLK_TCK")
