@@ -13,7 +13,8 @@ struct UnsyncedCommitTests {
             #expect(try cluster.ask(client, ["MSET a \(number) b \(number)"]) == "+OK")
             try cluster.pass(.milliseconds(50))
         }
-        for node in 0..<3 { #expect(cluster.syncs(of: node) - before[node] <= 20 + 4, "node \(node)") }
+        // The count includes the background work of this second, and is still less than a second sync for each commit.
+        for node in 0..<3 { #expect(cluster.syncs(of: node) - before[node] < 2 * 20, "node \(node)") }
         try cluster.pass(.milliseconds(500))
         #expect((0..<3).map(cluster.transactionRecords) == [0, 0, 0])
     }

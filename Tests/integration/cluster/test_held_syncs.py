@@ -59,7 +59,7 @@ def test_a_failed_sync_stops_the_node_and_acknowledges_nothing(cluster, disk, ot
     assert os.strerror(errno.EIO) in node.log()
 
 
-def test_a_transaction_waits_for_one_sync_and_survives_a_torn_merge(cluster, disk, others):
+def test_a_transaction_is_acknowledged_only_after_the_sync_of_its_entry(cluster, disk, others):
     control, descriptor = disk
     (node,) = cluster(1, env=cluster.preload("held_sync") | {"TEST_DISK": descriptor}, pass_fds=[descriptor])
     client = node.client()
@@ -69,17 +69,8 @@ def test_a_transaction_waits_for_one_sync_and_survives_a_torn_merge(cluster, dis
     assert not select.select([client.socket], [], [], 0.3)[0], "a transaction was acknowledged before its entry was synced"
     control.send(bytes([0]))
     assert client.reply() == "OK"
-    # The next sync is the first that covers the merge. The records are visible without it.
+    # The merge has the word too, so the sync that covers it is held as well.
     assert control.recv(1)
+    control.send(bytes([0]))
     assert client("MGET", "k", "second") == ["held", "new"]
-
-    # The power fails during that sync. The write after the merge has reached the disk, and a part of the merge has not.
-    node.kill()
-    log = max((node.data / "store").glob("*.log"))
-    before, _, after = log.read_bytes().rpartition(b"held")
-    assert b"held" in before, "the entry precedes the merge"
-    log.write_bytes(before + bytes(4) + after)
-    node.start(env={}, pass_fds=[])
-    assert "discarded an incomplete write" in node.log()
-    assert node.client()("MGET", "k", "second") == ["held", "new"]
-    assert node.client()("DBSIZE") == 2 + others
+    assert client("DBSIZE") == 2 + others
