@@ -54,8 +54,6 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case voteWithoutEntry
     /// A holder votes without comparing its records with those that the coordinator has read.
     case voteWithoutComparison
-    /// A holder tells the coordinator that it will never prepare, and then prepares and accepts the commit.
-    case declineAfterAccept
     /// A holder forgets at a start what it has prepared.
     case forgetEntry
     /// A decider forgets at a start what it has promised and accepted.

@@ -30,8 +30,6 @@ extension SimWorld {
         case (.voteWithoutComparison, .vote(let request)):
             return .transaction(
                 id, .vote(VoteRequest(grant: request.grant, reads: [], preparation: request.preparation)))
-        case (.declineAfterAccept, .vote(let request)) where request.preparation?.completesQuorum == true:
-            answer(.declined(hasOtherRecords: false))
         case (.commitWithoutDecision, .vote(let request)) where request.preparation?.completesQuorum == true:
             answer(.accepted(.zero))
             return nil

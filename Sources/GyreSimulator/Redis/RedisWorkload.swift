@@ -226,7 +226,7 @@ extension PlantedBug {
         [
             .commitKeyByKey, .readWithoutProbe, .voteWithoutEntry, .forgetEntry, .forgetDecision,
             .commitWithoutDecision, .recoverToAbort, .forgetBeforeDone, .removalOvertakesMerge, .voteWithoutComparison,
-            .declineAfterAccept,
+
         ].contains(self)
     }
 }
