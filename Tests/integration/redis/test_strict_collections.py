@@ -126,6 +126,16 @@ def is_in_sync(nodes, key):
     return gyre(nodes, "explain", "--bucket=redis", key, "--json").json()["in_sync"]
 
 
+def await_settled(nodes):
+    """As `wait_until_healthy`, which would wait forever because of the warning about a collection near its limit."""
+
+    def is_settled(node):
+        status = node.json("status", code=None)
+        return len(status.get("nodes", ())) == len(nodes) and all("size limit" in problem for problem in status["problems"])
+
+    until(lambda: all(is_settled(node) for node in nodes), "the cluster has settled", 120, 0.5)
+
+
 def copy_through_files(nodes, queue, directory):
     for save, load, path in (("backup", "restore", directory / "backup"), ("export", "import", directory / "dump.rdb")):
         gyre(nodes, save, path)
@@ -238,12 +248,14 @@ def test_collection_of_128_mib(cluster, tmp_path, kind):
         until(lambda: not is_error(client("EXPIRE", "big", 100_000)), "the lock of the dead node has ended")
         for _ in range(20):
             queue.turn(client, 500)
-        nodes.start()
+        nodes.start(wait=False)
+        await_settled(nodes)
         until(lambda: is_in_sync(nodes, "big"), "the owners agree")
     with longest_pause(nodes, pauses, "repair"):
         gyre(nodes, "repair", "--wait")
     with longest_pause(nodes, pauses, "join"):
-        nodes.add()
+        nodes.add(wait=False)
+        await_settled(nodes)
     queue.check(nodes)
     with longest_pause(nodes, pauses, "backup, restore, export and import"):
         copy_through_files(nodes, queue, tmp_path)
