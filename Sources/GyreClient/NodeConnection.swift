@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 package import GyreMembership
 package import GyreMessages
 import GyreSockets
@@ -56,6 +57,8 @@ package final class NodeConnection {
         var tag: UInt64
         var deadline: NIODeadline
         var completion: Completion?
+        /// Whether the request or its response may be a large record.
+        var mayBeLong = false
     }
 
     private let loop: any EventLoop
@@ -187,11 +190,14 @@ package final class NodeConnection {
             if place < self.calls.count { self.freePlaces.append(place) }
             return self.later(completion, .unencodable(error))
         }
-        let call = Call(tag: tag, deadline: deadline, completion: completion)
+        let call = Call(tag: tag, deadline: deadline, completion: completion, mayBeLong: request.mayMoveLargeRecord)
         if place == self.calls.count { self.calls.append(call) } else { self.calls[place] = call }
         if deadline < self.sweepAt { self.scheduleSweep(at: deadline) }
         if self.state == .open { self.scheduleFlush() }
     }
+
+    /// Whether a call is in flight that can keep the node or the connection busy for longer than a probe waits.
+    var hasLongCall: Bool { self.calls.contains { $0.completion != nil && $0.mayBeLong } }
 
     /// Ends the connection; calls in flight fail.
     package func close() { self.end("closed by the client") }
@@ -418,5 +424,16 @@ private final class Receiver: ChannelInboundHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         self.connection.onError(error)
         context.close(promise: nil)
+    }
+}
+
+extension ClientRequest {
+    fileprivate var mayMoveLargeRecord: Bool {
+        switch self {
+        case .admin(.compare), .admin(.explain): true
+        case .write(.put(let put)): put.skipsClientLimits && put.value.readableBytes > WireLimits.frameBytesMax
+        case .get(let get): get.journal == .whole
+        default: false
+        }
     }
 }

@@ -92,8 +92,11 @@ final class NodeLine {
     }
 
     /// Ends the connections after a failed probe. A login can take longer than a probe, and has a timeout of its own.
+    /// The same applies to the transfer of a large record.
     func closeUnlessLoggingIn() {
-        for connection in self.connections where connection?.isLoggingIn == false { connection?.close() }
+        for connection in self.connections where connection?.isLoggingIn == false && connection?.hasLongCall == false {
+            connection?.close()
+        }
     }
 
     // MARK: - Waiting for room
