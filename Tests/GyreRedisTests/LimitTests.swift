@@ -25,8 +25,6 @@ struct LimitTests {
 
     @Test func repliesOfATransactionCountAsTheyArise() throws {
         let cluster = try RedisCluster()
-        // A plain string, because the cached copy of a journal would count as memory too.
-        try converse("SET k \(self.letters(1 << 20))", in: cluster)
         let came = try self.exec(["SET a 1"] + Array(repeating: "GET k", count: 300), in: cluster)
         #expect(came.prefix(100) == Self.overloaded)
         try converse("EXISTS a -> :0", in: cluster)
