@@ -140,7 +140,8 @@ def copy_through_files(nodes, queue, directory):
     for save, load, path in (("backup", "restore", directory / "backup"), ("export", "import", directory / "dump.rdb")):
         gyre(nodes, save, path)
         assert nodes[0].client()("DEL", queue.kind.key) == 1
-        gyre(nodes, load, path)
+        # Other clients may have changed their keys since the export.
+        gyre(nodes, load, path, *(["--overwrite"] if load == "import" else []))
         queue.turn(nodes[-1].client(), 3)
         queue.check([nodes[0], nodes[-1]])
 
