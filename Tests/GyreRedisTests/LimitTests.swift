@@ -25,10 +25,13 @@ struct LimitTests {
 
     @Test func repliesOfATransactionCountAsTheyArise() throws {
         let cluster = try RedisCluster()
+        try converse("SETRANGE k 1048575 x\nSTRLEN k -> :1048576", in: cluster)
+        // The string is a journal, whose cached copy counts as memory too.
+        let cached = cluster.memory(of: 0)
         let came = try self.exec(["SET a 1"] + Array(repeating: "GET k", count: 300), in: cluster)
         #expect(came.prefix(100) == Self.overloaded)
         try converse("EXISTS a -> :0", in: cluster)
-        #expect(cluster.memory(of: 0) == 0)
+        #expect(cluster.memory(of: 0) == cached)
     }
 
     @Test func aWriteIsUndoneWhenItsReplyHasNoRoom() throws {
