@@ -18,7 +18,7 @@ struct DataCommandTests {
 
     @Test func aBitFieldBeyondTheLimitChangesNothing() throws {
         try converse(
-            "BITFIELD k SET u8 0 65 SET u8 #33554432 1 | EXISTS k -> -TOOLARGE the data exceeds the limit of 33554432 bytes :0"
+            "BITFIELD k SET u8 0 65 SET u8 #33554432 1 | EXISTS k -> -TOOLARGE the data exceeds the limit of 33554432 bytes; split it across several keys :0"
         )
     }
 

@@ -209,7 +209,7 @@ struct LargeStringTests {
     }
 
     @Test func aStringReachesItsLimit() throws {
-        let refusal = "-TOOLARGE the data exceeds the limit of 33554432 bytes"
+        let refusal = "-TOOLARGE the data exceeds the limit of 33554432 bytes; split it across several keys"
         try converse(
             """
             SETBIT k 100000000 1 | STRLEN k -> :0 :12500001
@@ -221,7 +221,7 @@ struct LargeStringTests {
 
     @Test func untilTheUpgradeEndsStringsAreWholeAndSmaller() throws {
         let cluster = try RedisCluster(nodes: 3, format: .directMessages)
-        let refusal = "-TOOLARGE the data exceeds the limit of 8388608 bytes"
+        let refusal = "-TOOLARGE the data exceeds the limit of 8388608 bytes; split it across several keys"
         let large = PutRequest(
             id: RequestID(client: 7, sequence: 1), name: try name("large"), seen: .overwrite,
             value: ByteBuffer(repeating: 0, count: (8 << 20) + 1))

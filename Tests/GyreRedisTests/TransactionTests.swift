@@ -61,7 +61,7 @@ struct TransactionTests {
 
     @Test func thatRunKeyByKeyPushNothingAfterAFailedWrite() throws {
         try converse(
-            "MULTI | SETRANGE job 9000000 x | RPUSH queue job | EXEC | LLEN queue -> +OK +QUEUED +QUEUED *2 -TOOLARGE the data exceeds the limit of 8388608 bytes "
+            "MULTI | SETRANGE job 9000000 x | RPUSH queue job | EXEC | LLEN queue -> +OK +QUEUED +QUEUED *2 -TOOLARGE the data exceeds the limit of 8388608 bytes; split it across several keys "
                 + "-UNAVAILABLE an earlier write of this transaction failed; this command was not run :0",
             in: RedisCluster(isUpgraded: false))
     }
@@ -125,7 +125,7 @@ struct TransactionTests {
 
     @Test func areStoppedAsAWholeByALimit() throws {
         try converse(
-            "WATCH a | MULTI | SET a 1 | SETRANGE b 40000000 x | EXEC | EXISTS a b -> +OK +OK +QUEUED +QUEUED -TOOLARGE the data exceeds the limit of 33554432 bytes :0"
+            "WATCH a | MULTI | SET a 1 | SETRANGE b 40000000 x | EXEC | EXISTS a b -> +OK +OK +QUEUED +QUEUED -TOOLARGE the data exceeds the limit of 33554432 bytes; split it across several keys :0"
         )
     }
 

@@ -70,7 +70,9 @@ struct RedisConnectionTests {
             let tooLong = [UInt8](repeating: 0x76, count: (32 << 20) + 1)
             let (set, get) = (Array("SET".utf8), Array("GET".utf8))
             try socket.send(RedisSocket.command([set, [0x6B], tooLong]) + RedisSocket.command([get, [0x6B]]))
-            #expect(try socket.receive() == .error("TOOLARGE the data exceeds the limit of 33554432 bytes"))
+            #expect(
+                try socket.receive()
+                    == .error("TOOLARGE the data exceeds the limit of 33554432 bytes; split it across several keys"))
             #expect(try socket.receive() == .text("old"))
         }
     }
@@ -107,7 +109,9 @@ struct RedisConnectionTests {
             guard case .bulk(let back) = try socket.receive() else { return #expect(Bool(false)) }
             #expect(back == ByteBuffer(bytes: value))
             try socket.send(RedisSocket.command([Array("SET".utf8), key, value + [1]]))
-            #expect(try socket.receive() == .error("TOOLARGE the data exceeds the limit of 33554432 bytes"))
+            #expect(
+                try socket.receive()
+                    == .error("TOOLARGE the data exceeds the limit of 33554432 bytes; split it across several keys"))
             #expect(try socket.ask("PING") == .simple("PONG"))
         }
     }

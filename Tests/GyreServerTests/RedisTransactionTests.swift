@@ -66,7 +66,9 @@ struct RedisTransactionTests {
             try socket.send("RPUSH", "queue", "job")
             try socket.send("EXEC")
             for _ in 0..<3 { _ = try socket.receive() }
-            #expect(try socket.receive() == .error("TOOLARGE the data exceeds the limit of 33554432 bytes"))
+            #expect(
+                try socket.receive()
+                    == .error("TOOLARGE the data exceeds the limit of 33554432 bytes; split it across several keys"))
             #expect(try socket.ask("LLEN", "queue") == .integer(0))
         }
     }

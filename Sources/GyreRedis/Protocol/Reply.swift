@@ -274,7 +274,8 @@ extension Reply {
             "TOOLARGE the key has \(limit) siblings; read them with GYRE.GET, "
                 + "then write one value with GYRE.PUT and the returned context"
         // Only limits on bytes are this large. A smaller limit may count bytes or items.
-        case .tooLarge(let limit) where limit >= 1 << 20: "TOOLARGE the data exceeds the limit of \(limit) bytes"
+        case .tooLarge(let limit) where limit >= 1 << 20:
+            "TOOLARGE the data exceeds the limit of \(limit) bytes; split it across several keys"
         case .tooLarge(let limit): "TOOLARGE the request exceeds a limit of \(limit); see docs/reference/limits.md"
         case .timeout: "TIMEOUT the command timed out; if it was a write, it may still take effect"
         case .longList: "WRONGTYPE Operation against a key holding the wrong kind of value"
