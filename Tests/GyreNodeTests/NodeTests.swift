@@ -378,6 +378,26 @@ import Testing
         #expect(cluster.nodes[0].node.counters.healed == 1)
     }
 
+    @Test func healWaitsAsLongAsALargeRecordMayTake() throws {
+        let cluster = try TestCluster(count: 3) { $0.exchange.recordsAllowance = .seconds(5) }
+        let name = try cluster.name("k")
+        cluster.ask(0, try cluster.put("v", "k", seen: .overwrite))
+        cluster.nodes[0].disk.corrupt(name)
+        var delayed: [PeerMessage] = []
+        cluster.loses = { message in
+            guard case .fetched(_, .record) = message else { return false }
+            delayed.append(message)
+            return true
+        }
+        cluster.ask(0, .get(GetRequest(name: name)))
+        let first = delayed
+        cluster.advance(.seconds(4))
+        for message in first {
+            for peer in cluster.ids[1...] { cluster.deliver(0, .peer(peer, message)) }
+        }
+        #expect(cluster.nodes[0].node.counters.healed == 1)
+    }
+
     @Test func coordinatorWithACorruptRecordHandsThePutOn() throws {
         let cluster = try TestCluster(count: 3)
         let name = try cluster.name("k")

@@ -211,9 +211,11 @@ extension Node {
         self.event(.corruptRecord(name.token))
         var waiting = SlotSet(first: owners.count)
         waiting.remove(ownSlot)
+        // A corrupt record does not tell its size.
+        let timeout = self.options.healTimeout + self.options.exchange.recordsAllowance
         let tag = self.healing.heals.insert(
             HealOperation(
-                name: name, owners: owners, deadline: self.now.instant.advanced(by: self.options.healTimeout),
+                name: name, owners: owners, deadline: self.now.instant.advanced(by: timeout),
                 waiting: waiting, merged: Siblings()))
         for slot in waiting {
             self.send(owners.node(at: slot), .fetch(tag: tag, name: name, whole: true))
