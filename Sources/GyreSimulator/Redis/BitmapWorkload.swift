@@ -8,6 +8,8 @@ import NIOCore
 /// byte, and no command clears it.
 struct BitmapHistory {
     static let key = "bitmap"
+    /// The least time between two commands in the strict workload.
+    static let strictInterval = TimeSpan.milliseconds(100)
 
     /// A stream of its own, which leaves the choices of the other clients as they are.
     var random: SeededRandom
@@ -18,6 +20,8 @@ struct BitmapHistory {
     var unsettledCount = 0
     /// Whether the key was strict whenever a command was sent.
     var isStrict = true
+    /// When the strict workload sends its next command.
+    var nextAt = Instant.start
 
     /// Throws unless `value` consists of what was written, and has the bits at the `required` offsets.
     func check(_ value: ByteBuffer, required: ArraySlice<Int>) throws(Violation) {
@@ -39,6 +43,19 @@ extension SimWorld {
         guard self.options.plantedBug == nil, self.redis.bitmap.random.chance(1, in: 4),
             let host = self.nodes[Int(self.redis.bitmap.random.below(UInt64(self.plan.machineCount)))].life?.redis
         else { return }
+        self.useBitmap(at: host)
+    }
+
+    /// Lets a client of the strict workload read or change the bitmap, unless the previous command was sent recently.
+    func useBitmapIfDue() {
+        guard self.queue.now >= self.redis.bitmap.nextAt else { return }
+        self.redis.bitmap.nextAt = self.queue.now.advanced(by: BitmapHistory.strictInterval)
+        let hosts = self.members.compactMap { $0.life?.redis }.filter(\.servesClients)
+        guard let host = hosts.randomElement(using: &self.redis.bitmap.random) else { return }
+        self.useBitmap(at: host)
+    }
+
+    private func useBitmap(at host: SimRedisHost) {
         if !host.usesBallots(in: ByteBuffer(string: "redis")) { self.redis.bitmap.isStrict = false }
         let key = BitmapHistory.key
         let offset = StringJournal.thresholdBytes + Int(self.redis.bitmap.random.below(8_000))

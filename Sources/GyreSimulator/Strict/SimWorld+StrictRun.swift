@@ -28,6 +28,8 @@ extension SimWorld {
         let pipelineOrder = PipelineOrder(self)
         clients.pipelineOrder = pipelineOrder
         if self.plan.collectionLimits == LargeHash.limits { clients.largeHash = LargeHash(self) }
+        // An injected bug is to be caught by the history.
+        clients.usesBitmap = self.options.seed % 3 == 2 && self.options.plantedBug == nil
 
         // The first second has no faults, so that every run has acknowledged writes to lose.
         clients.expectsSuccess = true
@@ -46,6 +48,7 @@ extension SimWorld {
         try self.checkHistory(clients)
         try pipelineOrder.check()
         try clients.largeHash?.check(through: self.finalReaders)
+        if clients.usesBitmap { try self.checkBitmap() }
         for key in clients.keys where key.kind == .mixedQuorums {
             try clients.history.checkLastWrite(of: key)
             self.mark(.lastWriteKept)

@@ -32,6 +32,8 @@ final class StrictClients {
     var pipelineOrder: PipelineOrder?
     /// Changes a large hash beside the clients, once the guarantee is in force.
     var largeHash: LargeHash?
+    /// Whether the clients also use the string of `BitmapHistory`.
+    var usesBitmap = false
     /// Most requests go to one group for a while. This causes contention, and lets the other keys rest long enough for
     /// their tombstones to be collected.
     private var focus = 0
@@ -68,6 +70,7 @@ final class StrictClients {
         guard self.world.isServing, self.turns[client] == turn else { return }
         self.pipelineOrder?.sendIfDue()
         self.largeHash?.sendIfDue()
+        if self.usesBitmap { self.world.useBitmapIfDue() }
         self.turns[client] += 1
         let group = self.drawGroup()
         guard let host = self.drawHost(for: group) else { return self.wake(client, after: .milliseconds(50)) }
