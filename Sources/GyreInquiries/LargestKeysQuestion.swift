@@ -50,7 +50,7 @@ package struct LargestKeysQuestion: Question {
     /// How many are wanted.
     package let count: Int
 
-    /// Whether only collections that need a strict bucket are wanted. Nodes before 0.19.0 ignore it.
+    /// Whether only collections that need a strict bucket are wanted, at least one per bucket. Nodes before 0.19.0 ignore it.
     package let onlyLargeCollections: Bool?
 
     /// For so many.

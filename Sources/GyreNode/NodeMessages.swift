@@ -130,6 +130,8 @@ package enum NodeEvent: Hashable, Sendable {
     case clocksDisagree(Bool)
     /// The `strict-redis` setting has changed, or differs from the option that the node was started with.
     case strictRedis(isOn: Bool, overridesOption: Bool)
+    /// This node has turned `strict-redis` on, so that this large collection stays writable when the cluster grows.
+    case keptStrict(ObjectName)
     /// The cluster's mode of access is another one.
     case accessMode(AccessMode)
     /// What a user may do, or how it is recognised has changed: who is connected as this user must be looked at again.

@@ -1,3 +1,4 @@
+import GyreCausality
 import GyreInquiries
 import GyreMessages
 
@@ -12,5 +13,35 @@ extension StatusSummary {
             "\(subject) at \(LargestKeysQuestion.nearLimitPercent)% or more of the size limit, at "
                 + "which additions are refused: find \(it) with 'gyre top', then trim or split \(it)"
         ]
+    }
+
+    /// Large collections that are read-only, or will be after a join.
+    static func readOnlyCollections(_ reports: [StatusReport]) -> [String] {
+        LargeCollectionState.allCases.filter { $0.isReported(in: reports) }.compactMap(\.problem)
+    }
+}
+
+extension LargeCollectionState {
+    /// How the texts of the status refer to a large collection.
+    static let subject = "a collection that has exceeded \(Collection.bytesMax >> 20) MiB"
+
+    /// What is wrong and which command fixes it; nil if nothing is wrong.
+    fileprivate var problem: String? {
+        let readOnly = "\(Self.subject) is read-only, because"
+        let change = "find the bucket with 'gyre top', then run 'gyre bucket set BUCKET"
+        switch self {
+        case .needsStrictRedis: return nil
+        case .readOnlyAfterJoin:
+            return "\(Self.subject) will become read-only when the cluster has more nodes than replicas, because its "
+                + "bucket has sloppy=on: \(change) sloppy=off'"
+        case .linked:
+            return "\(readOnly) the cluster is linked to another region: run 'gyre region remove REGION', or find the "
+                + "key with 'gyre top' and delete it"
+        case .strictRedisOff: return "\(readOnly) its database is not strict: run 'gyre strict-redis on'"
+        case .sloppy: return "\(readOnly) its bucket allows fallback nodes: \(change) sloppy=off'"
+        case .smallQuorum:
+            return "\(readOnly) the R or W of its bucket is below a majority: \(change) r=quorum w=quorum'"
+        case .siblings: return "\(readOnly) its bucket keeps siblings: \(change) conflicts=lww'"
+        }
     }
 }

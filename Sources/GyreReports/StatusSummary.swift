@@ -179,6 +179,7 @@ package struct StatusSummary: Sendable {
         problems += Self.disputedClocks(rows)
         problems += Self.scantDisks(rows)
         problems += Self.largeCollections(rows)
+        problems += Self.readOnlyCollections(status.reports)
         problems += Self.endingCertificates(rows)
         problems += Self.nodesCatchingUp(rows)
         problems += Self.waitingHints(rows, status.reports)

@@ -13,7 +13,7 @@ package struct StrictnessSummary: Sendable {
     package let nodesOff: [String]
     /// The members that did not answer, by name.
     package let nodesSilent: [String]
-    /// What the cluster does not guarantee and how to change that; nil if its Redis databases are strict or set otherwise.
+    /// What the cluster does not guarantee and how to change that, or why `strict-redis` must stay on; nil if neither applies.
     package let note: String?
 
     private let inForce: StrictnessFigures.Count
@@ -33,11 +33,7 @@ package struct StrictnessSummary: Sendable {
         self.nodesOn = nodes.filter(\.figures.isRedisStrict).map(\.name)
         self.nodesOff = nodes.filter { !$0.figures.isRedisStrict }.map(\.name)
         self.nodesSilent = silent
-        self.note =
-            status.reports.lazy.compactMap { report in
-                StrictnessFigures(report)?.exceedsReplicas == true
-                    ? Self.note(report, replicas: Int(report.replicas)) : nil
-            }.first
+        self.note = Self.note(status.reports)
 
         var inForce = StrictnessFigures().inForce
         inForce.databases = all.map(\.inForce.databases).min() ?? 0
@@ -52,6 +48,15 @@ package struct StrictnessSummary: Sendable {
         let differing = nodes.filter { $0.figures.inForce.total &+ $0.figures.waiting.total < total }.map(\.name)
         let step = all.compactMap(\.wait).min { $0.rawValue < $1.rawValue } ?? .awaitsNodes
         self.wait = waiting.total == 0 ? nil : Self.text(of: step, silent: silent, differing: differing)
+    }
+
+    private static func note(_ reports: [StatusReport]) -> String? {
+        for report in reports where StrictnessFigures(report)?.exceedsReplicas == true {
+            if let note = Self.note(report, replicas: Int(report.replicas)) { return note }
+        }
+        guard LargeCollectionState.needsStrictRedis.isReported(in: reports) else { return nil }
+        return "strict-redis is on and cannot be turned off, because \(LargeCollectionState.subject) is writable only "
+            + "in a strict database."
     }
 
     /// The note for a cluster that has, or is about to have, more than N nodes; nil if `report` shows no sloppy default.

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreInquiries
 import GyreMembership
 import GyreMessages
@@ -53,6 +54,7 @@ extension NodeShell {
         case .clock(_, let name, let ahead): self.noteClock(of: name, ahead: ahead)
         case .clocksDisagree(let isRefusing): self.noteClockDispute(isRefusing)
         case .strictRedis(let isOn, let overridesOption): self.logStrictRedis(isOn, overridesOption: overridesOption)
+        case .keptStrict(let name): self.logKeptStrict(for: name)
         case .accessMode(let mode):
             self.log.notice("authentication mode changed", metadata: ["mode": "\(mode.text)"])
             self.refreshAccess()
@@ -94,6 +96,13 @@ extension NodeShell {
         let option = isOn ? "off" : "on"
         let advice = "run 'gyre strict-redis \(option)' to change it"
         self.log.warning("\(state), which overrides --strict-redis \(option) of node \(self.name); \(advice)")
+    }
+
+    private func logKeptStrict(for name: ObjectName) {
+        let subject = "a collection in \(String(buffer: name.bucket)) has exceeded \(Collection.bytesMax >> 20) MiB"
+        self.log.notice(
+            "turned strict-redis on, because \(subject) and would otherwise become read-only when a node joins",
+            metadata: ["token": "\(name.token)"])
     }
 
     /// Logs the note of `gyre join` when this node enters the ring, because a node usually joins without that command.

@@ -5,19 +5,38 @@ import GyreMessages
 import GyreRing
 package import NIOCore
 
+/// When a bucket uses ballots. A greater value is the stronger promise.
+enum BallotUse: Comparable {
+    case never
+    /// Until the cluster grows beyond N nodes.
+    case whileAllNodesAreOwners
+    case always
+}
+
 /// Which requests use ballots, and how they enter the protocol (docs/internals/strict-keys.md).
 extension Node {
     /// Whether this node runs the requests of a bucket by the protocol of strict keys.
-    package mutating func usesBallots(in bucket: ByteBuffer) -> Bool {
-        guard self.diskFormat >= .ballots, self.clusterID != nil, self.showsOne(in: bucket) else { return false }
-        guard self.hasMajorityQuorums(in: bucket) else { return false }
-        return self.hasOnlyOwners && BucketName.isRedisDatabase(bucket) || !self.allowsFallbacks(in: bucket)
+    package mutating func usesBallots(in bucket: ByteBuffer) -> Bool { self.ballotUse(in: bucket) != .never }
+
+    /// When a bucket uses ballots with its current settings.
+    mutating func ballotUse(in bucket: ByteBuffer) -> BallotUse {
+        let properties = self.buckets.table.properties(of: bucket)
+        return self.ballotUse(in: bucket, with: properties, isRedisStrict: self.strictness.isRedisStrict)
     }
 
-    /// Whether the bucket's R and W are both majorities.
-    mutating func hasMajorityQuorums(in bucket: ByteBuffer) -> Bool {
+    /// When a bucket would use ballots with these properties and this value of `strict-redis`.
+    mutating func ballotUse(in bucket: ByteBuffer, with properties: BucketProperties?, isRedisStrict: Bool) -> BallotUse
+    {
+        guard self.diskFormat >= .ballots, self.clusterID != nil, Self.showsOne(in: bucket, with: properties),
+            self.hasMajorityQuorums(with: properties)
+        else { return .never }
+        guard self.allowsFallbacks(in: bucket, with: properties, isRedisStrict: isRedisStrict) else { return .always }
+        return self.hasOnlyOwners && BucketName.isRedisDatabase(bucket) ? .whileAllNodesAreOwners : .never
+    }
+
+    /// Whether R and W are both majorities in a bucket with these properties.
+    mutating func hasMajorityQuorums(with properties: BucketProperties?) -> Bool {
         let quorum = self.quorum
-        let properties = self.buckets.table.properties(of: bucket)
         let reads = quorum.sizes(
             properties?.reads ?? .standard, properties?.primaryReads ?? .standard, standard: quorum.reads)
         let writes = quorum.sizes(

@@ -45,7 +45,8 @@ extension Node {
 
     // MARK: - A change
 
-    private func refusal(of changes: [BucketChange], to name: BucketName) -> Failure? {
+    /// Why the changes cannot be made; nil if they can.
+    func refusal(of changes: [BucketChange], to name: BucketName) -> Failure? {
         // A node on its way out would have nobody left to tell.
         if self.draining || self.ring.members.isEmpty || self.isBanned || self.isOut { return .notMember }
         if self.buckets.keepsInFlight >= GossipedTable<BucketTable>.keepsInFlightMax { return .overloaded }

@@ -62,6 +62,7 @@ extension Node {
                 deadline: deadline,
                 trace: self.traces.incoming))
         self.locks[index].chore = chore
+        if case .get = chore { self.locks[index].wish = self.readOptions(for: get) }
         self.locks[index].strict = self.strictLock(in: get.name.bucket, isFirm: true)
         self.chooseOwners(index)
     }

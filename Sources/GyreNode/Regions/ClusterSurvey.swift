@@ -1,10 +1,11 @@
-import GyreBase
+package import GyreBase
 import GyreCausality
 import GyreMembership
 import GyreMessages
 import NIOCore
 
-/// Reads the local cluster for the check before a first link: first its restore notes, then pages of its keys on request.
+/// Reads the local cluster for the check before a first link: first its restore notes and whether it has a large
+/// collection, then pages of its keys on request.
 final class ClusterSurvey {
     /// A part of the listing of all buckets.
     struct KeyPage {
@@ -28,6 +29,9 @@ final class ClusterSurvey {
     private(set) var restoredFrom: Set<NodeID> = []
     /// The inventory that the other node has received.
     var sentInventory: LinkInventory?
+    /// A collection that the link would make read-only.
+    private(set) var largeCollection: ObjectName?
+    private var awaitsLargeCollection = true
     private var nextNotes: ListPosition? = .start
     private var unreadNotes: [ObjectName] = []
     private var requestsInFlight = 0
@@ -36,8 +40,16 @@ final class ClusterSurvey {
 
     init(failure: String?) { self.failure = failure }
 
-    var hasReadNotes: Bool {
-        self.nextNotes == nil && self.unreadNotes.isEmpty && (self.requestsInFlight == 0 || self.isListingKeys)
+    /// Whether everything that precedes the keys has been read, and no large collection was found.
+    var isReady: Bool {
+        guard !self.awaitsLargeCollection, self.largeCollection == nil else { return false }
+        return self.nextNotes == nil && self.unreadNotes.isEmpty && (self.requestsInFlight == 0 || self.isListingKeys)
+    }
+
+    /// Takes the result of the search for large collections.
+    func noteLargeCollection(_ name: ObjectName?) {
+        self.largeCollection = name
+        self.awaitsLargeCollection = false
     }
 
     /// The next request for restore notes, if one may begin now.
@@ -57,7 +69,7 @@ final class ClusterSurvey {
 
     /// The request for a page of keys; nil while the notes or an earlier page are not done with.
     func beginKeys(from position: ListPosition) -> Work? {
-        guard self.hasReadNotes, !self.isListingKeys else { return nil }
+        guard self.isReady, !self.isListingKeys else { return nil }
         self.isListingKeys = true
         self.requestsInFlight += 1
         return .list(ListRequest(bucket: nil, from: position, limit: Self.pageNames))
@@ -113,10 +125,16 @@ final class ClusterSurvey {
 }
 
 extension Node {
-    /// A survey of this cluster. A node that is down may be the only one that has a key, a user or a bucket property.
-    func newSurvey() -> ClusterSurvey {
+    /// Begins a survey of this cluster. A node that is down may be the only one that has a key, a user or a bucket property.
+    mutating func beginSurvey(over connection: RemoteConnection) {
         let missing = self.membership.members.first { $0.state != .removed && !self.isReachable($0.node) }
-        return ClusterSurvey(failure: missing.map { "node \($0.name) is down" })
+        connection.survey = ClusterSurvey(failure: missing.map { "node \($0.name) is down" })
+        self.effects.append(.link(.findLargeCollection(connection.number)))
+    }
+
+    /// Answers `LinkEffect.findLargeCollection` with one of the cluster's large collections, or with nil if it has none.
+    package mutating func noteLargeCollection(_ name: ObjectName?, forLink connection: UInt64) {
+        self.regions.connections[connection]?.survey?.noteLargeCollection(name)
     }
 
     /// Starts a request of the survey that belongs to `connection`.

@@ -41,7 +41,7 @@ extension Node {
         else { return self.close(connection) }
         if invitation.connection == nil {
             invitation.connection = connection
-            connection.survey = self.newSurvey()
+            self.beginSurvey(over: connection)
         }
         switch message {
         case .working: break
@@ -67,7 +67,7 @@ extension Node {
             self.refuse(
                 connection, "the remote node is already checking \(Self.surveysMax) other links; try again later")
         } else {
-            connection.survey = self.newSurvey()
+            self.beginSurvey(over: connection)
             self.say(.region(.check(.working)), over: connection)
         }
         return false
@@ -92,7 +92,10 @@ extension Node {
             while let work = survey.nextWork() { self.perform(work, for: connection) }
             if let failure = survey.failure {
                 self.refuse(connection, "cannot check region \(self.regions.name) for conflicts: \(failure)")
-            } else if connection.dialled == nil, survey.hasReadNotes {
+            } else if let name = survey.largeCollection {
+                let reason = Self.explanation(ofLarge: name)
+                self.refuse(connection, "cannot link region \(self.regions.name), because \(reason)")
+            } else if connection.dialled == nil, survey.isReady {
                 self.sendResults(of: survey, over: connection)
             }
         }
@@ -136,7 +139,7 @@ extension Node {
     }
 
     private mutating func continueCheck(of invitation: Invitation, over connection: RemoteConnection) {
-        guard let survey = connection.survey, survey.hasReadNotes, let theirs = invitation.remoteInventory else {
+        guard let survey = connection.survey, survey.isReady, let theirs = invitation.remoteInventory else {
             return
         }
         if let page = survey.takeKeys() {

@@ -11,7 +11,6 @@ struct LinkConflicts {
     }
 
     private static let examplesMax = 3
-    private static let exampleBytesMax = 48
 
     let local: Party
     let remote: Party
@@ -90,11 +89,5 @@ struct LinkConflicts {
             + (rest > 0 ? " and \(rest) more" : "")
     }
 
-    /// Printable ASCII only, so that any name fits into an error message.
-    private static func quoted(_ name: ByteBuffer) -> String {
-        let bytes = name.readableBytesView.prefix(Self.exampleBytesMax).map {
-            (0x20..<0x7F).contains($0) ? $0 : UInt8(ascii: "?")
-        }
-        return "'\(String(decoding: bytes, as: UTF8.self))\(name.readableBytes > bytes.count ? "..." : "")'"
-    }
+    private static func quoted(_ name: ByteBuffer) -> String { "'\(name.excerpt)'" }
 }

@@ -41,6 +41,8 @@ package enum LinkEffect: Sendable {
     case send(UInt64, PeerMessage)
     /// Behind what was sent.
     case close(UInt64)
+    /// The check before a first link on this connection waits for `Node.noteLargeCollection`.
+    case findLargeCollection(UInt64)
 }
 
 /// A connection to a node of another region.

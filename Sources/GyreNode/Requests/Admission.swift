@@ -118,9 +118,10 @@ extension Node {
             let avoided = self.avoidedPlaces(among: reachable.intersection(replicas.primaries), of: replicas) {
                 $0.count >= all.needed
             }
+            let wish = self.readOptions(for: get)
             self.beginGet(
                 GetOperation(
-                    target: target, name: name, wish: ReadOptions(headOnly: get.headOnly, journal: get.journal),
+                    target: target, name: name, wish: wish,
                     replicas: replicas, ownPlace: ownPlace,
                     generation: self.ringChange.generation, started: self.now.instant, deadline: deadline,
                     machine: GetMachine(

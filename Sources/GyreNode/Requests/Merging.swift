@@ -14,7 +14,12 @@ extension Node {
 
     /// Whether it has `conflicts=lww`.
     mutating func showsOne(in bucket: ByteBuffer) -> Bool {
-        self.buckets.table.properties(of: bucket)?.siblings ?? SiblingRule.standard(of: bucket) == .lastWriteWins
+        Self.showsOne(in: bucket, with: self.buckets.table.properties(of: bucket))
+    }
+
+    /// Whether a bucket would have `conflicts=lww` with these properties.
+    static func showsOne(in bucket: ByteBuffer, with properties: BucketProperties?) -> Bool {
+        properties?.siblings ?? SiblingRule.standard(of: bucket) == .lastWriteWins
     }
 
     /// Adopts the newest automatic format that all members read, and enables merging if the local disk's format allows it.

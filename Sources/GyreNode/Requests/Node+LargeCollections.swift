@@ -12,6 +12,14 @@ extension Node {
         return allowsLarge ? self.options.strictCollectionLimits : self.options.strictCollectionLimits.withoutLarge
     }
 
+    /// How much a get asks of the replicas. A reader that does not understand journals is refused a large collection, and
+    /// the mark suffices for that. If the key turns out to be an ordinary journal, the get reads it again.
+    mutating func readOptions(for get: GetRequest) -> ReadOptions {
+        var options = ReadOptions(headOnly: get.headOnly, journal: get.journal)
+        if !options.knowsJournals, self.storesLargeCollection(get.name) { options.after = .start }
+        return options
+    }
+
     /// The metadata of a put of a whole collection. A restore or an import does not know the limits of the bucket, so
     /// the coordinator decides whether its collection is large.
     mutating func metadata(ofWhole put: PutRequest) -> VersionMetadata {

@@ -51,9 +51,9 @@ extension Node {
     }
 
     /// Why this node does not use ballots for a bucket.
-    private mutating func obstacle(to bucket: ByteBuffer) -> StrictGuarantee {
+    mutating func obstacle(to bucket: ByteBuffer) -> StrictGuarantee {
         guard self.showsOne(in: bucket) else { return .hasSiblings }
-        guard self.hasMajorityQuorums(in: bucket) else { return .hasSmallQuorum }
+        guard self.hasMajorityQuorums(with: self.buckets.table.properties(of: bucket)) else { return .hasSmallQuorum }
         if self.allowsFallbacks(in: bucket), !self.hasOnlyOwners || !BucketName.isRedisDatabase(bucket) {
             return .hasFallbacks
         }

@@ -34,6 +34,7 @@ extension Node {
         self.announceStrictSetting()
         guard self.storesStrictness, self.knowsAllOwners else { return self.endSwitchRound() }
         self.storeStrictOption()
+        self.keepLargeCollectionsStrict()
         self.gossipStrictness()
         self.reviewStrictBuckets()
         let members = self.switchMembers

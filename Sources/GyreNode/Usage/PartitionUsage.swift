@@ -162,6 +162,12 @@ struct PartitionUsage: Sendable {
 
     // MARK: - The largest
 
+    var hasLargeCollection: Bool { self.largest.contains { $0.footprint.isLargeCollection } }
+
+    func isLargeCollection(_ name: ObjectName) -> Bool {
+        self.largest.contains { $0.footprint.isLargeCollection && $0.name == name }
+    }
+
     mutating func unrank(_ name: ObjectName) {
         guard let index = self.largest.firstIndex(where: { $0.name == name }) else { return }
         self.largest.remove(at: index)

@@ -39,12 +39,9 @@ extension Node {
     }
 
     /// The largest keys of its partitions, the largest first. Where one may be missing, the partition is scanned for the next time.
-    package mutating func largestKeys(_ count: Int, onlyLargeCollections: Bool = false) -> (
-        keys: [LargeKey], isComplete: Bool
-    ) {
+    package mutating func largestKeys(_ count: Int) -> (keys: [LargeKey], isComplete: Bool) {
         let owned = (0..<self.options.partitionCount).filter { self.owns($0) }
         var keys = self.largeKeys(in: owned, bytesLeast: 0)
-        if onlyLargeCollections { keys.removeAll { !$0.footprint.isLargeCollection } }
         keys.sort { ($1.footprint.bytes, $0.name) < ($0.footprint.bytes, $1.name) }
         keys = Array(keys.prefix(count))
         let least = keys.count < count ? 0 : keys.last?.footprint.bytes ?? .max
@@ -68,6 +65,20 @@ extension Node {
                 && self.ring.owners(of: PartitionID(index: partition)).first { self.isReachable($0) } == self.me
         }
         return self.largeKeys(in: own, bytesLeast: bytesLeast).filter { $0.footprint.kind != nil }
+    }
+
+    /// The large collections in its partitions, as far as these have been counted.
+    package mutating func storedLargeCollections() -> [LargeKey] {
+        let partitions = (0..<self.options.partitionCount).filter { partition in
+            self.usage.table.partitions[partition]?.hasLargeCollection ?? false && self.owns(partition)
+        }
+        return self.largeKeys(in: partitions, bytesLeast: 0).filter(\.footprint.isLargeCollection)
+    }
+
+    /// Whether the counts show `name` as a large collection. They can lag behind the other owners.
+    mutating func storesLargeCollection(_ name: ObjectName) -> Bool {
+        let partition = self.usage.table.shape.partition(of: name.token)
+        return self.usage.table.partitions[partition]?.isLargeCollection(name) ?? false
     }
 
     private mutating func largeKeys(in partitions: [Int], bytesLeast: Int) -> [LargeKey] {

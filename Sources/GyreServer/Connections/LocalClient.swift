@@ -145,11 +145,8 @@ final class LocalCaller {
         let address = ReplyAddress(connection: self.id, request: self.inFlight.insert(entry))
         if let operation = request.keyOperation {
             self.shell.perform(operation, for: address, timeout: timeout, trace: span?.trace ?? trace)
-        } else if let trace = span?.trace ?? trace {
-            self.shell.redis.traffic.note(request)
-            self.shell.deliver(.tracedClient(address, request, timeout: timeout, trace))
         } else {
-            self.shell.take(request, for: address, timeout: timeout)
+            self.shell.take(request, for: address, timeout: timeout, trace: span?.trace ?? trace)
         }
     }
 

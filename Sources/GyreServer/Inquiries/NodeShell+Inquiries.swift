@@ -8,10 +8,11 @@ import GyreRedis
 /// What operators ask the process, and what another node asks it on their behalf.
 extension NodeShell {
     /// Hands a request that is allowed to the node, or answers it here.
-    func take(_ request: ClientRequest, for address: ReplyAddress, timeout: TimeSpan) {
+    func take(_ request: ClientRequest, for address: ReplyAddress, timeout: TimeSpan, trace: TraceContext? = nil) {
         guard case .admin(let admin) = request, self.answersItself(admin) else {
             self.redis.traffic.note(request)
-            return self.deliver(.client(address, request, timeout: timeout))
+            guard let trace else { return self.deliver(.client(address, request, timeout: timeout)) }
+            return self.deliver(.tracedClient(address, request, timeout: timeout, trace))
         }
         self.ask(admin, timeout: timeout) { self.connections[address.connection]?.reply($0, to: address.request) }
     }
@@ -26,7 +27,7 @@ extension NodeShell {
 
     private func answersItself(_ request: AdminRequest) -> Bool {
         switch request {
-        case .inquire: true
+        case .inquire, .bucketSet: true
         case .relay(let node, _): node == self.identity.node
         default: false
         }
@@ -37,6 +38,7 @@ extension NodeShell {
         switch request {
         case .relay(self.identity.node, let request): self.ask(request, timeout: timeout, then: then)
         case .inquire(let inquiry): self.answer(inquiry, timeout: timeout, then: then)
+        case .bucketSet: self.changeStrictness(request, timeout: timeout, then: then)
         case .status:
             self.calls.ask(.admin(request), timeout: timeout) { response in
                 if case .status(let report) = response { then(.status(self.completed(report))) } else { then(response) }
@@ -51,8 +53,9 @@ extension NodeShell {
         case .knownUsers: self.answer(inquiry, then, by: self.tellKnownUsers)
 
         case .regions: then(RegionsQuestion.response(.success(self.regionsAnswer)))
-        case .keyCounts, .changeRegions, .regionBarrier, .changes, .strictRedisOn, .strictRedisOff:
+        case .keyCounts, .changeRegions, .regionBarrier, .changes, .strictRedisOn:
             self.calls.ask(.admin(.inquire(inquiry)), timeout: timeout, then: then)
+        case .strictRedisOff: self.changeStrictness(.inquire(inquiry), timeout: timeout, then: then)
         case .usage: self.answer(inquiry, then) { self.countUsage($0, timeout: timeout, then: $1) }
         case .largestKeys:
             self.answer(inquiry, then) { (question: LargestKeysQuestion, done) in

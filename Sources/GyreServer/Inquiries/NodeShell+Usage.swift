@@ -48,7 +48,10 @@ extension NodeShell {
 
     /// For the status report.
     var usageCounters: [StatusReport.Counter] {
-        [StatusReport.Counter(name: LargestKeysQuestion.nearLimitCounter, value: UInt64(self.usage.nearLimit.count))]
+        let nearLimit = UInt64(self.usage.nearLimit.count)
+        let states = self.withNode { $0.largeCollectionStates() }
+        return [StatusReport.Counter(name: LargestKeysQuestion.nearLimitCounter, value: nearLimit)]
+            + states.map { StatusReport.Counter(name: $0.key.rawValue, value: UInt64($0.value)) }
     }
 
     /// Answers once what was acknowledged is counted, and what has expired is not.
@@ -68,8 +71,11 @@ extension NodeShell {
 
     func largestKeys(_ question: LargestKeysQuestion) -> LargestKeysQuestion.Answer {
         let count = max(1, min(question.count, LargestKeysQuestion.countMax))
-        let found = self.withNode {
-            $0.largestKeys(count, onlyLargeCollections: question.onlyLargeCollections ?? false)
+        let found = self.withNode { node -> (keys: [LargeKey], isComplete: Bool) in
+            guard question.onlyLargeCollections == true else { return node.largestKeys(count) }
+            var buckets: Set<ByteBuffer> = []
+            let examples = node.storedLargeCollections().filter { buckets.insert($0.name.bucket).inserted }
+            return (Array(examples.prefix(count)), false)
         }
         let keys = found.keys.map { key in
             var shown = LargestKeysQuestion.Key(

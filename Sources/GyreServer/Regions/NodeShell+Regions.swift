@@ -38,6 +38,7 @@ extension NodeShell {
         switch effect {
         case .send(let number, let message): self.regions.links[number]?.send(message)
         case .close(let number): self.regions.links[number]?.end()
+        case .findLargeCollection(let number): self.findLargeCollections(forLink: number)
         case .dial(let address):
             guard self.stop == nil else { return }
             let link = RegionLink(self, dialled: address, version: self.identity.format.rawValue)

@@ -1,4 +1,5 @@
 package import GyreBase
+package import GyreCausality
 import GyreMembership
 package import GyreMessages
 import GyreNode
@@ -49,7 +50,7 @@ package final class LinkedRegions {
     /// Regions with so many nodes each, not linked yet, and without faults but those that are asked for.
     package convenience init(
         nodes: [Int], seed: UInt64 = 1, logBytes: UInt64 = 1 << 20, names: [String] = LinkedRegions.names,
-        format: FormatVersion = .newest
+        format: FormatVersion = .newest, limits: CollectionLimits = .large
     ) throws {
         try self.init(
             nodes.enumerated().map { region, count in
@@ -57,6 +58,7 @@ package final class LinkedRegions {
                 (plan.regions.name, plan.regions.logBytesMax, plan.network) = (names[region], logBytes, region)
                 plan.spareCount = 1
                 plan.format = format
+                plan.collectionLimits = limits
                 return try RedisCluster.world(plan, seed: seed &* 4 &+ UInt64(region))
             })
         for cluster in self.clusters { cluster.splitWork(false) }
@@ -171,6 +173,9 @@ package final class LinkedRegions {
         case .dial(let address):
             self.dials.append(
                 (self.now.advanced(by: .milliseconds(200)), region, node, world.nodes[node].lives, address))
+        case .findLargeCollection(let number):
+            let names = world.members.flatMap { $0.life?.node.storedLargeCollections().map(\.name) ?? [] }
+            world.nodes[node].life?.node.noteLargeCollection(names.min(), forLink: number)
         case .close(let number): self.way(number, from: region)?.frames.append((due, nil))
         case .send(let number, let message):
             guard let way = self.way(number, from: region),

@@ -453,7 +453,8 @@ final class SimWorld {
         case .expired(let names): self.nodes[index].life?.redis?.service.onExpired(names)
         case .published(let channel, let text):
             self.nodes[index].life?.redis?.service.publishInRegion(text, on: channel)
-        case .region, .member, .normal, .left, .drained, .slow, .clocksDisagree, .diskFull, .strictRedis, .accessMode,
+        case .region, .member, .normal, .left, .drained, .slow, .clocksDisagree, .diskFull, .strictRedis, .keptStrict,
+            .accessMode,
             .user:
             break
         }

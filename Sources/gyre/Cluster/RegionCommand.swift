@@ -42,9 +42,6 @@ struct RegionCommand: AsyncParsableCommand {
                 return seed.description
             }
             guard !seeds.isEmpty else { throw ValidationError("specify the HOST:PORT of a node in the other region") }
-            try await self.cluster.withClient {
-                try await $0.requireNoLargeCollectionsForLinking(timeout: self.cluster.timeout.duration / 2)
-            }
             try await RegionCommand.change(
                 RegionChange(region: self.region, seeds: seeds, isForced: self.merge), self.cluster,
                 limit: self.most.duration,

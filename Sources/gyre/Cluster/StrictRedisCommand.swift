@@ -20,6 +20,9 @@ struct StrictRedisCommand: AsyncParsableCommand {
             A database's own sloppy property overrides the setting. The cluster stores the setting, and it overrides \
             the --strict-redis option of every node. After a switch to on, the guarantee begins when an automatic \
             repair has finished. Run this command without an argument to check.
+
+            A cluster of at most N nodes turns the setting on when a collection exceeds 32 MiB. It cannot be turned \
+            off while such a collection depends on it.
             """
     )
 
@@ -38,10 +41,6 @@ struct StrictRedisCommand: AsyncParsableCommand {
         try await self.cluster.withClient { client in
             guard let isOn = self.value.flatMap(SwitchText.value) else {
                 return self.write(try await self.look(client))
-            }
-            if !isOn {
-                try await client.requireStrictLargeCollections(
-                    isRedisStrict: false, timeout: self.cluster.timeout.duration / 2)
             }
             let inquiry = Inquiry(topic: isOn ? .strictRedisOn : .strictRedisOff, body: ByteBuffer())
             _ = try await client.call(.admin(.inquire(inquiry)))

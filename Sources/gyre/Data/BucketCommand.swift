@@ -126,8 +126,6 @@ struct BucketCommand: AsyncParsableCommand {
             let home = self.assignments.last { $0.hasPrefix("home=") }.map { String($0.dropFirst(5)) }
             try await self.cluster.withClient { client in
                 guard let home else {
-                    try await client.requireStrictLargeCollections(
-                        in: self.bucket, after: properties, timeout: self.cluster.timeout.duration / 2)
                     return try await client.setBucket(self.bucket, properties).write(json: self.cluster.json)
                 }
                 try await client.setHome(

@@ -156,7 +156,7 @@ def test_hash_above_32_mib_is_trimmed_copied_and_needs_a_strict_database(cluster
     assert 34 * MIB < record_bytes(nodes, "big") < 56 * MIB
     queue.check(nodes)
 
-    for words in (("strict-redis", "off"), ("bucket", "set", "redis", "w=1"), ("region", "add", "other", nodes[1].address)):
+    for words in (("strict-redis", "off"), ("bucket", "set", "redis", "w=1")):
         assert '"big" in redis has exceeded 32 MiB' in gyre(nodes, *words, code=64).stderr
     gyre(nodes, "bucket", "set", "redis", "w=all")
     gyre(nodes, "bucket", "set", "redis", "w=default")

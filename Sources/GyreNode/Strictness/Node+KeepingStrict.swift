@@ -1,0 +1,85 @@
+package import GyreBase
+import GyreCausality
+package import GyreMessages
+import GyreRing
+package import NIOCore
+
+/// Keeps the buckets of large collections strict, because these collections are read-only elsewhere
+/// (docs/internals/large-collections.md).
+extension Node {
+    /// The buckets that would be less strict after `request`. It must be refused if one of them has a large collection.
+    package mutating func bucketsWeakened(by request: AdminRequest) -> [ByteBuffer] {
+        guard self.diskFormat >= .largeValues else { return [] }
+        switch request {
+        case .bucketSet(let name, let changes):
+            // The node has a better error for a change that is invalid.
+            guard self.refusal(of: changes, to: name) == nil else { return [] }
+            var properties = self.buckets.staged.properties(of: name.bytes) ?? BucketProperties()
+            for change in changes { properties.apply(change) }
+            let isRedisStrict = self.isRedisStrict
+            let use = self.ballotUse(in: name.bytes, with: properties, isRedisStrict: isRedisStrict)
+            return use < self.ballotUse(in: name.bytes) ? [name.bytes] : []
+        case .inquire(let inquiry) where inquiry.topic == .strictRedisOff && self.isRedisStrict:
+            return BucketName.redisDatabases.map(\.bytes).filter { self.dependsOnStrictRedis($0) }
+        default: return []
+        }
+    }
+
+    /// The error for a request that would weaken the bucket of the large collection `name`.
+    package static func refusal(toWeakenBucketOf name: ObjectName) -> Failure {
+        .badRequest("bucket \(name.bucket.excerpt) must remain strict, because \(Self.explanation(ofLarge: name))")
+    }
+
+    /// Names a large collection that prevents a change, and says what to do next.
+    static func explanation(ofLarge name: ObjectName) -> String {
+        let limit = Collection.bytesMax >> 20
+        return "the collection \"\(name.key.excerpt)\" in \(name.bucket.excerpt) has exceeded \(limit) MiB; delete it "
+            + "or shrink it below \(limit - limit / 4) MiB first, and find others with 'gyre top'"
+    }
+
+    /// Turns `strict-redis` on if a database that is strict only because of the cluster's size has a large collection.
+    ///
+    /// This still applies while a node joins, so that a collection that became large just before the join is covered.
+    mutating func keepLargeCollectionsStrict() {
+        guard !self.isRedisStrict, self.diskFormat >= .largeValues, !self.isLinked,
+            self.ring.members.count <= self.quorums.read.replicas
+        else { return }
+        let keys = self.storedLargeCollections()
+        guard let key = keys.first(where: { self.dependsOnStrictRedis($0.name.bucket) }) else { return }
+        self.publishStrictness([self.strictness.record(.redisSetting).turned(on: true)])
+        self.event(.keptStrict(key.name))
+    }
+
+    /// How many of the large collections that this node owns are in each state that the status reports.
+    package mutating func largeCollectionStates() -> [LargeCollectionState: Int] {
+        var counts: [LargeCollectionState: Int] = [:]
+        for key in self.storedLargeCollections() {
+            if let state = self.largeCollectionState(in: key.name.bucket) { counts[state, default: 0] += 1 }
+        }
+        return counts
+    }
+
+    private mutating func largeCollectionState(in bucket: ByteBuffer) -> LargeCollectionState? {
+        guard !self.isLinked else { return .linked }
+        let dependsOnSetting = self.dependsOnStrictRedis(bucket)
+        switch self.ballotUse(in: bucket) {
+        case .always: return dependsOnSetting ? .needsStrictRedis : nil
+        // The next review turns the setting on.
+        case .whileAllNodesAreOwners: return dependsOnSetting ? nil : .readOnlyAfterJoin
+        case .never: break
+        }
+        switch self.obstacle(to: bucket) {
+        case .hasSiblings: return .siblings
+        case .hasSmallQuorum: return .smallQuorum
+        case .hasFallbacks: return dependsOnSetting ? .strictRedisOff : .sloppy
+        case .inForce, .awaitsUpgrade, .awaitsRing, .awaitsNodes, .awaitsHints, .awaitsRepair: return nil
+        }
+    }
+
+    /// Whether `strict-redis` decides if the bucket is strict in a cluster of more than N nodes.
+    private mutating func dependsOnStrictRedis(_ bucket: ByteBuffer) -> Bool {
+        let properties = self.buckets.table.properties(of: bucket)
+        let withSetting = self.ballotUse(in: bucket, with: properties, isRedisStrict: true)
+        return self.ballotUse(in: bucket, with: properties, isRedisStrict: false) < withSetting
+    }
+}

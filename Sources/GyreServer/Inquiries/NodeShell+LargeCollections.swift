@@ -1,0 +1,52 @@
+import GyreBase
+import GyreInquiries
+import GyreMembership
+import GyreMessages
+import GyreNode
+import NIOCore
+
+/// Refuses changes after which a large collection would be read-only (docs/internals/large-collections.md).
+extension NodeShell {
+    /// How long a member may take to name its large collections.
+    private static let searchTimeoutMax = TimeSpan.seconds(2)
+
+    /// Hands a change of settings to the node, unless it would weaken a bucket that has a large collection.
+    func changeStrictness(_ request: AdminRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void) {
+        let buckets = self.withNode { $0.bucketsWeakened(by: request) }
+        guard !buckets.isEmpty else { return self.calls.ask(.admin(request), timeout: timeout, then: then) }
+        self.findLargeCollections(timeout: min(timeout / 2, Self.searchTimeoutMax)) { names in
+            guard let name = names.first(where: { buckets.contains($0.bucket) }) else {
+                return self.calls.ask(.admin(request), timeout: timeout, then: then)
+            }
+            then(.failed(Node.refusal(toWeakenBucketOf: name)))
+        }
+    }
+
+    /// Tells the check before a first link whether this cluster has a large collection.
+    func findLargeCollections(forLink connection: UInt64) {
+        self.findLargeCollections(timeout: Self.searchTimeoutMax) { names in
+            self.withNode { $0.noteLargeCollection(names.first, forLink: connection) }
+        }
+    }
+
+    /// Asks all members. One that does not respond is ignored, because the other owners have copies of its keys.
+    private func findLargeCollections(timeout: TimeSpan, then: @escaping ([ObjectName]) -> Void) {
+        let question = LargestKeysQuestion(count: LargestKeysQuestion.countMax, onlyLargeCollections: true)
+        guard let request = try? question.request else { preconditionFailure("a fixed question cannot be encoded") }
+        let me = self.identity.node
+        let nodes = [me] + self.members.filter { $0.state != .removed && $0.node != me }.map(\.node)
+        var names: Set<ObjectName> = []
+        var awaitedCount = nodes.count
+        for node in nodes {
+            self.ask(.relay(node, request), timeout: timeout) { response in
+                let keys = (try? LargestKeysQuestion.answer(in: response))?.keys ?? []
+                for key in keys where key.isLargeCollection == true {
+                    let name = try? ObjectName(bucket: ByteBuffer(bytes: key.bucket), key: ByteBuffer(bytes: key.key))
+                    if let name { names.insert(name) }
+                }
+                awaitedCount -= 1
+                if awaitedCount == 0 { then(names.sorted()) }
+            }
+        }
+    }
+}
