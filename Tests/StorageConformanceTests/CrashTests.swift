@@ -18,6 +18,7 @@ struct CrashTests {
     private struct Acknowledged {
         var puts: [UInt64] = []
         var ceiling: UInt64 = 0
+        var journal: UInt64 = 0
         var complaints: [String] = []
 
         mutating func take(_ text: String) {
@@ -28,6 +29,8 @@ struct CrashTests {
                     self.puts.append(number)
                 } else if words.count == 2, words[0] == "lease", let ceiling = UInt64(words[1]) {
                     self.ceiling = max(self.ceiling, ceiling)
+                } else if words.count == 2, words[0] == "journal", let number = UInt64(words[1]) {
+                    self.journal = max(self.journal, number)
                 } else {
                     self.complaints.append(String(line))
                 }
@@ -82,9 +85,19 @@ struct CrashTests {
                 if try !self.holds(number, data.engine) { missing.append(number) }
             }
             #expect(missing == [], "round \(round)")
+            #expect(try self.journalNumber(data.engine) >= acknowledged.journal, "round \(round)")
             #expect(data.engine.figures.keys == UInt64(try self.count(data.engine)), "round \(round)")
         }
         #expect(acknowledged.puts.count > 100)
+        #expect(acknowledged.journal > 0)
+    }
+
+    /// The number of the write whose journal is stored, or 0 if there is none. Reading it verifies all of its runs.
+    private func journalNumber(_ engine: LevelDBEngine) throws -> UInt64 {
+        let outcome = try engine.read(try Sample.name("key-0", bucket: "torture"), .record)
+        #expect(outcome.refusal == nil)
+        guard case .record(let bytes, _) = outcome else { return 0 }
+        return try #require(try Siblings(encoded: bytes).versions.first).dot.counter
     }
 
     private func holds(_ number: UInt64, _ engine: LevelDBEngine) throws -> Bool {

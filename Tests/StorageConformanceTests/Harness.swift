@@ -1,9 +1,10 @@
 import Foundation
 import GyreBase
 import GyreCausality
-import GyreLevelDB
 import GyreStorage
 import NIOCore
+
+@testable import GyreLevelDB
 
 /// Which engine a conformance test runs on.
 enum EngineKind: CaseIterable, Sendable {
@@ -11,6 +12,8 @@ enum EngineKind: CaseIterable, Sendable {
     case levelDB
     /// All records lie in files of their own.
     case valueFiles
+    /// Every write counts as long, and so is postponed and prepared.
+    case longWrites
 }
 
 /// A directory that goes away with the test.
@@ -61,6 +64,10 @@ final class Store {
         var options = options
         options.hintBytesMax = hintBytesMax
         if kind == .valueFiles { (options.keepsValueFiles, options.storeBytesMax) = (true, 0) }
+        if kind == .longWrites {
+            options.keepsValueFiles = true
+            options.shortBytesMax = 0
+        }
         self.options = options
         try self.reopen()
     }
@@ -78,21 +85,25 @@ final class Store {
         self.close()
         switch self.kind {
         case .memory: self.memory.crash(keepingBatches: .max)
-        case .levelDB, .valueFiles:
+        case .levelDB, .valueFiles, .longWrites:
             try FileManager.default.createDirectory(atPath: self.directory.path, withIntermediateDirectories: true)
             let engine = try LevelDBEngine(path: self.path, owner: Self.owner, options: self.options)
             self.engine = engine
-            self.writer = try CommitWriter(engine)
+            self.writer = try CommitWriter(engine, postponesLongWrites: self.kind == .longWrites)
         }
     }
 
     func commit(_ requests: [StorageRequest]) throws -> [StorageOutcome] {
         var replies: [StorageReply] = []
-        if self.engine != nil {
-            var start = 0
-            while start < requests.count {
-                start = try self.writer?.commit(requests, from: start, into: &replies) ?? requests.count
+        if self.kind == .longWrites {
+            // A postponed write keeps its order only with other writes to its object.
+            let isOneObject = requests.allSatisfy { $0.written != nil && $0.written == requests[0].written }
+            for batch in isOneObject ? [requests] : requests.map({ [$0] }) {
+                replies += try self.writer?.commitAll(batch) ?? []
+                replies += try self.writer?.finishPostponed() ?? []
             }
+        } else if self.engine != nil {
+            replies = try self.writer?.commitAll(requests) ?? []
         } else {
             self.memory.stage(requests, into: &replies)
             self.memory.sync()
@@ -144,7 +155,7 @@ final class Store {
     func corrupt(_ name: ObjectName, bit: UInt64 = 77) throws {
         switch self.kind {
         case .memory: self.memory.corrupt(name, bit: bit)
-        case .levelDB, .valueFiles:
+        case .levelDB, .valueFiles, .longWrites:
             self.close()
             try RawStore.change(self.path) { raw in
                 let key = StorageKey.bytes(of: name)
@@ -161,13 +172,35 @@ final class Store {
     func misplace(from source: ObjectName, to target: ObjectName) throws {
         switch self.kind {
         case .memory: self.memory.misplace(from: source, to: target)
-        case .levelDB, .valueFiles:
+        case .levelDB, .valueFiles, .longWrites:
             self.close()
             try RawStore.change(self.path) { raw in
                 raw.put(StorageKey.bytes(of: target), try required(raw.get(StorageKey.bytes(of: source))))
             }
             try self.reopen()
         }
+    }
+}
+
+extension CommitWriter {
+    /// Commits `requests`, and returns the replies to those that were not postponed.
+    mutating func commitAll(_ requests: [StorageRequest]) throws -> [StorageReply] {
+        var replies: [StorageReply] = []
+        var start = 0
+        while start < requests.count { start = try self.commit(requests, from: start, into: &replies) }
+        return replies
+    }
+
+    /// Prepares and commits all postponed requests on the calling thread.
+    mutating func finishPostponed() throws -> [StorageReply] {
+        var replies: [StorageReply] = []
+        var preparer = LongWritePreparer(self.engine)
+        while let request = self.postponed.requests.first {
+            let requests = self.resume(with: try preparer.prepare(request))
+            replies += try self.commitAll(requests)
+            preparer.end()
+        }
+        return replies
     }
 }
 

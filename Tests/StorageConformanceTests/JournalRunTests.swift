@@ -17,7 +17,8 @@ struct JournalRunTests {
         return .put(version, seen: seen, ifAbsent: false)
     }
 
-    @Test(arguments: [EngineKind.levelDB, .valueFiles], TestSize.choose(short: UInt64(0)..<1, long: 0..<4))
+    @Test(
+        arguments: [EngineKind.levelDB, .valueFiles, .longWrites], TestSize.choose(short: UInt64(0)..<1, long: 0..<4))
     func coordinatorAndReplicaAgreeWithTheEngineInMemory(kind: EngineKind, seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         let (twin, store, replica, name) = (try Store(.memory), try Store(kind), try Store(kind), try Sample.name("q"))
@@ -64,7 +65,7 @@ struct JournalRunTests {
         for file in 1...UInt64(6) where kind == .levelDB { #expect(try store.engine?.places(inFile: file) == []) }
     }
 
-    @Test(arguments: [EngineKind.memory, .levelDB], [false, true])
+    @Test(arguments: [EngineKind.memory, .levelDB, .longWrites], [false, true])
     func aRetiredJournalReachesItsReplicaAndTheRound(kind: EngineKind, asTail: Bool) throws {
         let (store, replica, name) = (try Store(kind), try Store(kind), try Sample.name("q"))
         let expiry = WallTime(milliseconds: 9)
@@ -104,7 +105,7 @@ struct JournalRunTests {
         ])
     }
 
-    @Test(arguments: [EngineKind.memory, .levelDB], [false, true])
+    @Test(arguments: [EngineKind.memory, .levelDB, .longWrites], [false, true])
     func anIncrementKeepsAllOfAStringJournal(kind: EngineKind, byRules: Bool) throws {
         let store = try Store(kind)
         let name = try Sample.name("k")
@@ -147,9 +148,9 @@ struct JournalRunTests {
         #expect(refused.refusal == .recordTooLarge(limit: 11 << 20))
     }
 
-    @Test(arguments: [false, true])
-    func aSpoiltRunIsCorruptUntilItIsHealedOrRemoved(heals: Bool) throws {
-        let (store, name) = (try Store(.levelDB), try Sample.name("apple"))
+    @Test(arguments: [EngineKind.levelDB, .longWrites], [false, true])
+    func aSpoiltRunIsCorruptUntilItIsHealedOrRemoved(kind: EngineKind, heals: Bool) throws {
+        let (store, name) = (try Store(kind), try Sample.name("apple"))
         _ = try store.commit([.update(store.tag(), name, Self.put(1, bytes: 5_000, after: .start))])
         let sound = try #require(try store.siblings(name))
         let key = StorageKey.run(of: name, end: sound.versions[0].value.readableBytes)
@@ -164,6 +165,10 @@ struct JournalRunTests {
         }
         try store.reopen()
         #expect(try store.read(name).refusal == .corrupt)
+        var scrub = ObjectRange(first: name.token, last: name.token)
+        scrub.isOrdered = true
+        let listed = try store.commit([.list(store.tag(), scrub)])[0]
+        #expect(listed.facts == [name, RecordDigest?.none, ByteBuffer()] as [AnyHashable])
         _ = try heals ? [store.heal(name, sound.encoded)] : store.commit([.remove(store.tag(), [(name, nil)])])
         #expect(try store.siblings(name) == (heals ? sound : nil))
         #expect(try store.engine?.runs(of: name, from: 0, to: .max).count == (heals ? 1 : 0))

@@ -28,7 +28,8 @@ struct TrimmedRunTests {
     }
 
     /// The journal begins shortly before 4 GiB, where marks and the keys of runs become longer.
-    @Test(arguments: [EngineKind.levelDB, .valueFiles], TestSize.choose(short: UInt64(0)..<1, long: 0..<6))
+    @Test(
+        arguments: [EngineKind.levelDB, .valueFiles, .longWrites], TestSize.choose(short: UInt64(0)..<1, long: 0..<6))
     func coordinatorAndReplicaAgreeWithTheEngineInMemory(kind: EngineKind, seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         let twin = try Store(.memory)

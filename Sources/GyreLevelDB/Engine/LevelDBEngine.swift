@@ -127,20 +127,23 @@ package final class LevelDBEngine: Sendable {
         return true
     }
 
-    /// As `read`, through the cache. Where it `isOneOfMany`, nil for what takes much memory.
+    /// As `read`, through the cache. Where it `isOneOfMany`, nil for what takes much memory. Also nil if the
+    /// record, or the wanted part of its runs, has more than `bytesMax` bytes.
     func readThrough(
-        _ name: ObjectName, _ depth: ReadDepth, scratch: inout ByteBuffer, isOneOfMany: Bool = false
+        _ name: ObjectName, _ depth: ReadDepth, scratch: inout ByteBuffer, isOneOfMany: Bool = false,
+        bytesMax: Int = .max
     ) throws(StorageFailure) -> StorageOutcome? {
         switch self.cache.look(name, depth) {
         case .found(let outcome): return outcome
         case .missed(let ticket):
-            let most = isOneOfMany ? Lookups.recordBytesMax : .max
+            let most = isOneOfMany ? min(Lookups.recordBytesMax, bytesMax) : bytesMax
             guard let held = try self.held(RecordPlace(name), scratch: &scratch, bytesMax: most) else { return nil }
             if case .absent = held, let ticket { self.cache.addAbsent(name, ticket) }
             if case .held(let record) = held {
                 if let ticket { self.cache.add(name, record, ticket) }
                 if isOneOfMany, record.startMissing(for: depth) != nil { return nil }
             }
+            guard held.runBytes(for: depth) <= bytesMax else { return nil }
             return try self.outcome(ofReading: held, of: name, depth)
         }
     }
@@ -163,7 +166,7 @@ package final class LevelDBEngine: Sendable {
             self.counters.falsePositives.wrappingAdd(self.maybes &- maybesBefore, ordering: .relaxed)
             return .absent
         }
-        guard ValuePlace(value).map({ Int($0.length) }) ?? value.readableBytes <= bytesMax else { return nil }
+        guard ValuePlace.recordBytes(of: value) <= bytesMax else { return nil }
         let held = try self.record(value, of: place.name, at: scratch)
         if case .corrupt = held { self.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed) }
         return held
@@ -174,56 +177,23 @@ package final class LevelDBEngine: Sendable {
         var key = ByteBuffer()
         place.setKey(&key)
         guard case .value(let value) = try self.stored(key) else { return 0 }
-        return ValuePlace(value).map { Int($0.length) } ?? value.readableBytes
+        return ValuePlace.recordBytes(of: value)
     }
 
-    /// Answers a request that only looks at hints.
-    func outcome(of hint: HintRequest, scratch: inout ByteBuffer) throws(StorageFailure) -> StorageOutcome {
+    /// Answers a request that only looks at hints. Returns nil if one of them has more than `bytesMax` bytes.
+    func outcome(of hint: HintRequest, scratch: inout ByteBuffer, bytesMax: Int) throws(StorageFailure)
+        -> StorageOutcome?
+    {
         switch hint {
         case .read(let target, let name, let depth):
-            return RecordRules.read(
-                try self.held(RecordPlace(name, hintFor: target), scratch: &scratch), depth: depth)
-        case .list(let target, let after, let countMax, let bytesMax):
-            return .listed(try self.hints(for: target, after: after, countMax, bytesMax))
+            let held = try self.held(RecordPlace(name, hintFor: target), scratch: &scratch, bytesMax: bytesMax)
+            return held.map { RecordRules.read($0, depth: depth) }
+        case .list(let target, let after, let countMax, let pageBytesMax):
+            let limits = ListingLimits(recordBytesMax: bytesMax)
+            let page = try self.hints(for: target, after: after, countMax, pageBytesMax, within: limits)
+            return page.map(StorageOutcome.listed)
         case .keep, .update, .drop:
             preconditionFailure("a write among the reads: `Mailbox.append` sorts by `isRead`")
-        }
-    }
-
-    // MARK: - Listings
-
-    /// Objects of a range in storage order, up to its limits; blocks for disk reads and does not fill the block cache. `onRecord` gets
-    /// the whole record of each that can be read.
-    package func list(
-        _ range: ObjectRange, onRecord: (ObjectName, ObjectRecord) -> Void = { _, _ in }
-    ) throws(StorageFailure) -> ObjectPage {
-        guard let first = range.runs.first else { return ObjectPage() }
-        let start = range.after.map { StorageKey.bytes(of: $0) } ?? StorageKey.lowerBound(of: first.lowerBound)
-        var rest = range.runs[...]
-        return try self.page(from: start, range.countMax, range.bytesMax, range.shape, range.overBefore, onRecord) {
-            key in
-            guard key.getInteger(at: key.readerIndex, as: UInt8.self) == StorageTable.objects.rawValue,
-                let token = key.getInteger(at: key.readerIndex + 1, as: UInt64.self).map(Token.init(rawValue:))
-            else { return .past }
-            while let run = rest.first, run.upperBound < token { rest.removeFirst() }
-            guard let run = rest.first else { return .past }
-            if token < run.lowerBound { return .between(StorageKey.lowerBound(of: run.lowerBound)) }
-            guard let name = try? StorageKey.name(from: key) else { return .unreadable }
-            return name == range.after ? .before : .entry(name)
-        }
-    }
-
-    private func hints(
-        for target: NodeID, after: ObjectName?, _ countMax: Int, _ bytesMax: Int
-    ) throws(StorageFailure) -> ObjectPage {
-        var start = StorageKey.lowerBound(ofHintsFor: target)
-        if let after { RecordPlace(after, hintFor: target).setKey(&start) }
-        return try self.page(from: start, countMax, bytesMax, .records) { key in
-            guard key.getInteger(at: key.readerIndex, as: UInt8.self) == StorageTable.hints.rawValue,
-                key.getInteger(at: key.readerIndex + 1, as: UInt64.self) == target.rawValue
-            else { return .past }
-            guard let name = try? StorageKey.hintName(from: key, target: target) else { return .unreadable }
-            return name == after ? .before : .entry(name)
         }
     }
 
@@ -240,62 +210,7 @@ package final class LevelDBEngine: Sendable {
         }
     }
 
-    /// What a storage key means to a listing.
-    private enum Listing {
-        case before
-        case entry(ObjectName)
-        case unreadable
-        /// Nothing before this key is wanted.
-        case between(ByteBuffer)
-        case past
-    }
-
-    private func page(
-        from start: ByteBuffer, _ countMax: Int, _ bytesMax: Int, _ shape: ListShape, _ overBefore: WallTime? = nil,
-        _ onRecord: (ObjectName, ObjectRecord) -> Void = { _, _ in }, _ judge: (ByteBuffer) -> Listing
-    ) throws(StorageFailure) -> ObjectPage {
-        var page = ObjectPage()
-        var bytes = 0
-        var looked = 0
-        var scratch = ByteBuffer()
-        var failure: StorageFailure?
-        try self.scan(from: start) { key, value in
-            let name: ObjectName
-            let key = ByteBuffer(bytes: key)
-            switch judge(key) {
-            case .past: return .end
-            case .before: return .next
-            case .between(let key): return .skip(to: key)
-            case .unreadable:
-                self.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed)
-                return .next
-            case .entry(let found): name = found
-            }
-            guard page.hasRoom(bytes, countMax, bytesMax), ObjectPage.mayLook(looked, countMax) else {
-                page.next = name
-                return .end
-            }
-            looked += 1
-            scratch.clear(minimumCapacity: value.count)
-            scratch.writeBytes(value)
-            let held: HeldRecord
-            do throws(StorageFailure) {
-                let found = try self.record(scratch, of: name, at: key)
-                held = shape == .heads ? found : try self.completed(found, of: name, for: .record)
-            } catch {
-                failure = error
-                return .end
-            }
-            if case .corrupt = held { self.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed) }
-            if case .held(let record) = held { onRecord(name, record) }
-            guard let entry = ListedObject(name, held, shape, overBefore: overBefore) else { return .next }
-            bytes += entry.bytes
-            page.entries.append(entry)
-            return .next
-        }
-        if let failure { throw failure }
-        return page
-    }
+    // MARK: - Figures
 
     /// Objects with at least one value.
     package var keyCount: UInt64 { self.counters.keys.load(ordering: .relaxed) }

@@ -71,6 +71,10 @@ package struct LevelDBOptions: Sendable {
     package var keepsValueFiles = false
     package var storeBytesMax = ObjectRecord.largeBytes
 
+    /// A request that reads, writes or removes more bytes of a record is *long*. Separate threads do that work, so that
+    /// it does not delay the writer or the reader.
+    package var shortBytesMax = 2 << 20
+
     /// Keys and values of all hints, in bytes, at most; more are refused.
     package var hintBytesMax: UInt64 = 1 << 30
 

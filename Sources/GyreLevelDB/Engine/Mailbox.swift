@@ -41,6 +41,10 @@ final class Mailbox: @unchecked Sendable {
     private var smallMoved: Int64 = 0
     /// Large writes give way while small ones came within so many nanoseconds; alone they take what the disk gives.
     private static let sharedFor: Int64 = 100_000_000
+    /// What was prepared for the first request that the taker has postponed.
+    private var longWrite: LongWrite?
+    /// Whether the taker has postponed a piece of background requests, and wants no further one yet.
+    private var holdsBackground = false
     private var isAbandoned = false
     private var isClosed = false
     /// How many requests must be there before the taker is woken; nil while it is awake.
@@ -90,9 +94,12 @@ final class Mailbox: @unchecked Sendable {
     /// Moves everything queued into `requests`, which must be empty, of the background ones a piece; waits for it until `deadline`
     /// (monotonic nanoseconds), or for ever. What is there before `earliest` waits for what else comes: until then, or until `enough`
     /// are there, background ones counted as one. `onPrepared` gets what was prepared, by places in `requests`.
+    ///
+    /// While the taker has `postponed` requests, it is also woken by a `LongWrite`, and is not told that the mailbox is closed.
     func take(
         into requests: inout [StorageRequest], notBefore earliest: Int64 = 0, unless enough: Int = .max,
-        until deadline: Int64?, onPrepared: ([Int: PreparedWrite]) -> Void = { _ in }
+        until deadline: Int64?, postponed: PostponedWrites = PostponedWrites(),
+        onPrepared: ([Int: PreparedWrite]) -> Void = { _ in }
     ) -> Wake {
         precondition(requests.isEmpty, "\(requests.count) requests not served yet")
         pthread_mutex_lock(self.mutex)
@@ -101,9 +108,11 @@ final class Mailbox: @unchecked Sendable {
             self.largeServed = self.largePassed
             pthread_cond_signal(self.largeCondition)
         }
+        self.holdsBackground = postponed.hasBackground
         var isLate = false
         while self.count == 0 {
-            if self.isClosed, self.largeNames.isEmpty || self.isAbandoned { return .closed }
+            let isDrained = self.largeNames.isEmpty && postponed.requests.isEmpty
+            if self.isClosed, isDrained || self.isAbandoned { return .closed }
             if isLate { return .deadline }
             isLate = self.wait(for: 1, until: deadline)
         }
@@ -122,7 +131,7 @@ final class Mailbox: @unchecked Sendable {
             onPrepared(Dictionary(uniqueKeysWithValues: self.prepared.map { (first + $0, $1) }))
             self.movePiece(into: &requests)
         }
-        if !self.background.isEmpty {
+        if !self.background.isEmpty, !self.holdsBackground {
             self.background.movePiece(into: &requests, weightMax: StorageRequest.pieceMax, passed: self.largePassed) {
                 $0.weight
             }
@@ -132,7 +141,25 @@ final class Mailbox: @unchecked Sendable {
 
     /// What can be taken; background requests count as one, of which the next `take` takes a piece. With the mutex held.
     private var count: Int {
-        self.waiting.count + self.piece.count + (self.background.hasPiece(passed: self.largePassed) ? 1 : 0)
+        let hasBackground = !self.holdsBackground && self.background.hasPiece(passed: self.largePassed)
+        return self.waiting.count + self.piece.count + (hasBackground ? 1 : 0) + (self.longWrite == nil ? 0 : 1)
+    }
+
+    // MARK: - Long writes
+
+    /// Wakes the taker, whose first postponed request has been prepared.
+    func handBack(_ write: LongWrite) {
+        pthread_mutex_lock(self.mutex)
+        self.longWrite = write
+        pthread_mutex_unlock(self.mutex)
+        pthread_cond_signal(self.condition)
+    }
+
+    /// Returns nil while the preparation is still in progress.
+    func takeLongWrite() -> LongWrite? {
+        pthread_mutex_lock(self.mutex)
+        defer { pthread_mutex_unlock(self.mutex) }
+        return self.longWrite.take()
     }
 
     // MARK: - Large writes

@@ -1,3 +1,4 @@
+import Dispatch
 import Glibc
 import GyreBase
 package import GyreStorage
@@ -5,6 +6,7 @@ import NIOCore
 import Synchronization
 
 /// Serves a store on threads of its own: one commits writes in groups, one prepares large ones, one looks up, one gives the disk back what is garbage.
+/// The writer and the reader each pass long requests to a further thread.
 ///
 /// `submit` is cheap and meant for an event loop: once a tick, with all requests of the tick. Replies come back on the
 /// storage threads, a whole group in one call; whoever needs them on a loop hops. Sendable: the queues lock, the rest is
@@ -33,6 +35,10 @@ package final class StorageThreads: Sendable {
     package let engine: LevelDBEngine
     private let writes = Mailbox()
     private let reads = Mailbox()
+    private let longWrites = Handoff()
+    private let longReads = Handoff()
+    /// Signaled when the writer has committed a `LongWrite`, or has ended.
+    private let longWriteEnded = DispatchSemaphore(value: 0)
     /// Nothing is put in; closing it ends the thread that keeps space.
     private let space = Mailbox()
     private let inFlight = Atomic<Int>(0)
@@ -46,6 +52,8 @@ package final class StorageThreads: Sendable {
     /// A group of lookups is answered after this many, or so many bytes, so that the first need not wait for the last.
     private static let readsPerCallMax = 16
     private static let readBytesPerCall = 256 << 10
+    /// The threads for long requests yield the processor to the others, but a client may be waiting for them too.
+    private static let longNice: Int32 = 5
     private let isClosing = Atomic<Bool>(false)
     private let mayRead: @Sendable (Int) -> Bool
 
@@ -66,6 +74,7 @@ package final class StorageThreads: Sendable {
         self.onFailure = onFailure
         let bodies: [(String, @Sendable () -> Void)] = [
             ("gyre-writer", self.serveWrites), ("gyre-large", self.prepareWrites), ("gyre-reader", self.serveReads),
+            ("gyre-long-write", self.prepareLongWrites), ("gyre-long-read", self.serveLongReads),
             ("gyre-space", self.keepSpace),
         ]
         for (name, body) in bodies {
@@ -75,7 +84,7 @@ package final class StorageThreads: Sendable {
     }
 
     /// Hands `requests` over, or as many of the first ones as there is room for: whoever had to hand over all at once could gather
-    /// more than ever fit. Writes are served in the order they were submitted.
+    /// more than ever fit. Writes to one object are served in the order they were submitted.
     package func submit(_ requests: [StorageRequest]) -> Admission {
         guard !requests.isEmpty else { return .queued }
         if self.hasFailed.load(ordering: .relaxed) { return .stopped }
@@ -125,17 +134,30 @@ package final class StorageThreads: Sendable {
             ? Int64(self.engine.options.syncIntervalMilliseconds) * 1_000_000 : nil
         var requests: [StorageRequest] = []
         var syncDeadline: Int64?
+        var isPreparing = false
+        defer {
+            self.longWrites.close()
+            self.longWriteEnded.signal()
+        }
         do throws(StorageFailure) {
-            var writer = try CommitWriter(self.engine)
+            var writer = try CommitWriter(self.engine, postponesLongWrites: true)
             let isPaced = self.engine.options.durability == .always
             var pace = CommitPace()
             while true {
                 let wake = self.writes.take(
                     into: &requests, notBefore: isPaced ? pace.earliest : 0, unless: pace.enough,
-                    until: syncDeadline
+                    until: syncDeadline, postponed: writer.postponed
                 ) { writer.prepared = $0 }
                 if self.hasFailed.load(ordering: .relaxed) { return }
                 try self.commit(&requests, &writer, &pace)
+                if isPreparing, try self.commitLongWrite(&writer, &pace) {
+                    isPreparing = false
+                    self.longWriteEnded.signal()
+                }
+                if !isPreparing, let request = writer.postponed.requests.first {
+                    isPreparing = true
+                    self.longWrites.append(request)
+                }
                 if let interval {
                     if wake != .requests || syncDeadline.map({ $0 <= Mailbox.clock }) ?? false {
                         try writer.sync()
@@ -146,6 +168,15 @@ package final class StorageThreads: Sendable {
                 if wake == .closed { return try writer.end() }
             }
         } catch { self.fail(error) }
+    }
+
+    /// Commits the postponed requests if the first of them has been prepared, and returns whether it has.
+    private func commitLongWrite(_ writer: inout CommitWriter, _ pace: inout CommitPace) throws(StorageFailure) -> Bool
+    {
+        guard let write = self.writes.takeLongWrite() else { return false }
+        var requests = writer.resume(with: write)
+        try self.commit(&requests, &writer, &pace)
+        return true
     }
 
     private func commit(
@@ -160,6 +191,8 @@ package final class StorageThreads: Sendable {
                 let updates = all.filter { if case .updated = $0.outcome { true } else { false } }
                 if !updates.isEmpty { self.onStaged(updates) }
             }
+            // All of these requests were postponed.
+            if replies.isEmpty { continue }
             let ended = Mailbox.clock
             if !writer.needsSync { pace.note(began: began, ended: ended, writes: replies.count) }
             self.engine.counters.noteCommit(nanoseconds: ended - began, writes: replies.count)
@@ -224,6 +257,24 @@ package final class StorageThreads: Sendable {
         } catch { self.fail(error) }
     }
 
+    // MARK: - On the thread for long writes
+
+    private func prepareLongWrites() {
+        _ = nice(Self.longNice)
+        var preparer = LongWritePreparer(self.engine)
+        do throws(StorageFailure) {
+            while let request = self.longWrites.take(), !self.hasFailed.load(ordering: .relaxed) {
+                let write = try preparer.prepare(request)
+                self.writes.handBack(write)
+                // Freeing hundreds of megabytes takes milliseconds, so the writer must not hold the last reference.
+                withExtendedLifetime((request, write)) { self.longWriteEnded.wait() }
+                // After a failed commit, LevelDB's log may or may not refer to the file, so it must not be swept.
+                if self.hasFailed.load(ordering: .relaxed) { return }
+                preparer.end()
+            }
+        } catch { self.fail(error) }
+    }
+
     // MARK: - On the reader's thread
 
     private func serveReads() {
@@ -231,6 +282,8 @@ package final class StorageThreads: Sendable {
         var scratch = ByteBuffer()
         let lookups = Lookups()
         var ahead: ArraySlice<StorageOutcome?> = []
+        let bytesMax = self.engine.options.shortBytesMax
+        defer { self.longReads.close() }
         do throws(StorageFailure) {
             while true {
                 let wake = self.reads.take(into: &requests, until: nil)
@@ -247,20 +300,19 @@ package final class StorageThreads: Sendable {
                             guard replies.isEmpty else { break }
                             ahead = lookups.map(requests[start...].prefix(Lookups.widthMax), self.lookUp)[...]
                         }
-                        let outcome =
-                            if case let found?? = ahead.popFirst() { found } else {
-                                try self.outcome(of: request, &scratch)
-                            }
+                        var outcome = ahead.popFirst() ?? nil
+                        if outcome == nil { outcome = try self.outcome(of: request, &scratch, bytesMax: bytesMax) }
+                        start += 1
+                        guard let outcome else {
+                            self.longReads.append(request)
+                            continue
+                        }
                         if case .record(let record, _) = outcome { bytes += record.readableBytes }
                         replies.append(StorageReply(tag: request.tag, outcome: outcome))
-                        start += 1
                         if bytes >= Self.readBytesPerCall { break }
                     }
-                    self.answer(replies)
-                    while !self.mayRead(bytes), !self.isClosing.load(ordering: .relaxed) {
-                        bytes = 0
-                        usleep(100)
-                    }
+                    if !replies.isEmpty { self.answer(replies) }
+                    self.awaitConsumer(ofBytes: bytes)
                 }
                 requests.removeAll(keepingCapacity: true)
             }
@@ -274,22 +326,53 @@ package final class StorageThreads: Sendable {
         return try? self.engine.readThrough(name, depth, scratch: &scratch, isOneOfMany: true)
     }
 
+    /// Reports the bytes of records that were just handed over, and waits until further ones may be read.
+    private func awaitConsumer(ofBytes bytes: Int) {
+        var bytes = bytes
+        while !self.mayRead(bytes), !self.isClosing.load(ordering: .relaxed) {
+            bytes = 0
+            usleep(100)
+        }
+    }
+
+    /// Nil if the request has to read more than `bytesMax` bytes of one record, or of runs.
     private func outcome(
-        of request: StorageRequest, _ scratch: inout ByteBuffer
-    ) throws(StorageFailure) -> StorageOutcome {
+        of request: StorageRequest, _ scratch: inout ByteBuffer, bytesMax: Int
+    ) throws(StorageFailure) -> StorageOutcome? {
         switch request {
         case .read(_, let name, let depth):
-            return try self.engine.readThrough(name, depth, scratch: &scratch) ?? .refused(.corrupt)
+            return try self.engine.readThrough(name, depth, scratch: &scratch, bytesMax: bytesMax)
         case .hint(_, let hint):
-            return try self.engine.outcome(of: hint, scratch: &scratch)
+            return try self.engine.outcome(of: hint, scratch: &scratch, bytesMax: bytesMax)
         case .list(_, let range):
-            return .listed(try self.engine.list(range))
+            let limits = ListingLimits(recordBytesMax: bytesMax, runBytesMax: bytesMax)
+            return try self.engine.list(range, within: limits).map(StorageOutcome.listed)
         case .figures:
             return .figures(self.engine.figures)
         case .changes(_, .read(let start, let bytes)): return .changes(self.engine.changes(from: start, bytes: bytes))
         case .update, .merge, .heal, .lease, .keep, .collect, .checkpoint, .transactions, .remove, .endings, .changes:
             preconditionFailure("a write among the reads: `Mailbox.append` sorts by `isRead`")
         }
+    }
+
+    // MARK: - On the thread for long reads
+
+    /// Each read starts from the beginning, so it sees the store as it is now and not as the reader found it.
+    private func serveLongReads() {
+        _ = nice(Self.longNice)
+        var scratch = ByteBuffer()
+        do throws(StorageFailure) {
+            while let request = self.longReads.take(), !self.hasFailed.load(ordering: .relaxed) {
+                guard let outcome = try self.outcome(of: request, &scratch, bytesMax: .max) else {
+                    preconditionFailure("a read without a limit has exceeded it")
+                }
+                var bytes = 0
+                if case .record(let record, _) = outcome { bytes = record.readableBytes }
+                if case .listed(let page) = outcome { bytes = page.entries.reduce(0) { $0 + $1.bytes } }
+                self.answer([StorageReply(tag: request.tag, outcome: outcome)])
+                self.awaitConsumer(ofBytes: bytes)
+            }
+        } catch { self.fail(error) }
     }
 
     // MARK: - On the thread that keeps space

@@ -15,21 +15,28 @@ package struct CommitWriter: ~Copyable {
     /// What was prepared for the requests that are committed next, by their places among them.
     var prepared: [Int: PreparedWrite] = [:]
     /// That of the request under way, until its record is taken.
-    private var offer: PreparedWrite?
+    var offer: PreparedWrite?
+    /// Long requests, and those that wait for them.
+    private(set) var postponed = PostponedWrites()
+    /// What was prepared for the next request, which had been postponed.
+    private(set) var longWrite: LongWrite?
+    private let postponesLongWrites: Bool
+    /// Whether the request under way has turned out to be long.
+    private var isPostponing = false
     /// Journals whose runs the commit under way has changed, so that LevelDB does not know them yet.
     var runsChanged: Set<ObjectName> = []
     /// What is dead or will be, by when.
     var endings = ExpiryIndex()
     /// What the commit under way has written and the cache does not keep; nil where something was taken away.
-    private var overlay: [RecordPlace: ObjectRecord?] = [:]
+    var overlay: [RecordPlace: ObjectRecord?] = [:]
     var changes: ChangeLog
-    private var counts: ObjectCounts
-    private var hints: HintTotals
+    var counts: ObjectCounts
+    var hints: HintTotals
     /// Whether checkpoints of hash trees are marked as true.
     private var hasTrees: Bool
     private var ceiling: UInt64
-    private var keyScratch = ByteBuffer()
-    private var entryScratch = ByteBuffer()
+    var keyScratch = ByteBuffer()
+    var entryScratch = ByteBuffer()
     var batchBytes = 0
     private var tablePace: TablePace
     /// Written since `takeMergeCheck` was last true.
@@ -40,7 +47,7 @@ package struct CommitWriter: ~Copyable {
     /// Whether the commit under way keeps a document.
     private var mustSync = false
     /// Looks up what comes by the page; made when the commit under way first needs it.
-    private var walk: RecordWalk?
+    var walk: RecordWalk?
     var mayWalk = false
     /// What was looked up ahead for the commit under way.
     var ahead: [ObjectName: HeldRecord] = [:]
@@ -48,17 +55,21 @@ package struct CommitWriter: ~Copyable {
     var together: [ObjectName: HeldRecord] = [:]
     let lookups = Lookups()
     /// Commits that do without, as a walk was slow.
-    private var commitsWithoutWalk = 0
-    private static let commitsAfterSlowWalk = 256
+    var commitsWithoutWalk = 0
     /// The cache is told of so many writes ahead.
     private static let expectedMost = 32
 
     /// The default of `LevelDBOptions.commitBytesMax`; LevelDB's own batches end at 4 GiB.
     package static let commitBytesMax = 8 << 20
 
-    /// A writer of `engine`, which must have no other.
-    package init(_ engine: LevelDBEngine) throws(StorageFailure) {
+    /// The record of a journal without its runs is shorter than this, unless its causal context is unusually long.
+    static let tailBytesMax = 32 << 10
+
+    /// A writer of `engine`, which must have no other. If it `postponesLongWrites`, its owner must prepare the first of
+    /// the `postponed` requests and then call `resume`.
+    package init(_ engine: LevelDBEngine, postponesLongWrites: Bool = false) throws(StorageFailure) {
         self.engine = engine
+        self.postponesLongWrites = postponesLongWrites
         self.batch = try WriteBatch()
         self.log = LogWriter(engine)
         self.values = ValueWriter(engine.values, as: .writer)
@@ -75,7 +86,7 @@ package struct CommitWriter: ~Copyable {
 
     /// Does `requests` from index `start` on, in order, as one atomic write, and appends a reply to each; returns when they
     /// are as durable as the store's setting says. The index it returns is where the next commit goes on: a commit ends
-    /// early at `commitMax` requests or `commitBytesMax` bytes.
+    /// early at `commitMax` requests or `commitBytesMax` bytes. A request that is postponed gets no reply yet.
     ///
     /// After an error nothing may be acknowledged any more.
     package mutating func commit(
@@ -102,11 +113,16 @@ package struct CommitWriter: ~Copyable {
                 self.lookUpTogether(requests[index..<lookedAhead])
             }
             if !self.prepared.isEmpty { self.offer = self.prepared.removeValue(forKey: index) }
-            let outcome = try self.outcome(of: request)
+            let outcome = try self.outcomeUnlessLong(of: request)
             self.declineOffer()
-            guard let outcome else { break }
-            self.changes.follow(request, outcome)
-            replies.append(StorageReply(tag: request.tag, outcome: outcome))
+            if let outcome {
+                self.changes.follow(request, outcome)
+                replies.append(StorageReply(tag: request.tag, outcome: outcome))
+            } else {
+                guard self.isPostponing else { break }
+                self.isPostponing = false
+                self.postponed.append(request)
+            }
             index += 1
         }
         self.endWalk()
@@ -204,7 +220,37 @@ package struct CommitWriter: ~Copyable {
         self.put(.liveBytes, ByteBuffer(integer: live))
     }
 
-    /// Nil for a request that has to wait for the next commit.
+    /// Returns the postponed requests, which must be committed next. `write` was prepared for the first of them.
+    mutating func resume(with write: LongWrite) -> [StorageRequest] {
+        precondition(!self.postponed.requests.isEmpty && self.prepared.isEmpty, "a long write resumes between commits")
+        defer { self.postponed = PostponedWrites() }
+        self.longWrite = write
+        return self.postponed.requests
+    }
+
+    /// The request under way is postponed if it has to read, write or remove more bytes.
+    var shortBytesMax: Int {
+        self.postponesLongWrites && self.longWrite == nil ? self.engine.options.shortBytesMax : .max
+    }
+
+    /// Gives up the request under way, which must not have changed anything yet.
+    mutating func postpone() -> StorageOutcome? {
+        self.isPostponing = true
+        return nil
+    }
+
+    private mutating func outcomeUnlessLong(of request: StorageRequest) throws(StorageFailure) -> StorageOutcome? {
+        if let longWrite = self.longWrite {
+            defer { self.longWrite = nil }
+            guard case .change(let change) = longWrite else { return try self.outcome(of: request) }
+            return try self.apply(change)
+        }
+        if self.postponed.blocks(request) { return self.postpone() }
+        if self.offer == nil, request.writtenBytes > self.shortBytesMax { return self.postpone() }
+        return try self.outcome(of: request)
+    }
+
+    /// Nil for a request that is postponed, or has to wait for the next commit.
     private mutating func outcome(of request: StorageRequest) throws(StorageFailure) -> StorageOutcome? {
         switch request {
         case .read(_, let name, let depth):
@@ -218,24 +264,14 @@ package struct CommitWriter: ~Copyable {
             return try self.change(RecordPlace(name)) { RecordRules.merge($0, record, name: name, check: check) }
         case .heal(_, let name, let record):
             if self.runsChanged.contains(name) { return nil }
-            let current = try self.current(RecordPlace(name))
-            if case .held = current, case .corrupt = try self.whole(current, of: name) {
-                return try self.change(RecordPlace(name)) { _ in
-                    RecordRules.merge(.corrupt, record, name: name, heals: true)
-                }
-            }
-            if self.overlay[RecordPlace(name)] == nil, self.engine.cache.record(name) != nil,
-                case .corrupt = try self.engine.held(RecordPlace(name), scratch: &self.keyScratch)
-            {
-                // What stood there is still in memory, and that is written again.
-                return try self.change(RecordPlace(name)) { held in
-                    guard case .held(let known) = held else {
-                        return RecordRules.merge(held, record, name: name, heals: true)
-                    }
-                    return RecordRules.restore(known, record, name: name)
-                }
-            }
-            return try self.change(RecordPlace(name)) { RecordRules.merge($0, record, name: name, heals: true) }
+            let place = RecordPlace(name)
+            guard let current = try self.current(place, bytesMax: self.shortBytesMax),
+                current.runBytes(for: .record) <= self.shortBytesMax
+            else { return self.postpone() }
+            let isCommitted = self.overlay[place] == nil
+            let rule = try WriteRule(
+                healing: current, of: name, with: record, isCommitted: isCommitted, in: self.engine)
+            return try self.change(place, rule.decide)
         case .collect(_, let name, let moment, let since, let retires):
             return try self.change(RecordPlace(name)) {
                 RecordRules.collect($0, expiredBefore: moment, datedSince: since, retires: retires, name: name)
@@ -248,15 +284,8 @@ package struct CommitWriter: ~Copyable {
             return .kept
         case .changes(_, let request): return .changes(self.write(request))
         case .hint(_, let hint): return try self.outcome(of: hint)
-        case .remove(_, let objects):
-            self.mayWalk = true
-            var removed: [Bool] = []
-            removed.reserveCapacity(objects.count)
-            for object in objects {
-                removed.append(try self.remove(object.name, object.digest))
-            }
-            return .removed(removed)
-        case .list(_, let range): return .listed(try self.list(range))
+        case .remove(_, let objects): return try self.remove(objects)
+        case .list(_, let range): return try self.list(range)
         case .endings(_, let range): return .listed(try self.list(range))
         case .lease(_, let ceiling):
             self.ceiling = max(self.ceiling, ceiling)
@@ -282,7 +311,10 @@ package struct CommitWriter: ~Copyable {
             }
         case .drop(let target, let name, let digest):
             let place = RecordPlace(name, hintFor: target)
-            let current = try self.current(place)
+            var found: HeldRecord?
+            if case .hint(let held)? = self.longWrite { found = held }
+            if found == nil { found = try self.current(place, bytesMax: self.shortBytesMax) }
+            guard let current = found else { return self.postpone() }
             let drops = RecordRules.mayDrop(current, digest)
             if drops {
                 let old = try self.bytes(of: place, current)
@@ -294,159 +326,8 @@ package struct CommitWriter: ~Copyable {
             }
             return .dropped(backlog: self.hints[target], wasDropped: drops)
         case .read, .list:
-            return try self.engine.outcome(of: hint, scratch: &self.keyScratch)
+            return try self.engine.outcome(of: hint, scratch: &self.keyScratch, bytesMax: .max)
         }
-    }
-
-    /// As far as a walk can tell what stands under `name`.
-    private mutating func walked(_ name: ObjectName) throws(StorageFailure) -> HeldRecord? {
-        guard self.mayWalk, self.commitsWithoutWalk == 0 else { return nil }
-        if self.walk == nil { self.walk = try RecordWalk(self.engine) }
-        let held = try self.walk?.held(name)
-        if case .corrupt? = held { self.engine.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed) }
-        return held
-    }
-
-    private mutating func endWalk() {
-        if self.mayWalk, self.commitsWithoutWalk > 0 { self.commitsWithoutWalk -= 1 }
-        if self.walk?.wasSlow ?? false { self.commitsWithoutWalk = Self.commitsAfterSlowWalk }
-        self.walk = nil
-        self.mayWalk = false
-        if !self.together.isEmpty { self.together = [:] }
-        if !self.ahead.isEmpty { self.ahead.removeAll(keepingCapacity: true) }
-    }
-
-    private mutating func remove(_ name: ObjectName, _ digest: RecordDigest?) throws(StorageFailure) -> Bool {
-        let place = RecordPlace(name)
-        var current = try self.current(place, onDisk: true)
-        // Whoever asks without a digest could not read what is on disk; what memory holds says nothing of that.
-        if case .corrupt = current, digest != nil, let known = self.engine.cache.record(name) { current = .held(known) }
-        guard RecordRules.mayDrop(digest == nil ? try self.whole(current, of: name) : current, digest) else {
-            return false
-        }
-        if current.mayHaveRuns { try self.removeRuns(of: name) }
-        self.counts.remove(current)
-        try self.release(place, current)
-        self.endings.replace(name, current, with: nil, in: &self.batch)
-        self.forgetTrees()
-        place.setKey(&self.keyScratch)
-        self.batch.delete(self.keyScratch)
-        self.overlay[place] = .some(nil)
-        return true
-    }
-
-    /// What stands at `place`, the commit under way included; with `onDisk`, whatever memory holds of what was there before it.
-    mutating func current(_ place: RecordPlace, onDisk: Bool = false) throws(StorageFailure) -> HeldRecord {
-        if !self.overlay.isEmpty, let record = self.overlay[place] { return record.map(HeldRecord.held) ?? .absent }
-        if place.target == nil {
-            if !onDisk, let held = self.engine.cache.held(place.name) { return held }
-            if !self.ahead.isEmpty, let held = self.ahead[place.name] { return held }
-            if !self.together.isEmpty, let held = self.together[place.name] { return held }
-            if let held = try self.walked(place.name) { return held }
-        }
-        if let offer = self.offer {
-            place.setKey(&self.keyScratch)
-            if try self.engine.stored(self.keyScratch) == offer.stored { return offer.held }
-        }
-        return try self.engine.held(place, scratch: &self.keyScratch)
-    }
-
-    private mutating func declineOffer() {
-        guard let place = self.offer?.place else { return }
-        self.offer = nil
-        self.values.release(place)
-    }
-
-    /// Decides over what stands at `place` and puts what is to stand there into the batch.
-    private mutating func change(
-        _ place: RecordPlace, at wall: WallTime = WallTime(milliseconds: 0),
-        mayKeepValue: @autoclosure () -> Bool = false, _ decide: (HeldRecord) -> RecordDecision
-    ) throws(StorageFailure) -> StorageOutcome? {
-        let current = try self.current(place)
-        if self.offer?.follows(current) == false { self.declineOffer() }
-        var decision = self.offer?.decision ?? decide(current)
-        if place.target == nil, current.mayHaveRuns, let next = decision.write {
-            if !HeldRecord.held(next).mayHaveRuns {
-                // Something takes the place of a journal, or becomes its sibling.
-                if self.runsChanged.contains(place.name) { return nil }
-                if next.versionCount > 1 || mayKeepValue() {
-                    decision = decide(try self.whole(current, of: place.name))
-                }
-                if decision.write != nil { try self.removeRuns(of: place.name) }
-            } else if let dropped = Self.droppedEntries(from: current, to: next) {
-                if self.runsChanged.contains(place.name) { return nil }
-                try self.removeRuns(of: place.name, in: dropped)
-            }
-        }
-        guard var record = decision.write else { return decision.outcome }
-        if place.target == nil { record = try self.sealed(record, after: current, of: place.name) }
-        self.entryScratch.clear()
-        var writer = ByteWriter(taking: &self.entryScratch)
-        place.writeKey(into: &writer)
-        let keyBytes = writer.writerIndex
-        let isLarge = record.body.readableBytes > self.engine.options.storeBytesMax && self.engine.keepsValueFiles
-        if !isLarge { RecordFormat.write(record, into: &writer) }
-        self.entryScratch = writer.finish()
-        let entryBytes = keyBytes + RecordFormat.headBytes + record.body.readableBytes
-        if let target = place.target {
-            let old = try self.bytes(of: place, current)
-            let bytesMax = self.engine.options.hintBytesMax
-            guard self.hints.bytes &- UInt64(old ?? 0) &+ UInt64(entryBytes) <= bytesMax else {
-                return .refused(.hintsFull(bytesMax: bytesMax))
-            }
-            self.hints.replace(target, old: old, new: entryBytes, at: wall)
-        } else {
-            self.counts.replace(current, with: record)
-            if ExpiryIndex.concerns(current, record) {
-                self.endings.replace(place.name, current, with: record, in: &self.batch)
-            }
-            self.forgetTrees()
-        }
-        try self.release(place, current)
-        if isLarge { try self.putApart(record, at: place) }
-        self.batch.put(self.entryScratch, keyBytes: keyBytes)
-        self.batchBytes += entryBytes - keyBytes
-        if place.target == nil, self.engine.cache.keep(place.name, record) {
-            if !self.overlay.isEmpty { self.overlay[place] = nil }
-        } else {
-            self.overlay[place] = record
-        }
-        return decision.outcome
-    }
-
-    /// Puts the record into a file of large ones, and where it lies there behind the key in `entryScratch`.
-    private mutating func putApart(_ record: ObjectRecord, at place: RecordPlace) throws(StorageFailure) {
-        let found: ValuePlace
-        if let offer = self.offer.take() {
-            found = offer.place
-            self.values.adopt(found, at: place)
-        } else {
-            found = try self.values.append(record, at: place)
-        }
-        var writer = ByteWriter(taking: &self.entryScratch)
-        found.write(into: &writer)
-        self.entryScratch = writer.finish()
-        self.batch.put(found.entry(of: place.name), keyBytes: ValuePlace.keyBytes)
-    }
-
-    /// After the commit under way nothing is left of what was `held` at `place`.
-    private mutating func release(_ place: RecordPlace, _ held: HeldRecord) throws(StorageFailure) {
-        switch held {
-        case .absent: return
-        case .held(let record) where record.body.readableBytes <= self.engine.options.storeBytesMax:
-            self.batch.garbageBytes += place.bytes(held)
-            return
-        case .held, .corrupt: break
-        }
-        var found = self.values.place(of: place)
-        if found == nil { found = try self.engine.valuePlace(of: place, &self.keyScratch) }
-        guard let found else {
-            self.batch.garbageBytes += place.bytes(held)
-            return
-        }
-        self.batch.garbageBytes += place.bytes + ValuePlace.bytes + ValuePlace.entryBytes
-        self.batch.delete(found.key)
-        self.values.release(found)
     }
 
     /// Puts the checkpoints of hash trees into the batch, and the mark that says that they are true.
@@ -461,14 +342,14 @@ package struct CommitWriter: ~Copyable {
     }
 
     /// Takes the mark away in the same write that makes the checkpoints untrue.
-    private mutating func forgetTrees() {
+    mutating func forgetTrees() {
         guard self.hasTrees else { return }
         self.batch.delete(NodeRecord.checkpoint.key)
         self.hasTrees = false
     }
 
     /// What the hint at `place` counts for in the backlog; nil when there is none.
-    private mutating func bytes(of place: RecordPlace, _ held: HeldRecord) throws(StorageFailure) -> Int? {
+    mutating func bytes(of place: RecordPlace, _ held: HeldRecord) throws(StorageFailure) -> Int? {
         switch held {
         case .absent: nil
         case .held: place.bytes(held)

@@ -155,20 +155,23 @@ extension CommitWriter {
 
     /// Lists objects. An ordered listing, as those are that read through the whole store from time to time, also enters what an older
     /// program has left out of the index, and collections with hidden numbers, which would otherwise cost each write an entry.
-    mutating func list(_ range: ObjectRange) throws(StorageFailure) -> ObjectPage {
-        guard range.isOrdered else { return try self.engine.list(range) }
+    mutating func list(_ range: ObjectRange) throws(StorageFailure) -> StorageOutcome? {
+        guard range.isOrdered else { return .listed(try self.engine.list(range)) }
+        var limits = ListingLimits(runBytesMax: self.shortBytesMax)
+        if case .listing(let verified)? = self.longWrite { limits.verified = verified }
         var ending: [ExpiryIndex.Entry] = []
-        let page = try self.engine.list(range) { name, record in
+        let page = try self.engine.list(range, within: limits) { name, record in
             if Siblings.hideNumbers(record.body) {
                 ending.append(ExpiryIndex.Entry(name: name, ending: .deleted, digest: record.digest))
             }
             guard let when = Ending(of: record) else { return }
             ending.append(ExpiryIndex.Entry(name: name, ending: when, digest: record.digest))
         }
+        guard let page else { return self.postpone() }
         for entry in ending {
             guard let digest = entry.digest, try !self.endings.has(entry, in: self.engine) else { continue }
             self.endings.put(entry.name, entry.ending, digest, in: &self.batch)
         }
-        return page
+        return .listed(page)
     }
 }

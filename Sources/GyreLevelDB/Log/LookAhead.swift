@@ -10,6 +10,48 @@ extension CommitWriter {
     private static let tombstoneBytesMost = 256
     /// What is looked up ahead stays in memory until the commit ends; from so many bytes on, the others are looked up one by one.
     private static let aheadBytesMost = 4 << 20
+    private static let commitsAfterSlowWalk = 256
+
+    /// What stands at `place`, the commit under way included; with `onDisk`, whatever memory holds of what was there before it.
+    mutating func current(_ place: RecordPlace, onDisk: Bool = false) throws(StorageFailure) -> HeldRecord {
+        try self.current(place, onDisk: onDisk, bytesMax: .max) ?? .corrupt
+    }
+
+    /// The same, or nil if more than `bytesMax` bytes would have to be read from disk.
+    mutating func current(_ place: RecordPlace, onDisk: Bool = false, bytesMax: Int) throws(StorageFailure)
+        -> HeldRecord?
+    {
+        if !self.overlay.isEmpty, let record = self.overlay[place] { return record.map(HeldRecord.held) ?? .absent }
+        if place.target == nil {
+            if !onDisk, let held = self.engine.cache.held(place.name) { return held }
+            if !self.ahead.isEmpty, let held = self.ahead[place.name] { return held }
+            if !self.together.isEmpty, let held = self.together[place.name] { return held }
+            if let held = try self.walked(place.name, bytesMax: bytesMax) { return held }
+        }
+        if let offer = self.offer {
+            place.setKey(&self.keyScratch)
+            if try self.engine.stored(self.keyScratch) == offer.stored { return offer.held }
+        }
+        return try self.engine.held(place, scratch: &self.keyScratch, bytesMax: bytesMax)
+    }
+
+    /// As far as a walk can tell what stands under `name`.
+    private mutating func walked(_ name: ObjectName, bytesMax: Int) throws(StorageFailure) -> HeldRecord? {
+        guard self.mayWalk, self.commitsWithoutWalk == 0 else { return nil }
+        if self.walk == nil { self.walk = try RecordWalk(self.engine) }
+        let held = try self.walk?.held(name, bytesMax: bytesMax)
+        if case .corrupt? = held { self.engine.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed) }
+        return held
+    }
+
+    mutating func endWalk() {
+        if self.mayWalk, self.commitsWithoutWalk > 0 { self.commitsWithoutWalk -= 1 }
+        if self.walk?.wasSlow ?? false { self.commitsWithoutWalk = Self.commitsAfterSlowWalk }
+        self.walk = nil
+        self.mayWalk = false
+        if !self.together.isEmpty { self.together = [:] }
+        if !self.ahead.isEmpty { self.ahead.removeAll(keepingCapacity: true) }
+    }
 
     /// Asks the disk at once for what clients' writes replace. LevelDB does not change meanwhile: this is its only writer.
     mutating func lookUpTogether(_ requests: ArraySlice<StorageRequest>) {
@@ -53,7 +95,7 @@ extension CommitWriter {
         var bytes = 0
         for name in names where bytes < Self.aheadBytesMost {
             // A record that cannot be read is judged where it is looked up alone.
-            switch try walk.held(name) {
+            switch try walk.held(name, bytesMax: self.shortBytesMax) {
             case nil, .corrupt: continue
             case .absent: self.ahead[name] = .absent
             case .held(let record):

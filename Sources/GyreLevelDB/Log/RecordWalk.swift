@@ -38,8 +38,8 @@ struct RecordWalk: ~Copyable {
         }
     }
 
-    /// What stands under `name`; nil when it must be looked up otherwise.
-    mutating func held(_ name: ObjectName) throws(StorageFailure) -> HeldRecord? {
+    /// What stands under `name`; nil when it must be looked up otherwise, or has more than `bytesMax` bytes.
+    mutating func held(_ name: ObjectName, bytesMax: Int = .max) throws(StorageFailure) -> HeldRecord? {
         self.lookups += 1
         guard !self.isOver, self.seeks <= Self.seeksMax + self.lookups / Self.lookupsPerSeek else { return nil }
         swap(&self.key, &self.last)
@@ -55,6 +55,7 @@ struct RecordWalk: ~Copyable {
         // Whoever dropped the record before this one has given its memory back.
         self.value.clear(minimumCapacity: self.cursor.value.count)
         self.value.writeBytes(self.cursor.value)
+        guard ValuePlace.recordBytes(of: self.value) <= bytesMax else { return nil }
         return try self.engine.record(self.value, of: name, at: self.key)
     }
 

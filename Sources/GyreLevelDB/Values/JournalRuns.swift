@@ -19,16 +19,7 @@ extension LevelDBEngine {
         let end = min(wanted.upperBound, version.journalStart.length + version.bytesMissing)
         var page = ByteBufferAllocator().buffer(capacity: wanted.count)
         // A page ends early where a run is missing. Its reader verifies the checksum of the whole journal.
-        for run in try self.runs(of: name, from: wanted.lowerBound, to: end) {
-            var bytes = run.value
-            if let place = ValuePlace(bytes) { bytes = try self.values.read(place) ?? ByteBuffer() }
-            let offset = wanted.lowerBound + page.readableBytes
-            guard bytes.readInteger(as: UInt8.self) == RecordFormat.version, run.end - offset <= bytes.readableBytes,
-                let part = bytes.getSlice(
-                    at: bytes.writerIndex - (run.end - offset), length: min(run.end, end) - offset)
-            else { break }
-            page.writeImmutableBuffer(part)
-        }
+        _ = try self.readRuns(of: name, from: wanted.lowerBound, to: end, into: &page)
         // Without the record's own entries, the reader of a busy journal might never reach its end.
         if wanted.lowerBound + page.readableBytes == end,
             let rest = version.value.getSlice(at: version.value.readerIndex, length: wanted.upperBound - end)
@@ -61,28 +52,57 @@ extension LevelDBEngine {
         let start = max(start, first)
         let missing = first + version.bytesMissing
         var entries = ByteBufferAllocator().buffer(capacity: missing - start + version.value.readableBytes)
-        for run in try self.runs(of: name, from: start, to: missing) {
-            var bytes = run.value
-            if let place = ValuePlace(bytes) { bytes = try self.values.read(place) ?? ByteBuffer() }
-            let wanted = run.end - start - entries.readableBytes
-            guard bytes.readInteger(as: UInt8.self) == RecordFormat.version, wanted <= bytes.readableBytes else {
-                return nil
-            }
-            bytes.moveReaderIndex(to: bytes.writerIndex - wanted)
-            entries.writeImmutableBuffer(bytes)
-        }
-        guard entries.readableBytes == missing - start else { return nil }
+        guard try self.readRuns(of: name, from: start, to: missing, into: &entries) == missing else { return nil }
         entries.writeImmutableBuffer(version.value)
         if start == first, journal.with(entries: entries).versions.first?.entries(after: .start) == nil { return nil }
         return tail.with(journal, entries: entries)
+    }
+
+    /// What is `held` with all of its journal. The commit under way must not have changed its runs.
+    func whole(_ held: HeldRecord, of name: ObjectName) throws(StorageFailure) -> HeldRecord {
+        guard case .held(let record) = held, held.mayHaveRuns else { return held }
+        return try self.completed(record, of: name, from: 0).map(HeldRecord.held) ?? .corrupt
+    }
+
+    /// Appends the bytes of a journal from `start` to `end`, and stops early at a run that is missing or unreadable.
+    /// Returns the offset at which the last run that was read ends.
+    private func readRuns(of name: ObjectName, from start: Int, to end: Int, into entries: inout ByteBuffer)
+        throws(StorageFailure) -> Int
+    {
+        guard start < end else { return start }
+        var offset = start
+        for run in try self.runs(of: name, from: start, to: end) {
+            let first = ValuePlace.recordBytes(of: run.value) - (run.end - offset)
+            let count = min(run.end, end) - offset
+            // The first byte of a run is its version.
+            guard first > 0, count > 0 else { break }
+            if let place = ValuePlace(run.value) {
+                guard try self.values.readRun(place, part: first..<first + count, into: &entries) else { break }
+            } else {
+                guard run.value.readableBytesView.first == RecordFormat.version,
+                    let part = run.value.getSlice(at: run.value.readerIndex + first, length: count)
+                else { break }
+                entries.writeImmutableBuffer(part)
+            }
+            offset = run.end
+        }
+        return offset
     }
 
     /// The runs of an object that end behind `start`, up to the one that reaches `end`.
     func runs(of name: ObjectName, from start: Int, to end: Int) throws(StorageFailure) -> [(
         end: Int, value: ByteBuffer
     )] {
-        let prefix = Array(StorageKey.run(of: name, end: 0).readableBytesView.dropLast(4))
         var runs: [(end: Int, value: ByteBuffer)] = []
+        try self.scanRuns(of: name, from: start, to: end) { runs.append(($0, ByteBuffer(bytes: $1))) }
+        return runs
+    }
+
+    /// Calls `body` with the end and the stored value of each of these runs.
+    func scanRuns(of name: ObjectName, from start: Int, to end: Int, _ body: (Int, UnsafeRawBufferPointer) -> Void)
+        throws(StorageFailure)
+    {
+        let prefix = Array(StorageKey.run(of: name, end: 0).readableBytesView.dropLast(4))
         try self.scan(from: StorageKey.run(of: name, end: start + 1)) { key, value in
             let isLong = key.count == prefix.count + 12
             guard key.count == prefix.count + 4 || isLong, key.starts(with: prefix) else { return .end }
@@ -90,90 +110,9 @@ extension LevelDBEngine {
                 isLong
                 ? Int(clamping: UInt64(bigEndian: key.loadUnaligned(fromByteOffset: prefix.count + 4, as: UInt64.self)))
                 : Int(UInt32(bigEndian: key.loadUnaligned(fromByteOffset: prefix.count, as: UInt32.self)))
-            runs.append((own, ByteBuffer(bytes: value)))
+            body(own, value)
             return own < end ? .next : .end
         }
-        return runs
-    }
-}
-
-extension CommitWriter {
-    /// From so many bytes on the entries of a record become a run.
-    private static let tailBytesMost = 2 << 10
-
-    /// What was appended last stays with the record up to so many bytes, since the next read asks for just that.
-    private static let keptBytesMost = 12 << 10
-
-    /// A run is freed only when its journal has dropped all of it, so those of a large journal are kept short.
-    private static let largeRunBytesMax = 1 << 20
-
-    /// What the object keeps of `record`, which follows what was `held`: of a journal with many entries the earlier ones go into a run.
-    mutating func sealed(_ record: ObjectRecord, after held: HeldRecord, of name: ObjectName) throws(StorageFailure)
-        -> ObjectRecord
-    {
-        guard record.body.readableBytes > Self.tailBytesMost, let journal = Siblings(journal: record.body),
-            let version = journal.versions.first, let mark = version.journal
-        else { return record }
-        var new = 0
-        if case .held(let old) = held, let before = Siblings(journal: old.body)?.versions.first?.journal {
-            new = version.bytes(after: before)
-        }
-        var kept = version.value
-        let keptBytes = new > Self.keptBytesMost ? 0 : min(new, kept.readableBytes)
-        guard kept.readableBytes > keptBytes else { return record }
-        let runBytesMax = version.isLargeJournal ? Self.largeRunBytesMax : .max
-        while kept.readableBytes > keptBytes,
-            let run = kept.readSlice(length: min(kept.readableBytes - keptBytes, runBytesMax))
-        {
-            try self.put(run: run, of: name, end: mark.length - kept.readableBytes)
-        }
-        return record.with(journal, entries: kept)
-    }
-
-    private mutating func put(run: ByteBuffer, of name: ObjectName, end: Int) throws(StorageFailure) {
-        var key = StorageKey.run(of: name, end: end)
-        let keyBytes = key.readableBytes
-        var writer = ByteWriter(taking: &key)
-        if run.readableBytes > self.engine.options.storeBytesMax {
-            let place = try self.values.append(ByteBuffer(integer: RecordFormat.version), run)
-            place.write(into: &writer)
-            self.batch.put(place.entry(of: name), keyBytes: ValuePlace.keyBytes)
-        } else {
-            writer.writeInteger(RecordFormat.version)
-            writer.writeImmutableBuffer(run)
-        }
-        self.batch.put(writer.finish(), keyBytes: keyBytes)
-        self.batchBytes += run.readableBytes
-        self.runsChanged.insert(name)
-    }
-
-    /// The entries that a large journal drops when `next` follows what is `held`; nil if it drops none.
-    static func droppedEntries(from held: HeldRecord, to next: ObjectRecord) -> Range<Int>? {
-        guard let new = Siblings.largeJournal(in: next.body)?.journalStart.length, case .held(let record) = held,
-            let old = Siblings(journal: record.body)?.versions.first?.journalStart.length, old < new
-        else { return nil }
-        return old..<new
-    }
-
-    /// Removes the runs of an object that end within `range` or at its end. The commit under way has not changed them.
-    mutating func removeRuns(of name: ObjectName, in range: Range<Int> = 0..<Int.max) throws(StorageFailure) {
-        for run in try self.engine.runs(of: name, from: range.lowerBound, to: range.upperBound)
-        where run.end <= range.upperBound {
-            let key = StorageKey.run(of: name, end: run.end)
-            self.batch.delete(key)
-            self.batch.garbageBytes += key.readableBytes + run.value.readableBytes
-            self.runsChanged.insert(name)
-            guard let place = try self.engine.valuePlace(run.value, of: name) else { continue }
-            self.batch.garbageBytes += ValuePlace.entryBytes
-            self.batch.delete(place.key)
-            self.values.release(place)
-        }
-    }
-
-    /// What is `held` with all of its journal, whose runs the commit under way has not changed.
-    func whole(_ held: HeldRecord, of name: ObjectName) throws(StorageFailure) -> HeldRecord {
-        guard case .held(let record) = held, held.mayHaveRuns else { return held }
-        return try self.engine.completed(record, of: name, from: 0).map(HeldRecord.held) ?? .corrupt
     }
 }
 
@@ -184,5 +123,21 @@ extension HeldRecord {
         case .held(let record): Siblings.isTail(record.body)
         case .corrupt: true
         }
+    }
+
+    /// The length of the record without its runs.
+    var bodyBytes: Int {
+        guard case .held(let record) = self else { return 0 }
+        return record.body.readableBytes
+    }
+
+    /// How many bytes a read of this depth takes from runs.
+    func runBytes(for depth: ReadDepth) -> Int {
+        guard case .held(let record) = self, let start = record.startMissing(for: depth),
+            let version = Siblings(journal: record.body)?.versions.first
+        else { return 0 }
+        let bytes = version.journalStart.length + version.bytesMissing - start
+        guard case .tail(let mark) = depth, mark.isPage else { return bytes }
+        return min(bytes, version.page(mark).count)
     }
 }

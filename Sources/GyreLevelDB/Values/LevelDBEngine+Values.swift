@@ -12,6 +12,11 @@ extension LevelDBEngine {
         case damaged
     }
 
+    /// Whether a record is stored in a value file.
+    func keepsApart(_ record: ObjectRecord) -> Bool {
+        record.body.readableBytes > self.options.storeBytesMax && self.keepsValueFiles
+    }
+
     /// Asks LevelDB. Throws when the system refuses to read.
     func stored(_ key: ByteBuffer) throws(StorageFailure) -> StoredValue {
         do { return try self.database.value(key).map { .value($0) } ?? .absent } catch {
@@ -46,18 +51,15 @@ extension LevelDBEngine {
     /// Where the record at `place` lies, if it has a place in a file of its own there; `scratch` is reused for the storage key.
     func valuePlace(of place: RecordPlace, _ scratch: inout ByteBuffer) throws(StorageFailure) -> ValuePlace? {
         place.setKey(&scratch)
-        guard case .value(let value) = try self.stored(scratch) else { return nil }
-        return try self.valuePlace(value, of: place.name)
+        guard case .value(let value) = try self.stored(scratch), let found = ValuePlace(value) else { return nil }
+        return try self.isIndexed(found, for: place.name) ? found : nil
     }
 
-    /// The place that a value of the object `name` names, if it does.
-    func valuePlace(_ value: ByteBuffer, of name: ObjectName) throws(StorageFailure) -> ValuePlace? {
-        guard let found = ValuePlace(value),
-            // What a damaged value names may belong to another object.
-            case .value(let entry) = try self.stored(found.key), let known = ValuePlace.entry(found.key, entry),
-            known.place == found, known.token == name.token
-        else { return nil }
-        return found
+    /// Whether the index assigns a place to the object `name`. A damaged value may name the place of another object.
+    func isIndexed(_ place: ValuePlace, for name: ObjectName) throws(StorageFailure) -> Bool {
+        guard case .value(let entry) = try self.stored(place.key), let known = ValuePlace.entry(place.key, entry)
+        else { return false }
+        return known.place == place && known.token == name.token
     }
 
     /// What of a file LevelDB still names, in the order of offsets.

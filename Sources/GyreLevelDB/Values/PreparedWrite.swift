@@ -49,11 +49,12 @@ struct WritePreparer: ~Copyable {
         self.values.pace = isSteady ? .steady : .early
         for (index, request) in requests.enumerated()
         where request.writtenBytes >= least && heldBytes < Self.heldBytesMost {
-            guard let (place, decide) = Self.rule(of: request) else { continue }
+            guard !Self.bringsJournal(request), let rule = WriteRule(request) else { continue }
+            let place = rule.place
             var (stored, held): (LevelDBEngine.StoredValue?, HeldRecord) = (nil, .absent)
             if let earlier = latest[place] { held = earlier } else { (stored, held) = try self.find(place) }
             guard !held.mayHaveRuns else { continue }
-            let decision = decide(held)
+            let decision = rule.decide(held)
             guard let record = decision.write, record.body.readableBytes > self.engine.options.storeBytesMax,
                 !Siblings.isJournal(record.body)
             else { continue }
@@ -77,14 +78,14 @@ struct WritePreparer: ~Copyable {
         return (stored, try self.engine.record(value, of: place.name, at: key))
     }
 
-    private static func rule(of request: StorageRequest) -> (RecordPlace, (HeldRecord) -> RecordDecision)? {
+    /// A journal is left to the writer, which postpones it if it is long. Here it would delay all other large writes.
+    private static func bringsJournal(_ request: StorageRequest) -> Bool {
         switch request {
-        case .update(_, let name, let update): (RecordPlace(name), { RecordRules.update($0, update, name: name) })
-        case .merge(_, let name, let record, _, _, let check):
-            (RecordPlace(name), { RecordRules.merge($0, record, name: name, check: check) })
-        case .hint(_, .keep(let target, let name, let record, _)):
-            (RecordPlace(name, hintFor: target), { RecordRules.merge($0, record, name: name, heals: false) })
-        default: nil
+        case .update(_, _, .put(let version, _, _, _, _, _, _, _, _)),
+            .hint(_, .update(_, _, .put(let version, _, _, _, _, _, _, _, _), _)):
+            version.metadata.appendsTo != nil
+        case .merge(_, _, let record, _, _, _), .hint(_, .keep(_, _, let record, _)): Siblings.isJournal(record)
+        default: false
         }
     }
 }

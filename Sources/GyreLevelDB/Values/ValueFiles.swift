@@ -22,7 +22,7 @@ struct ValueFile {
 /// no system call.
 final class ValueFiles: Sendable {
     /// Who appends; each has a file of its own.
-    enum Author { case writer, preparer }
+    enum Author { case writer, preparer, longPreparer }
 
     /// How what is appended goes to the disk ahead of the sync.
     enum Pace {
@@ -179,27 +179,58 @@ final class ValueFiles: Sendable {
 
     /// The bytes at a place; nil when they are not there or the disk cannot read them.
     func read(_ place: ValuePlace) throws(StorageFailure) -> ByteBuffer? {
+        guard let descriptor = try self.openFile(of: place) else { return nil }
+        defer { close(descriptor) }
+        var buffer = ByteBufferAllocator().buffer(capacity: Int(place.length))
+        return self.read(descriptor, at: place.offset, count: Int(place.length), into: &buffer) ? buffer : nil
+    }
+
+    /// Appends a part of the run at `place` to `buffer`. Returns false and appends nothing if the run cannot be read.
+    func readRun(_ place: ValuePlace, part: Range<Int>, into buffer: inout ByteBuffer) throws(StorageFailure) -> Bool {
+        guard let descriptor = try self.openFile(of: place) else { return false }
+        defer { close(descriptor) }
+        let end = buffer.writerIndex
+        var version = ByteBuffer()
+        // The version byte is read last, so that it also reveals a hole that was punched during the read.
+        guard self.read(descriptor, at: place.offset + UInt64(part.lowerBound), count: part.count, into: &buffer),
+            self.read(descriptor, at: place.offset, count: 1, into: &version),
+            version.readInteger(as: UInt8.self) == RecordFormat.version
+        else {
+            buffer.moveWriterIndex(to: end)
+            return false
+        }
+        return true
+    }
+
+    /// Opens the file of `place` for reading. Returns nil if the file is missing or too short.
+    private func openFile(of place: ValuePlace) throws(StorageFailure) -> Int32? {
         let descriptor = Int32(self.call { Int(open(self.name(place.file), O_RDONLY | O_CLOEXEC)) })
         guard descriptor >= 0 else {
             guard errno == EMFILE || errno == ENFILE else { return nil }
             throw StorageFailure("cannot read a large value: no file descriptors are available")
         }
-        defer { close(descriptor) }
         var status = stat()
-        let length = Int(place.length)
         guard fstat(descriptor, &status) == 0, place.offset <= UInt64(status.st_size),
-            UInt64(length) <= UInt64(status.st_size) - place.offset
-        else { return nil }
-        var buffer = ByteBufferAllocator().buffer(capacity: length)
-        while buffer.readableBytes < length {
-            let done = buffer.readableBytes
-            let count = buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: length - done) { bytes in
-                let offset = off_t(place.offset) + off_t(done)
-                return max(0, self.call { pread(descriptor, bytes.baseAddress, length - done, offset) })
-            }
-            if count == 0 { return nil }
+            UInt64(place.length) <= UInt64(status.st_size) - place.offset
+        else {
+            close(descriptor)
+            return nil
         }
-        return buffer
+        return descriptor
+    }
+
+    private func read(_ descriptor: Int32, at offset: UInt64, count: Int, into buffer: inout ByteBuffer) -> Bool {
+        var done = 0
+        while done < count {
+            let left = count - done
+            let position = off_t(offset) + off_t(done)
+            let bytesRead = buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: left) { bytes in
+                max(0, self.call { pread(descriptor, bytes.baseAddress, left, position) })
+            }
+            if bytesRead == 0 { return false }
+            done += bytesRead
+        }
+        return true
     }
 
     // MARK: - Space

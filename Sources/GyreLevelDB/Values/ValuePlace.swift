@@ -35,6 +35,11 @@ struct ValuePlace: Hashable, Sendable {
         self.init(file: file, offset: offset, length: length)
     }
 
+    /// The length of the record that a value in LevelDB contains or refers to.
+    static func recordBytes(of value: ByteBuffer) -> Int {
+        ValuePlace(value).map { Int($0.length) } ?? value.readableBytes
+    }
+
     /// Appends the record's value.
     func write(into writer: inout ByteWriter) {
         writer.writeInteger(Self.version)

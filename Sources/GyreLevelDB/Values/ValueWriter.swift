@@ -27,6 +27,9 @@ struct ValueWriter: ~Copyable {
         self.bytes += Int(found.length)
     }
 
+    /// Takes a run into the commit that another author has written and synced.
+    mutating func adopt(run found: ValuePlace) { self.bytes += Int(found.length) }
+
     /// Writes a record and says where it lies.
     mutating func append(_ record: ObjectRecord, at place: RecordPlace) throws(StorageFailure) -> ValuePlace {
         var head = ByteWriter()

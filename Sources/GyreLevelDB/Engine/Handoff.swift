@@ -1,0 +1,24 @@
+import Dispatch
+import GyreStorage
+import NIOCore
+import Synchronization
+
+/// Long requests on their way from one storage thread to another, in order. `LevelDBOptions.queueMax` limits them.
+final class Handoff: Sendable {
+    private let requests = Mutex(CircularBuffer<StorageRequest>())
+    private let signals = DispatchSemaphore(value: 0)
+
+    func append(_ request: StorageRequest) {
+        self.requests.withLock { $0.append(request) }
+        self.signals.signal()
+    }
+
+    /// Waits for the next request. Returns nil once the handoff is closed and empty.
+    func take() -> StorageRequest? {
+        self.signals.wait()
+        return self.requests.withLock { $0.popFirst() }
+    }
+
+    /// Nothing may be appended afterward.
+    func close() { self.signals.signal() }
+}

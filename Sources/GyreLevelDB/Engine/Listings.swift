@@ -1,0 +1,140 @@
+package import GyreBase
+package import GyreStorage
+import NIOCore
+import Synchronization
+
+/// How much a listing may read before it is left to a thread for long requests.
+struct ListingLimits {
+    /// The most bytes of one record, without its runs.
+    var recordBytesMax = Int.max
+    /// The most bytes of all runs together.
+    var runBytesMax = Int.max
+    /// Objects whose runs have just been verified. A listing of digests does not read them again.
+    var verified: Set<ObjectName> = []
+}
+
+extension LevelDBEngine {
+    /// Objects of a range in storage order, up to its limits; blocks for disk reads and does not fill the block cache. `onRecord` gets
+    /// the whole record of each that can be read.
+    package func list(
+        _ range: ObjectRange, onRecord: (ObjectName, ObjectRecord) -> Void = { _, _ in }
+    ) throws(StorageFailure) -> ObjectPage {
+        guard let page = try self.list(range, within: ListingLimits(), onRecord: onRecord) else {
+            preconditionFailure("a listing without limits has exceeded them")
+        }
+        return page
+    }
+
+    /// The same, or nil if the listing would exceed `limits`. Of a verified journal, `onRecord` gets only the tail.
+    func list(
+        _ range: ObjectRange, within limits: ListingLimits, onRecord: (ObjectName, ObjectRecord) -> Void = { _, _ in }
+    ) throws(StorageFailure) -> ObjectPage? {
+        guard let first = range.runs.first else { return ObjectPage() }
+        let start = range.after.map { StorageKey.bytes(of: $0) } ?? StorageKey.lowerBound(of: first.lowerBound)
+        var rest = range.runs[...]
+        return try self.page(
+            from: start, range.countMax, range.bytesMax, range.shape, limits, range.overBefore, onRecord
+        ) {
+            key in
+            guard key.getInteger(at: key.readerIndex, as: UInt8.self) == StorageTable.objects.rawValue,
+                let token = key.getInteger(at: key.readerIndex + 1, as: UInt64.self).map(Token.init(rawValue:))
+            else { return .past }
+            while let run = rest.first, run.upperBound < token { rest.removeFirst() }
+            guard let run = rest.first else { return .past }
+            if token < run.lowerBound { return .between(StorageKey.lowerBound(of: run.lowerBound)) }
+            guard let name = try? StorageKey.name(from: key) else { return .unreadable }
+            return name == range.after ? .before : .entry(name)
+        }
+    }
+
+    func hints(
+        for target: NodeID, after: ObjectName?, _ countMax: Int, _ bytesMax: Int, within limits: ListingLimits
+    ) throws(StorageFailure) -> ObjectPage? {
+        var start = StorageKey.lowerBound(ofHintsFor: target)
+        if let after { RecordPlace(after, hintFor: target).setKey(&start) }
+        return try self.page(from: start, countMax, bytesMax, .records, limits) { key in
+            guard key.getInteger(at: key.readerIndex, as: UInt8.self) == StorageTable.hints.rawValue,
+                key.getInteger(at: key.readerIndex + 1, as: UInt64.self) == target.rawValue
+            else { return .past }
+            guard let name = try? StorageKey.hintName(from: key, target: target) else { return .unreadable }
+            return name == after ? .before : .entry(name)
+        }
+    }
+
+    /// What a storage key means to a listing.
+    private enum Listing {
+        case before
+        case entry(ObjectName)
+        case unreadable
+        /// Nothing before this key is wanted.
+        case between(ByteBuffer)
+        case past
+    }
+
+    private func page(
+        from start: ByteBuffer, _ countMax: Int, _ bytesMax: Int, _ shape: ListShape, _ limits: ListingLimits,
+        _ overBefore: WallTime? = nil,
+        _ onRecord: (ObjectName, ObjectRecord) -> Void = { _, _ in }, _ judge: (ByteBuffer) -> Listing
+    ) throws(StorageFailure) -> ObjectPage? {
+        var page = ObjectPage()
+        var limits = limits
+        var isTooLong = false
+        var bytes = 0
+        var looked = 0
+        var scratch = ByteBuffer()
+        var failure: StorageFailure?
+        try self.scan(from: start) { key, value in
+            let name: ObjectName
+            let key = ByteBuffer(bytes: key)
+            switch judge(key) {
+            case .past: return .end
+            case .before: return .next
+            case .between(let key): return .skip(to: key)
+            case .unreadable:
+                self.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed)
+                return .next
+            case .entry(let found): name = found
+            }
+            guard page.hasRoom(bytes, countMax, bytesMax), ObjectPage.mayLook(looked, countMax) else {
+                page.next = name
+                return .end
+            }
+            looked += 1
+            scratch.clear(minimumCapacity: value.count)
+            scratch.writeBytes(value)
+            let found: HeldRecord?
+            do throws(StorageFailure) {
+                found = try self.listed(scratch, of: name, at: key, shape, &limits)
+            } catch {
+                failure = error
+                return .end
+            }
+            guard let held = found else {
+                isTooLong = true
+                return .end
+            }
+            if case .corrupt = held { self.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed) }
+            if case .held(let record) = held { onRecord(name, record) }
+            guard let entry = ListedObject(name, held, shape, overBefore: overBefore) else { return .next }
+            bytes += entry.bytes
+            page.entries.append(entry)
+            return .next
+        }
+        if let failure { throw failure }
+        return isTooLong ? nil : page
+    }
+
+    /// Reads as much of a record as a listing needs, and deducts that from `limits`. Returns nil if it exceeds them.
+    private func listed(
+        _ value: ByteBuffer, of name: ObjectName, at key: ByteBuffer, _ shape: ListShape, _ limits: inout ListingLimits
+    ) throws(StorageFailure) -> HeldRecord? {
+        guard ValuePlace.recordBytes(of: value) <= limits.recordBytesMax else { return nil }
+        let held = try self.record(value, of: name, at: key)
+        guard shape != .heads else { return held }
+        let runBytes = held.runBytes(for: .record)
+        if runBytes == 0 || shape == .digests && limits.verified.contains(name) { return held }
+        guard runBytes <= limits.runBytesMax else { return nil }
+        limits.runBytesMax -= runBytes
+        return try self.completed(held, of: name, for: .record)
+    }
+}

@@ -1,0 +1,35 @@
+import GyreBase
+import GyreStorage
+
+/// The requests that the writer has set aside, in their original order.
+///
+/// The first one is long, and another thread prepares it. The others are long too, or must not overtake one of these
+/// requests. Nothing changes the objects of the first request while it is here.
+struct PostponedWrites {
+    private(set) var requests: [StorageRequest] = []
+    /// Whether one of them is a background request.
+    private(set) var hasBackground = false
+    /// The objects whose later writes must wait.
+    private var names: Set<ObjectName> = []
+
+    /// Whether `request` must wait. A background request runs after all requests that were queued before it.
+    func blocks(_ request: StorageRequest) -> Bool {
+        guard !self.requests.isEmpty else { return false }
+        return request.isBackground || request.written.map(self.names.contains) ?? false
+    }
+
+    mutating func append(_ request: StorageRequest) {
+        // Clients may overtake a background request until its preparation begins.
+        if self.requests.isEmpty || !request.isBackground { self.names.formUnion(Self.names(changedBy: request)) }
+        if request.isBackground { self.hasBackground = true }
+        self.requests.append(request)
+    }
+
+    private static func names(changedBy request: StorageRequest) -> [ObjectName] {
+        switch request {
+        case .remove(_, let objects): objects.map(\.name)
+        case .collect(_, let name, _, _, _): [name]
+        default: request.written.map { [$0] } ?? []
+        }
+    }
+}

@@ -1,0 +1,108 @@
+import GyreBase
+import GyreStorage
+import NIOCore
+
+/// The result of the slow part of a request that the writer has postponed.
+///
+/// `PostponedWrites` keeps the objects of the request unchanged until it is committed, so the result stays valid.
+enum LongWrite: Sendable {
+    /// The change of one record. Everything that it adds to value files is already synced.
+    struct Change: Sendable {
+        let place: RecordPlace
+        let wall: WallTime
+        let held: HeldRecord
+        var decision: RecordDecision
+        var obsoleteRuns: [ObsoleteRun] = []
+        var newRuns: [NewRun] = []
+        /// The record to store, without the entries of `newRuns`. Nil if the request changes nothing.
+        var record: ObjectRecord?
+        /// Nil unless `record` has been written to a value file.
+        var valuePlace: ValuePlace?
+    }
+
+    indirect case change(Change)
+    /// The hint that the request wants to drop.
+    case hint(HeldRecord)
+    /// The runs of the objects that the request wants to remove.
+    case removal([ObjectName: [ObsoleteRun]])
+    /// The objects in the range of a listing that were found intact, including their runs.
+    case listing(verified: Set<ObjectName>)
+}
+
+/// Reads, merges, writes and syncs for postponed requests, one at a time. Confined to its thread.
+struct LongWritePreparer: ~Copyable {
+    private let engine: LevelDBEngine
+    private var values: ValueWriter
+
+    init(_ engine: LevelDBEngine) {
+        self.engine = engine
+        self.values = ValueWriter(engine.values, as: .longPreparer)
+        self.values.pace = .steady
+    }
+
+    /// Prepares the first of the `PostponedWrites`. All earlier writes to its objects must have been committed.
+    mutating func prepare(_ request: StorageRequest) throws(StorageFailure) -> LongWrite {
+        switch request {
+        case .remove(_, let objects): return .removal(try self.runs(of: objects.map(\.name)))
+        case .list(_, let range):
+            var verified: Set<ObjectName> = []
+            _ = try self.engine.list(range) { name, _ in verified.insert(name) }
+            return .listing(verified: verified)
+        case .hint(_, .drop(let target, let name, _)): return .hint(try self.held(RecordPlace(name, hintFor: target)))
+        case .heal(_, let name, let record):
+            let held = try self.held(RecordPlace(name))
+            let rule = try WriteRule(healing: held, of: name, with: record, isCommitted: true, in: self.engine)
+            return .change(try self.change(held, by: rule))
+        default:
+            guard let rule = WriteRule(request) else {
+                preconditionFailure("the writer postpones only requests that read or change records")
+            }
+            let held = try self.held(rule.place)
+            return .change(try self.change(held, by: rule))
+        }
+    }
+
+    /// The request is committed. Until then its value file is not swept, because LevelDB does not know its contents.
+    mutating func end() { self.values.end() }
+
+    /// Like the writer, this prefers the cache, which may still have a record that is damaged on disk.
+    private func held(_ place: RecordPlace) throws(StorageFailure) -> HeldRecord {
+        if place.target == nil, let held = self.engine.cache.held(place.name) { return held }
+        var scratch = ByteBuffer()
+        return try self.engine.held(place, scratch: &scratch)
+    }
+
+    private mutating func change(_ held: HeldRecord, by rule: WriteRule) throws(StorageFailure) -> LongWrite.Change {
+        let name = rule.place.name
+        let isObject = rule.place.target == nil
+        var change = LongWrite.Change(place: rule.place, wall: rule.wall, held: held, decision: rule.decide(held))
+        if isObject, let next = change.decision.write, let obsolete = ObsoleteEntries(of: held, before: next) {
+            if obsolete.mayBePart(of: next, mayKeepValue: rule.mayKeepValue) {
+                change.decision = rule.decide(try self.engine.whole(held, of: name))
+            }
+            if change.decision.write != nil { change.obsoleteRuns = try self.engine.runs(of: name, with: obsolete) }
+        }
+        guard var record = change.decision.write else { return change }
+        if isObject {
+            let storeBytesMax = self.engine.options.storeBytesMax
+            change.newRuns = try self.values.seal(&record, after: held, of: name, storeBytesMax: storeBytesMax)
+        }
+        change.record = record
+        if self.engine.keepsApart(record) { change.valuePlace = try self.values.append(record, at: rule.place) }
+        try self.values.flush(isSynced: true)
+        return change
+    }
+
+    private func runs(of names: [ObjectName]) throws(StorageFailure) -> [ObjectName: [ObsoleteRun]] {
+        var runs: [ObjectName: [ObsoleteRun]] = [:]
+        var scratch = ByteBuffer()
+        for name in names {
+            let place = RecordPlace(name)
+            guard let held = try self.engine.held(place, scratch: &scratch, bytesMax: CommitWriter.tailBytesMax),
+                let obsolete = ObsoleteEntries(of: held, before: nil)
+            else { continue }
+            runs[name] = try self.engine.runs(of: name, with: obsolete)
+        }
+        return runs
+    }
+}

@@ -1,0 +1,158 @@
+import GyreBase
+import GyreCausality
+import GyreStorage
+import NIOCore
+
+/// The entries of a journal that a write makes obsolete.
+struct ObsoleteEntries {
+    /// Their offsets. The runs that end within this range or at its end are removed.
+    let range: Range<Int>
+    /// Whether the journal is removed or replaced, or gets a sibling. Otherwise it is only trimmed.
+    private let endsJournal: Bool
+
+    /// Nil if all runs stay when `next` follows what is `held`. A `next` of nil stands for the removal of the object.
+    init?(of held: HeldRecord, before next: ObjectRecord?) {
+        guard held.mayHaveRuns else { return nil }
+        guard case .held(let record) = held, let old = Siblings(journal: record.body)?.versions.first else {
+            self.range = 0..<Int.max
+            self.endsJournal = true
+            return
+        }
+        let start = old.journalStart.length
+        guard let next, Siblings.isTail(next.body) else {
+            // A scan beyond the last run could have to skip all the deleted runs of an earlier journal.
+            self.range = start..<start + max(0, old.bytesMissing)
+            self.endsJournal = true
+            return
+        }
+        guard let newStart = Siblings.largeJournal(in: next.body)?.journalStart.length, start < newStart else {
+            return nil
+        }
+        self.range = start..<newStart
+        self.endsJournal = false
+    }
+
+    /// Whether `next` may contain the journal, so that the write must be decided again with all entries.
+    func mayBePart(of next: ObjectRecord, mayKeepValue: Bool) -> Bool {
+        self.endsJournal && (next.versionCount > 1 || mayKeepValue)
+    }
+}
+
+/// A run that is in the store and is about to be removed.
+struct ObsoleteRun: Sendable {
+    let key: ByteBuffer
+    /// The length of its value in LevelDB.
+    let valueBytes: Int
+    /// Nil unless its entries are in a value file.
+    var place: ValuePlace?
+}
+
+/// A run that is about to be entered in LevelDB.
+struct NewRun: Sendable {
+    /// The key, followed by the value.
+    let keyAndValue: ByteBuffer
+    let keyBytes: Int
+    /// The length of its entries.
+    let entryBytes: Int
+    /// Nil unless its entries have been written to a value file.
+    let place: ValuePlace?
+}
+
+extension LevelDBEngine {
+    /// The runs that contain only obsolete entries. The commit under way must not have changed the object's runs.
+    func runs(of name: ObjectName, with entries: ObsoleteEntries) throws(StorageFailure) -> [ObsoleteRun] {
+        var runs: [ObsoleteRun] = []
+        try self.scanRuns(of: name, from: entries.range.lowerBound, to: entries.range.upperBound) { end, value in
+            guard end <= entries.range.upperBound else { return }
+            let place = value.count == ValuePlace.bytes ? ValuePlace(ByteBuffer(bytes: value)) : nil
+            runs.append(ObsoleteRun(key: StorageKey.run(of: name, end: end), valueBytes: value.count, place: place))
+        }
+        for index in runs.indices {
+            guard let place = runs[index].place, try !self.isIndexed(place, for: name) else { continue }
+            runs[index].place = nil
+        }
+        return runs
+    }
+}
+
+extension ValueWriter {
+    /// From so many bytes on the entries of a record become a run.
+    private static let tailBytesMost = 2 << 10
+
+    /// What was appended last stays with the record up to so many bytes, since the next read asks for just that.
+    private static let keptBytesMost = 12 << 10
+
+    /// A run is freed only when its journal has dropped all of it, so those of a large journal are kept short.
+    private static let largeRunBytesMax = 1 << 20
+
+    /// Moves the earlier entries of a journal from `record`, which follows what was `held`, into runs. A run of more
+    /// than `storeBytesMax` is written to the value file.
+    mutating func seal(_ record: inout ObjectRecord, after held: HeldRecord, of name: ObjectName, storeBytesMax: Int)
+        throws(StorageFailure) -> [NewRun]
+    {
+        guard record.body.readableBytes > Self.tailBytesMost, let journal = Siblings(journal: record.body),
+            let version = journal.versions.first, let mark = version.journal
+        else { return [] }
+        var new = 0
+        if case .held(let old) = held, let before = Siblings(journal: old.body)?.versions.first?.journal {
+            new = version.bytes(after: before)
+        }
+        var kept = version.value
+        let keptBytes = new > Self.keptBytesMost ? 0 : min(new, kept.readableBytes)
+        guard kept.readableBytes > keptBytes else { return [] }
+        let runBytesMax = version.isLargeJournal ? Self.largeRunBytesMax : .max
+        var runs: [NewRun] = []
+        while kept.readableBytes > keptBytes,
+            let entries = kept.readSlice(length: min(kept.readableBytes - keptBytes, runBytesMax))
+        {
+            let key = StorageKey.run(of: name, end: mark.length - kept.readableBytes)
+            runs.append(try self.run(of: entries, key: key, isApart: entries.readableBytes > storeBytesMax))
+        }
+        record = record.with(journal, entries: kept)
+        return runs
+    }
+
+    private mutating func run(of entries: ByteBuffer, key: ByteBuffer, isApart: Bool) throws(StorageFailure)
+        -> NewRun
+    {
+        var key = key
+        let keyBytes = key.readableBytes
+        var writer = ByteWriter(taking: &key)
+        var place: ValuePlace?
+        if isApart {
+            place = try self.append(ByteBuffer(integer: RecordFormat.version), entries)
+            place?.write(into: &writer)
+        } else {
+            writer.writeInteger(RecordFormat.version)
+            writer.writeImmutableBuffer(entries)
+        }
+        return NewRun(keyAndValue: writer.finish(), keyBytes: keyBytes, entryBytes: entries.readableBytes, place: place)
+    }
+}
+
+extension CommitWriter {
+    /// Puts runs into the batch.
+    mutating func add(_ runs: [NewRun], of name: ObjectName) {
+        guard !runs.isEmpty else { return }
+        self.runsChanged.insert(name)
+        for run in runs {
+            if let place = run.place { self.batch.put(place.entry(of: name), keyBytes: ValuePlace.keyBytes) }
+            self.batch.put(run.keyAndValue, keyBytes: run.keyBytes)
+            self.batchBytes += run.entryBytes
+        }
+    }
+
+    /// Puts the removal of runs into the batch.
+    mutating func remove(_ runs: [ObsoleteRun], of name: ObjectName) {
+        guard !runs.isEmpty else { return }
+        self.runsChanged.insert(name)
+        for run in runs {
+            self.batch.delete(run.key)
+            self.batch.garbageBytes += run.key.readableBytes + run.valueBytes
+            guard let place = run.place else { continue }
+            self.batch.garbageBytes += ValuePlace.entryBytes
+            self.batch.delete(place.key)
+            self.values.release(place)
+        }
+    }
+}

@@ -1,0 +1,68 @@
+import GyreBase
+import GyreStorage
+import NIOCore
+
+/// How a request changes one record, for the threads that prepare writes.
+struct WriteRule {
+    let place: RecordPlace
+    /// When a hint was kept.
+    private(set) var wall = WallTime(milliseconds: 0)
+    /// See `Update.mayKeepValue`.
+    private(set) var mayKeepValue = false
+    let decide: (HeldRecord) -> RecordDecision
+
+    /// Nil for a request that does not change exactly one record, and for a heal, whose rule depends on the disk.
+    init?(_ request: StorageRequest) {
+        switch request {
+        case .update(_, let name, let update):
+            self.place = RecordPlace(name)
+            self.mayKeepValue = update.mayKeepValue
+            self.decide = { RecordRules.update($0, update, name: name) }
+        case .merge(_, let name, let record, _, _, let check):
+            self.place = RecordPlace(name)
+            self.decide = { RecordRules.merge($0, record, name: name, check: check) }
+        case .collect(_, let name, let moment, let since, let retires):
+            self.place = RecordPlace(name)
+            self.decide = {
+                RecordRules.collect($0, expiredBefore: moment, datedSince: since, retires: retires, name: name)
+            }
+        case .hint(_, .keep(let target, let name, let record, let wall)):
+            self.place = RecordPlace(name, hintFor: target)
+            self.wall = wall
+            self.decide = { RecordRules.merge($0, record, name: name, heals: false) }
+        case .hint(_, .update(let target, let name, let update, let wall)):
+            self.place = RecordPlace(name, hintFor: target)
+            self.wall = wall
+            self.decide = { RecordRules.update($0, update, name: name) }
+        case .heal, .hint, .remove, .list, .endings, .read, .lease, .keep, .transactions, .changes, .figures,
+            .checkpoint:
+            return nil
+        }
+    }
+
+    /// The rule for healing what is `held` with `record`. It `isCommitted` unless the commit under way has written it.
+    init(
+        healing held: HeldRecord, of name: ObjectName, with record: ByteBuffer, isCommitted: Bool,
+        in engine: LevelDBEngine
+    )
+        throws(StorageFailure)
+    {
+        self.place = RecordPlace(name)
+        var scratch = ByteBuffer()
+        if case .held = held, case .corrupt = try engine.whole(held, of: name) {
+            self.decide = { _ in RecordRules.merge(.corrupt, record, name: name, heals: true) }
+        } else if isCommitted, engine.cache.record(name) != nil,
+            case .corrupt = try engine.held(RecordPlace(name), scratch: &scratch)
+        {
+            // The damaged record is still in memory, and is written again.
+            self.decide = { held in
+                guard case .held(let known) = held else {
+                    return RecordRules.merge(held, record, name: name, heals: true)
+                }
+                return RecordRules.restore(known, record, name: name)
+            }
+        } else {
+            self.decide = { RecordRules.merge($0, record, name: name, heals: true) }
+        }
+    }
+}
