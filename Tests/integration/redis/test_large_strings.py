@@ -201,3 +201,31 @@ def test_every_way_to_store_a_string_reaches_the_limit(nodes, both, tmp_path):
     gyre(nodes, "put", "--bucket=redis", "by-gyre", "--file", tmp_path / "value")
     is_same = client("GET", "by-gyre") == value
     assert is_same
+
+
+@pytest.mark.parametrize("strict", ["on", pytest.param("off", marks=pytest.mark.long)])
+def test_strings_keep_every_change_while_a_node_joins(cluster, strict):
+    nodes = cluster(3, partitions=16, strict_redis=strict)
+    clients = [node.client() for node in nodes]
+    expected = {f"k{number}": "." * 20_000 for number in range(12)}
+    for key, value in expected.items():
+        assert clients[0]("SETRANGE", key, 0, value) == len(value)
+
+    def change_all():
+        for key, value in expected.items():
+            client = clients[len(value) % len(clients)]
+            word = f"<{len(value)}>"
+            assert client("APPEND", key, word) == len(value) + len(word)
+            assert client("SETRANGE", key, 0, word) == len(value) + len(word)
+            expected[key] = word + value[len(word) :] + word
+
+    joined = nodes.add(wait=False)
+    until(lambda: change_all() or joined.is_healthy(4), "the node has joined")
+    clients.append(joined.client())
+    change_all()
+    owners = {owner["name"] for key in expected for owner in gyre(nodes, "explain", "--bucket=redis", key, "--json").json()["owners"]}
+    assert joined.name in owners
+    for client in clients:
+        for key, value in expected.items():
+            is_same = client("GET", key) == client("GETRANGE", key, 0, -1) == value
+            assert is_same, key
