@@ -1,9 +1,11 @@
 """Collections above 32 MiB in strict databases, as docs/internals/large-collections.md describes them."""
 
 import contextlib
+import itertools
 import os
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -136,14 +138,21 @@ def await_settled(nodes):
     until(lambda: all(is_settled(node) for node in nodes), "the cluster has settled", 120, 0.5)
 
 
-def copy_through_files(nodes, queue, directory):
+def owners(nodes, key):
+    names = {owner["name"] for owner in gyre(nodes, "explain", "--bucket=redis", key, "--json").json()["owners"]}
+    return [node for node in nodes if node.name in names]
+
+
+def copy_through_files(nodes, queue, directory, watch=lambda phase: contextlib.nullcontext()):
     for save, load, path in (("backup", "restore", directory / "backup"), ("export", "import", directory / "dump.rdb")):
-        gyre(nodes, save, path)
-        assert nodes[0].client()("DEL", queue.kind.key) == 1
-        # Other clients may have changed their keys since the export.
-        gyre(nodes, load, path, *(["--overwrite"] if load == "import" else []))
-        queue.turn(nodes[-1].client(), 3)
-        queue.check([nodes[0], nodes[-1]])
+        with watch(save):
+            gyre(nodes, save, path, *(["--database=0"] if save == "export" else []))
+        with watch(f"DEL before {load}"):
+            assert nodes[0].client()("DEL", queue.kind.key) == 1
+        with watch(load):
+            gyre(nodes, load, path)
+            queue.turn(nodes[-1].client(), 3)
+            queue.check([nodes[0], nodes[-1]])
 
 
 def test_hash_above_32_mib_is_trimmed_copied_and_needs_a_strict_database(cluster, tmp_path):
@@ -196,26 +205,38 @@ def cost_of_small_commands(nodes, client, queue):
 
 @contextlib.contextmanager
 def longest_pause(nodes, pauses, phase):
-    """Records the longest time that a client of another key waits for a write and a read at any node."""
+    """Records the longest time that a client of another key waits for a write and a read at any of `nodes`."""
     done = threading.Event()
 
     def watch(node):
+        longest = 0
         with node.client() as client:
-            while not done.wait(0.005):
-                for command in (("INCR", f"other:{node.name}"), ("GET", f"other:{node.name}")):
+            client("SELECT", 1)
+            # With eight keys, every node is an owner of some.
+            for number in itertools.cycle(range(8)):
+                for command in ("INCR", "GET"):
                     began = time.monotonic()
-                    client(*command)
-                    pauses[phase] = max(pauses.get(phase, 0), round(time.monotonic() - began, 3))
+                    reply = client(command, f"other:{node.name}:{number}")
+                    longest = max(longest, time.monotonic() - began)
+                    assert not is_error(reply), (phase, node, reply)
+                if done.wait(0.005):
+                    return longest
 
-    threads = [threading.Thread(target=watch, args=[node]) for node in nodes.running]
-    for thread in threads:
-        thread.start()
-    try:
-        yield
-    finally:
-        done.set()
-        for thread in threads:
-            thread.join()
+    with ThreadPoolExecutor(len(nodes)) as pool:
+        watchers = [pool.submit(watch, node) for node in nodes]
+        try:
+            yield
+        finally:
+            done.set()
+    pauses[phase] = round(max(watcher.result() for watcher in watchers), 3)
+    print(f"{phase}: {pauses[phase]} s")
+
+
+def miss_writes(nodes, node, client, queue, turns):
+    node.kill()
+    until(lambda: not is_error(client("EXPIRE", "big", 100_000)), "the lock of the dead node has ended")
+    for _ in range(turns):
+        queue.turn(client, 500)
 
 
 @pytest.mark.long
@@ -224,46 +245,49 @@ def test_collection_of_128_mib(cluster, tmp_path, kind):
     nodes = strict_cluster(cluster, 5, memory="4GiB")
     client = nodes[0].client()
     pauses = {}
+
+    def watch(phase):
+        return longest_pause(nodes.running, pauses, phase)
+
     queue = Queue(kind("big", 200), 500)
     count = 127 * MIB // {Hash: 224, Set: 216, SortedSet: 222, Stream: 238}[kind]
-    with longest_pause(nodes, pauses, "growing"):
+    with watch("growing"):
         queue.fill(client, count)
     assert is_error(client("RENAME", "big", "other"), "TOOLARGE")
-    with longest_pause(nodes, pauses, "trimming"):
+    with watch("trimming"):
         for step in range(count // 500):
             queue.turn(client, 500)
             assert step % 100 or record_bytes(nodes, "big") < 200 * MIB
-    with longest_pause(nodes, pauses, "loading"):
+    with watch("loading"):
         queue.check(nodes)
 
     small = Queue(kind("small", 200), 500)
     small.fill(client, 200)
-    with longest_pause(nodes, pauses, "small commands"):
+    with watch("small commands"):
         for _ in range(1000):
             queue.turn(client, 1)
     costs = [cost_of_small_commands(nodes, client, one) for one in (small, queue)]
-    print(f"{kind.__name__}: {record_bytes(nodes, 'big') / MIB:.0f} MiB stored, {costs[0] * 1e6:.0f} and {costs[1] * 1e6:.0f} µs, {pauses}")
+    print(f"{kind.__name__}: {record_bytes(nodes, 'big') / MIB:.0f} MiB stored, {costs[0] * 1e6:.0f} and {costs[1] * 1e6:.0f} µs")
 
-    for node in nodes[1:4]:
-        node.kill()
-        until(lambda: not is_error(client("EXPIRE", "big", 100_000)), "the lock of the dead node has ended")
-        for _ in range(20):
-            queue.turn(client, 500)
-        nodes.start(wait=False)
-        await_settled(nodes)
-        until(lambda: is_in_sync(nodes, "big"), "the owners agree")
-    with longest_pause(nodes, pauses, "repair"):
-        gyre(nodes, "repair", "--wait")
-    with longest_pause(nodes, pauses, "join"):
-        nodes.add(wait=False)
-        await_settled(nodes)
-    queue.check(nodes)
-    with longest_pause(nodes, pauses, "backup, restore, export and import"):
-        copy_through_files(nodes, queue, tmp_path)
-    print(pauses)
+    # After a short absence, an owner needs only a tail. After a long one, it is behind the window and needs the whole record.
+    owner = owners(nodes, "big")[-1]
+    for phase, turns in (("catch-up", 20), ("repair", count // 1000)):
+        miss_writes(nodes, owner, client, queue, turns)
+        with watch(phase):
+            nodes.start(wait=False)
+            until(lambda: gyre(nodes, "repair", "--wait", code=None).code == 0, "a repair has reached all nodes", 120, 0.5)
+            await_settled(nodes)
+            assert is_in_sync(nodes, "big")
+    # A new node with this weight usually becomes an owner of the key.
+    while nodes[-1] not in owners(nodes, "big") or len(nodes) == 5:
+        with watch(f"join of node {len(nodes) + 1}"):
+            nodes.add(wait=False, weight=4)
+            await_settled(nodes)
+    queue.check([nodes[0], nodes[-1]])
+    copy_through_files(nodes, queue, tmp_path, watch)
 
     extra = range(queue.live.stop, queue.live.stop + 20_000)
     replies = [reply for first in extra[::500] for reply in client.pipeline(queue.kind.add(range(first, first + 500)))]
     assert is_error(replies[-1], "TOOLARGE") and "128 MiB" in replies[-1]
     assert costs[1] <= 2 * costs[0]
-    assert max(pauses[phase] for phase in ("trimming", "loading", "small commands")) <= 0.1
+    assert max(pauses.values()) <= 0.1, pauses
