@@ -18,3 +18,15 @@ void gyre_xxh128_get(const void *state, uint8_t hash[16]) {
 }
 
 void gyre_xxh128_free(void *state) { XXH3_freeState(state); }
+
+void *gyre_xxh3_64_begin(uint64_t seed) {
+    XXH3_state_t *state = XXH3_createState();
+    if (state != NULL) XXH3_64bits_reset_withSeed(state, seed);
+    return state;
+}
+
+void gyre_xxh3_64_add(void *state, const void *bytes, size_t length) { XXH3_64bits_update(state, bytes, length); }
+
+uint64_t gyre_xxh3_64_get(const void *state) { return XXH3_64bits_digest(state); }
+
+void gyre_xxh3_64_free(void *state) { XXH3_freeState(state); }

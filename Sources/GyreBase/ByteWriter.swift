@@ -12,6 +12,11 @@ package struct ByteWriter: ~Copyable {
     @usableFromInline var memory: UnsafeMutableRawBufferPointer
     /// Where the next byte goes, as an index of the buffer.
     @usableFromInline package internal(set) var writerIndex: Int
+    /// What was written before `buffer`; nil unless the writer was created by `inParts`.
+    private var parts: [ByteBuffer]?
+
+    /// Shorter buffers are always copied.
+    private static var partBytesMin: Int { 256 << 10 }
 
     /// Begins with nothing, and room for so many bytes.
     package init(capacity: Int = 64) {
@@ -32,6 +37,31 @@ package struct ByteWriter: ~Copyable {
     package consuming func finish() -> ByteBuffer {
         self.buffer.moveWriterIndex(to: self.writerIndex)
         return self.buffer
+    }
+
+    /// Creates a writer that refers to long buffers instead of copying them. Its indices restart after each such buffer,
+    /// so it supports only appending, and must be ended with `finishParts`.
+    package static func inParts() -> ByteWriter {
+        var writer = ByteWriter()
+        writer.parts = []
+        return writer
+    }
+
+    /// All that was written, as buffers to be read in order.
+    package consuming func finishParts() -> [ByteBuffer] {
+        let earlier = self.parts ?? []
+        return earlier + [self.finish()]
+    }
+
+    @inline(never)
+    private mutating func appendPart(_ bytes: ByteBuffer) {
+        self.buffer.moveWriterIndex(to: self.writerIndex)
+        let written = self.buffer
+        self.parts?.append(written)
+        self.parts?.append(bytes)
+        self.buffer = ByteBufferAllocator().buffer(capacity: 64)
+        self.writerIndex = 0
+        self.memory = self.buffer.withVeryUnsafeMutableBytes { $0 }
     }
 
     /// Makes room for `count` bytes, so that writing them moves no memory.
@@ -117,6 +147,7 @@ package struct ByteWriter: ~Copyable {
 
     /// Appends the readable bytes of `bytes`.
     package mutating func writeImmutableBuffer(_ bytes: ByteBuffer) {
+        if bytes.readableBytes >= Self.partBytesMin, self.parts != nil { return self.appendPart(bytes) }
         bytes.withUnsafeReadableBytes { self.writeBytes($0) }
     }
 

@@ -39,6 +39,30 @@ extension Token {
     }
 }
 
+/// `StableHash.xxh3` of bytes that arrive in pieces. Confined to the thread that created it.
+package final class RunningHash {
+    private let state: UnsafeMutableRawPointer
+    /// The number of bytes that were added.
+    package private(set) var count = 0
+
+    /// Creates the hash of no bytes under `seed`.
+    package init(seed: UInt64) {
+        guard let state = gyre_xxh3_64_begin(seed) else { preconditionFailure("no memory") }
+        self.state = state
+    }
+
+    deinit { gyre_xxh3_64_free(self.state) }
+
+    /// Appends `bytes` to the input.
+    package func add(_ bytes: UnsafeRawBufferPointer) {
+        gyre_xxh3_64_add(self.state, bytes.baseAddress, bytes.count)
+        self.count += bytes.count
+    }
+
+    /// The hash of all bytes so far.
+    package var value: UInt64 { gyre_xxh3_64_get(self.state) }
+}
+
 /// XXH128 of a file that comes in pieces, so that people can check it with `xxh128sum`. Confined to whoever made it.
 package final class FileHash {
     private let state: UnsafeMutableRawPointer

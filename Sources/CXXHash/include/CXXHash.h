@@ -15,4 +15,10 @@ void gyre_xxh128_add(void *state, const void *bytes, size_t length);
 void gyre_xxh128_get(const void *state, uint8_t hash[16]);
 void gyre_xxh128_free(void *state);
 
+/// `gyre_xxh3_64` of bytes that arrive in pieces. `begin` returns null if there is no memory.
+void *gyre_xxh3_64_begin(uint64_t seed);
+void gyre_xxh3_64_add(void *state, const void *bytes, size_t length);
+uint64_t gyre_xxh3_64_get(const void *state);
+void gyre_xxh3_64_free(void *state);
+
 #endif

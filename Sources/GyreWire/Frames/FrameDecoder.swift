@@ -7,8 +7,15 @@ package import NIOCore
 /// are accepted; `completeHandshake` lets all others in. Holds at most the bytes received of one unfinished frame and
 /// what came in one `append` after it. The cost is linear in the bytes however they are cut. A value with one owner, its
 /// connection; the buffers in a frame share the storage that they arrived in.
-package struct FrameDecoder: Sendable {
+package struct FrameDecoder {
+    /// A payload of at least this size is checksummed while it arrives, so that no single call reads or copies all of it.
+    private static let longPayloadBytes = 4 << 20
+    /// Room after a long frame for the bytes that arrive together with its end.
+    private static let spareBytes = 512 << 10
+
     private var pending = ByteBuffer()
+    /// The checksum of the part of a long payload that has arrived.
+    private var runningHash: RunningHash?
     private var failure: WireError?
     /// Whether only handshake frames are accepted.
     package private(set) var isInHandshake: Bool
@@ -56,18 +63,44 @@ package struct FrameDecoder: Sendable {
         guard let word = try? reader.readFixed(as: UInt64.self) else { return nil }
         let kind = try self.kind(in: word)
         let payloadBytes = Int(word >> 32)
-        guard let checksum = try? reader.readFixed(as: UInt64.self), reader.readableBytes >= payloadBytes else {
+        guard let checksum = try? reader.readFixed(as: UInt64.self) else { return nil }
+        let isLong = payloadBytes >= Self.longPayloadBytes
+        let longChecksum = isLong ? self.hashReceived(ofPayload: payloadBytes, seed: word) : nil
+        guard reader.readableBytes >= payloadBytes else {
+            if isLong { self.reserve(frameBytes: FrameHeader.bytes + payloadBytes) }
             return nil
         }
         reader.end(after: payloadBytes)
         self.pending.moveReaderIndex(forwardBy: FrameHeader.bytes + payloadBytes)
         if self.pending.readableBytes == 0 { self.pending = ByteBuffer() }
-        guard reader.xxh3OfRest(seed: word) == checksum else { throw .checksumMismatch(kind) }
+        guard (longChecksum ?? reader.xxh3OfRest(seed: word)) == checksum else { throw .checksumMismatch(kind) }
         do throws(DecodeError) {
             return try Frame(kind: kind, decoding: &reader)
         } catch {
             throw .malformed(kind, error)
         }
+    }
+
+    /// Adds the bytes that have arrived to the checksum, and returns it once the payload is complete.
+    private mutating func hashReceived(ofPayload payloadBytes: Int, seed: UInt64) -> UInt64? {
+        let hash = self.runningHash ?? RunningHash(seed: seed)
+        self.pending.withUnsafeReadableBytes { frame in
+            let end = min(frame.count, FrameHeader.bytes + payloadBytes)
+            hash.add(UnsafeRawBufferPointer(rebasing: frame[(FrameHeader.bytes + hash.count)..<end]))
+        }
+        let isComplete = hash.count == payloadBytes
+        self.runningHash = isComplete ? nil : hash
+        return isComplete ? hash.value : nil
+    }
+
+    /// Allocates the whole frame once a sixteenth of it has arrived. Doubling the buffer to the end would copy up to half
+    /// of the frame in one call, and allocating it at once would let a header alone claim the address space.
+    private mutating func reserve(frameBytes: Int) {
+        let received = self.pending.readableBytes
+        guard received >= frameBytes / 16, received + self.pending.writableBytes < frameBytes else { return }
+        var whole = ByteBufferAllocator().buffer(capacity: frameBytes + Self.spareBytes)
+        whole.writeImmutableBuffer(self.pending)
+        self.pending = whole
     }
 
     /// Checks the first eight bytes, before anything waits for the announced length.

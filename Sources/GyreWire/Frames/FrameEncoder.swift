@@ -55,6 +55,36 @@ package enum FrameEncoder {
         }
     }
 
+    /// The frame of a message with long records, which are not copied. The checksum still reads all of them.
+    package static func parts(of message: PeerMessage) throws(WireError) -> FrameParts {
+        try Self.parts(message.kind) { out throws(DecodeError) in try message.encode(into: &out) }
+    }
+
+    /// The frame of a response with long records, which are not copied. The checksum still reads all of them.
+    package static func parts(of response: ClientResponse, tag: UInt64) throws(WireError) -> FrameParts {
+        try Self.parts(.clientResponse) { out throws(DecodeError) in
+            out.writeInteger(tag)
+            try response.encode(into: &out)
+        }
+    }
+
+    private static func parts(
+        _ kind: FrameKind, body: (inout ByteWriter) throws(DecodeError) -> Void
+    ) throws(WireError) -> FrameParts {
+        var out = ByteWriter.inParts()
+        do throws(DecodeError) { try body(&out) } catch { throw .unencodable(kind, error) }
+        let payload = out.finishParts()
+        let payloadBytes = payload.reduce(0) { $0 + $1.readableBytes }
+        let bytes = FrameHeader.bytes + payloadBytes
+        guard bytes <= kind.bytesMax else { throw .frameTooLong(bytes: bytes, bytesMax: kind.bytesMax) }
+        let word = FrameHeader.word(payloadBytes: UInt32(payloadBytes), kind: kind)
+        let hash = RunningHash(seed: word)
+        for part in payload { part.withUnsafeReadableBytes { hash.add($0) } }
+        var header = ByteBuffer(integer: word)
+        header.writeInteger(hash.value)
+        return FrameParts([header] + payload)
+    }
+
     /// Leaves room for the header, lets `body` write the payload, then fills the header in.
     private static func append(
         _ kind: FrameKind, to buffer: inout ByteBuffer, body: (inout ByteWriter) throws(DecodeError) -> Void
