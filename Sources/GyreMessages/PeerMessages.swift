@@ -116,6 +116,10 @@ package enum PeerMessage: Hashable, Sendable {
     /// A question that has a `tracedTag`, asked on behalf of a request that somebody traces; never one inside another.
     indirect case traced(TraceContext, PeerMessage)
 
+    /// A message with this many bytes of records or values is *long*. It travels over a connection of its own, so it may
+    /// overtake earlier messages (docs/internals/long-frames.md).
+    package static let longBytes = 4 << 20
+
     /// The tag of a question that a trace may follow to other nodes: those that puts, gets and their forwards ask.
     package var tracedTag: UInt64? {
         switch self {

@@ -26,7 +26,7 @@ package final class GyreServer: Sendable {
     private let group: MultiThreadedEventLoopGroup
     private let sockets: SocketThreads?
     private let loop: any EventLoop
-    private let shell: ShellBox
+    let shell: ShellBox
     /// Where Redis clients are served, with the port it got; nil for nowhere.
     package var resp: PeerAddress? { self.listeners.resp }
     /// The path of the socket over which the node's owner may do everything; nil where there is none.

@@ -95,8 +95,6 @@ final class NodeShell {
     var dialFaults: [PeerAddress: LinkFault] = [:]
     private var dirtyCallers: [Caller] = []
     private var dirtyLinks: [PeerLink] = []
-    /// The last long record that was sent in this turn.
-    var longFrame: (message: PeerMessage, bytes: ByteBuffer)?
     private var flushIsScheduled = false
 
     private(set) var tickTask: RepeatedTask?
@@ -473,7 +471,7 @@ final class NodeShell {
 
     func flush() {
         self.flushIsScheduled = false
-        (self.longBytes, self.longFrame) = (0, nil)
+        self.longBytes = 0
         self.submitBatch()
         // What becomes dirty while writing waits for the next turn.
         let links = self.dirtyLinks

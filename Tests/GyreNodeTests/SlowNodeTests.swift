@@ -146,4 +146,21 @@ import Testing
         cluster.advance(.milliseconds(50))
         #expect(values(cluster.ask(outsider, .get(GetRequest(name: try cluster.name(key))))) == ["second"])
     }
+
+    /// A long write travels over another connection, so it could arrive first.
+    @Test func aLongWriteIsForwardedOnlyAfterEarlierWritesOfItsKeyHaveEnded() throws {
+        let cluster = try self.formed(5)
+        let (key, first, outsider) = try self.forwardedKey(in: cluster)
+        let long = String(repeating: "x", count: PeerMessage.longBytes)
+        cluster.nodes[first].diskStuck = true
+        cluster.ask(outsider, try cluster.put("short", key, seen: .overwrite), timeout: .seconds(5))
+        cluster.ask(outsider, try cluster.put(long, key, seen: .overwrite), timeout: .seconds(5))
+        #expect(cluster.nodes[outsider].node.counters.forwards == 1)
+
+        cluster.nodes[first].diskStuck = false
+        cluster.flush(first)
+        cluster.advance(.milliseconds(50))
+        let stored = values(cluster.ask(outsider, .get(GetRequest(name: try cluster.name(key)))))
+        #expect(stored.map(\.utf8.count) == [PeerMessage.longBytes])
+    }
 }

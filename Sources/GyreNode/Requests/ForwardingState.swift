@@ -4,7 +4,8 @@ import GyreMessages
 /// What a node keeps across its forwarded requests. A value inside the node.
 ///
 /// Pipelined writes of one key stay in order because they go to one coordinator over one connection. When another owner
-/// is preferred, further writes are held until the earlier ones have ended.
+/// is preferred, further writes are held until the earlier ones have ended. So is a long write, which travels over another
+/// connection.
 struct ForwardingState {
     /// A write that has not been sent yet.
     struct HeldWrite {
@@ -34,12 +35,15 @@ struct ForwardingState {
 
     /// Notes a write that is sent to `coordinator`, and returns true. If that could overtake an earlier write, it is held,
     /// unless `write` returns nil.
-    mutating func admit(_ name: ObjectName, to coordinator: NodeID, orHold write: () -> HeldWrite?) -> Bool {
+    mutating func admit(
+        _ name: ObjectName, to coordinator: NodeID, isLong: Bool, orHold write: () -> HeldWrite?
+    ) -> Bool {
         guard let index = self.lines.index(forKey: name) else {
             self.lines[name] = Line(coordinator: coordinator)
             return true
         }
-        let mayOvertake = self.lines.values[index].coordinator != coordinator || !self.lines.values[index].held.isEmpty
+        let mayOvertake =
+            isLong || self.lines.values[index].coordinator != coordinator || !self.lines.values[index].held.isEmpty
         if mayOvertake, let write = write() {
             self.lines.values[index].held.append(write)
             self.heldCount += 1

@@ -34,7 +34,8 @@ extension Node {
         let isWrite = if case .get = request { false } else { true }
         var isOrdered = false
         if case .client = target, case .write(let write) = request {
-            let isAdmitted = self.forwarding.admit(write.name, to: owner) {
+            let isLong = request.valueBytes >= PeerMessage.longBytes
+            let isAdmitted = self.forwarding.admit(write.name, to: owner, isLong: isLong) {
                 guard refuser == nil else { return nil }
                 return .init(request: request, target: target, replicas: replicas, needed: needed, deadline: deadline)
             }

@@ -22,9 +22,22 @@ struct ConnectionOutput {
     /// What the channel had at the last look, and how many writes will lead to another look when they have left.
     fileprivate var pendingBytes = 0
     fileprivate var looksToCome = 0
+    /// Long frames, and the output that preceded each. `bytes` leaves after all of them.
+    private var queue: [QueuedFrame] = []
+    private var isWritingQueue = false
+    /// The bytes of `queue` that the channel was not given yet.
+    private(set) var queuedBytes = 0
+
+    private struct QueuedFrame {
+        let frame: EventLoopFuture<FrameParts>
+        /// An estimate, because the frame may not be encoded yet.
+        var unsentBytes: Int
+    }
 
     /// Bytes that the socket did not take yet. Those in the channel count only while it is certain that their leaving is noticed.
-    var unsentBytes: Int { self.bytes.readableBytes + (self.looksToCome > 0 || self.hasPassed ? self.pendingBytes : 0) }
+    var unsentBytes: Int {
+        self.bytes.readableBytes + self.queuedBytes + (self.looksToCome > 0 || self.hasPassed ? self.pendingBytes : 0)
+    }
 
     /// From this many bytes on, the output of a turn goes to the channel in pieces: one buffer can hold 4 GiB, and what it holds is
     /// copied whenever it grows.
@@ -65,7 +78,44 @@ struct ConnectionOutput {
 
     private mutating func added(since before: Int) -> Added {
         let count = self.bytes.readableBytes
-        return Added(bytes: count - before, isFirst: self.announce(), hasPiece: count >= Self.pieceBytes)
+        return Added(
+            bytes: count - before, isFirst: self.announce(), hasPiece: count >= Self.pieceBytes && !self.hasQueue)
+    }
+
+    /// Whether a long frame has to be written before anything else.
+    var hasQueue: Bool { !self.queue.isEmpty }
+
+    /// Appends a long frame of about `bytes`, which is being encoded.
+    mutating func append(_ frame: EventLoopFuture<FrameParts>, bytes: Int) {
+        let earlier = self.bytes
+        self.bytes = ByteBuffer()
+        if earlier.readableBytes > 0 {
+            let parts = frame.eventLoop.makeSucceededFuture(FrameParts([earlier]))
+            self.queue.append(QueuedFrame(frame: parts, unsentBytes: earlier.readableBytes))
+        }
+        self.queue.append(QueuedFrame(frame: frame, unsentBytes: bytes))
+        self.queuedBytes += earlier.readableBytes + bytes
+    }
+
+    /// The first queued frame; nil if it is already being written.
+    fileprivate mutating func beginQueuedFrame() -> EventLoopFuture<FrameParts>? {
+        guard !self.isWritingQueue else { return nil }
+        self.isWritingQueue = true
+        return self.queue[0].frame
+    }
+
+    /// The channel was given a piece of the first queued frame.
+    fileprivate mutating func noteQueuedPiece(_ bytes: Int) {
+        let counted = min(bytes, self.queue[0].unsentBytes)
+        self.queue[0].unsentBytes -= counted
+        self.queuedBytes -= counted
+        self.handedBytes &+= bytes
+    }
+
+    fileprivate mutating func endQueuedFrame() {
+        let frame = self.queue.removeFirst()
+        self.queuedBytes -= frame.unsentBytes
+        self.isWritingQueue = false
     }
 
     /// Whether so much was handed over since the last look that the socket may hold a good part of it back.
@@ -206,6 +256,7 @@ extension AnsweringConnection {
     /// Writes what this turn produced; then the turn's room may be used for more requests.
     func flush() {
         guard let context = self.context else { return }
+        if self.output.hasQueue { return self.writeQueue(context) }
         let sent = self.countedBytes == 0 ? self.output.sendShort(keeping: Self.idleOutputBytesMax) : 0
         var rest = self.output.takeRest()
         self.shell.counters.sentBytes &+= UInt64(sent + (rest?.readableBytes ?? 0))
@@ -235,6 +286,25 @@ extension AnsweringConnection {
         self.resumeReading()
     }
 
+    /// Writes the first queued frame as soon as it is encoded, and then whatever follows it.
+    private func writeQueue(_ context: ChannelHandlerContext) {
+        guard let encoded = self.output.beginQueuedFrame() else { return }
+        let channel = context.channel
+        encoded.assumeIsolated().whenComplete { result in
+            guard case .success(let frame) = result else { return channel.close(promise: nil) }
+            channel.writeInPieces(frame) { bytes in
+                self.shell.counters.sentBytes &+= UInt64(bytes)
+                self.output.noteQueuedPiece(bytes)
+                self.countMemory()
+                self.watchOutput(context)
+            } then: {
+                self.output.endQueuedFrame()
+                self.countMemory()
+                self.flush()
+            }
+        }
+    }
+
     /// Leaves what the client sends in the socket.
     func pauseReading() {
         guard !self.isReadingPaused else { return }
@@ -244,7 +314,9 @@ extension AnsweringConnection {
     }
 
     /// Whether nothing goes on until the other side takes answers.
-    private var waitsForReader: Bool { self.isReadingPaused && self.output.looksToCome > 0 || !self.isWritable }
+    private var waitsForReader: Bool {
+        self.isReadingPaused && self.output.looksToCome > 0 || !self.isWritable || self.output.hasQueue
+    }
 
     /// Reads on, if there is room again.
     func resumeReading() {

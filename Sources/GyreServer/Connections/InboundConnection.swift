@@ -344,8 +344,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             return .listed(page)
         }
         guard case .client(let format) = self.phase, format < .newest else { return response }
-        if entry.wantsDigests, case .compared = response { return response.asDigestListing(for: format) }
-        return response.downgraded(to: format)
+        return response.converted(to: format, asDigests: entry.wantsDigests)
     }
 
     /// Appends the answer to the output of this turn.
@@ -360,6 +359,8 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         let bytes: Int
         if case .status(let report) = response {
             bytes = self.write(.status(self.shell.completed(report)), tag: entry.tag)
+        } else if response.recordBytes >= PeerMessage.longBytes, case .client(let format) = self.phase {
+            bytes = self.write(long: response, tag: entry.tag, for: format, asDigests: entry.wantsDigests)
         } else {
             bytes = self.write(self.shown(response, for: entry), tag: entry.tag)
         }
@@ -368,20 +369,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         self.pace.note(bytes)
     }
 
-    /// Appends an answer, or why it cannot be sent; returns how many bytes it has.
-    private func write(_ response: ClientResponse, tag: UInt64) -> Int {
-        do throws(WireError) {
-            let added = try self.output.append(response, tag: tag)
-            self.note(added)
-            return added.bytes
-        } catch {
-            self.shell.counters.framesUnsendable += 1
-            self.append(.response(tag: tag, .failed(.tooLarge(limit: UInt64(WireLimits.recordFrameBytesMax)))))
-            return 0
-        }
-    }
-
-    private func append(_ frame: Frame) {
+    func append(_ frame: Frame) {
         do throws(WireError) { try FrameEncoder.encode(frame, into: &self.output.bytes) } catch {
             self.shell.counters.framesUnsendable += 1
         }
@@ -401,7 +389,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             && self.output.unsentBytes + self.readsInFlight * self.pace.bytesExpected < room
     }
 
-    var answerBytes: Int { self.output.bytes.readableBytes }
+    var answerBytes: Int { self.output.bytes.readableBytes + self.output.queuedBytes }
 
     func readOn() { self.readFrames() }
 

@@ -8,6 +8,15 @@ import Logging
 
 /// The cluster ID in handshakes and in the data directory. The node makes the decisions.
 extension NodeShell {
+    /// The first frame of a connection to a peer.
+    var hello: Hello {
+        Hello(
+            protocolVersion: self.identity.format.rawValue, cluster: self.identity.cluster,
+            role: .peer(
+                node: self.identity.node, address: self.identity.address, partitionCount: self.identity.partitionCount,
+                replicas: self.node.handshakeReplicas))
+    }
+
     /// The reply to a handshake that is accepted.
     func welcome(_ hello: Hello) -> HelloReply {
         var welcome = Welcome(

@@ -5,13 +5,12 @@ import NIOCore
 import NIOPosix
 
 extension NodeShell {
-    /// Opens a connection to another node for `link`, encrypted where this node has a certificate.
+    /// Opens a connection to another node for `link`, encrypted unless `contexts` is nil.
     func connect(
-        _ link: any ChannelHandler, to address: PeerAddress, timeout: TimeAmount,
+        _ link: any ChannelHandler, to address: PeerAddress, encryptedBy contexts: TLSContexts?, timeout: TimeAmount,
         onFailure: @escaping (any Error) -> Void
     ) {
         let bound = NIOLoopBound(link, eventLoop: self.loop)
-        let contexts = self.encryption(to: address)
         let limits = self.limits
         let outputMost = self.peerOutputMost
         let bootstrap = ClientBootstrap(group: self.loop)

@@ -16,7 +16,8 @@ extension NodeShell {
         }
         let link = PeerLink(address: address, shell: self)
         self.linksByAddress[address] = link
-        self.connect(link, to: address, timeout: self.limits.connectTimeout) { error in
+        let contexts = self.encryption(to: address)
+        self.connect(link, to: address, encryptedBy: contexts, timeout: self.limits.connectTimeout) { error in
             self.noteDialFailed(address, error)
             link.end()
         }

@@ -9,6 +9,7 @@ import Logging
 import NIOCore
 
 /// The connection that this node opened to a peer; all it says to that peer goes here, answers included.
+/// Long messages are passed on to a `BulkSender`.
 ///
 /// Confined to the shell's loop. Carries frames in one direction after the handshake.
 final class PeerLink: ChannelInboundHandler {
@@ -39,8 +40,10 @@ final class PeerLink: ChannelInboundHandler {
     /// Bytes of short messages that were taken since the link is full.
     private var squeezedBytes = 0
     private var values: WaitingValues
+    /// Created for the first long message.
+    private var bulk: BulkSender?
     /// Whether the connection is encrypted, and whose certificate was shown.
-    private var security = ConnectionSecurity(isEncrypted: false)
+    private(set) var security = ConnectionSecurity(isEncrypted: false)
     /// Whether the other end is this very node.
     private(set) var isLoop = false
     /// Whether the shell knows already why the handshake came to nothing.
@@ -63,6 +66,9 @@ final class PeerLink: ChannelInboundHandler {
     /// The own end of the connection, once there is one.
     var localAddress: SocketAddress? { self.context?.localAddress }
 
+    /// The peer's end of the connection, once there is one.
+    var remoteAddress: SocketAddress? { self.context?.remoteAddress }
+
     /// Whether a peer has welcomed it.
     var isOpen: Bool { if case .open = self.phase { true } else { false } }
 
@@ -77,12 +83,7 @@ final class PeerLink: ChannelInboundHandler {
         self.context = context
         self.isWritable = context.channel.isWritable
         self.phase = .handshake
-        let identity = self.shell.identity
-        let hello = Hello(
-            protocolVersion: identity.format.rawValue, cluster: identity.cluster,
-            role: .peer(
-                node: identity.node, address: identity.address, partitionCount: identity.partitionCount,
-                replicas: self.shell.node.handshakeReplicas))
+        let hello = self.shell.hello
         do throws(WireError) { try FrameEncoder.encode(hello, into: &self.output.bytes) } catch { return self.close() }
         self.flush()
         context.fireChannelActive()
@@ -288,14 +289,26 @@ final class PeerLink: ChannelInboundHandler {
         if self.output.announce() { self.shell.markDirty(self) }
     }
 
-    /// Appends a message to the output of this turn; false when it was dropped.
+    /// Sends a message; false when it was dropped.
     func send(_ message: PeerMessage) -> Bool {
-        guard case .open = self.phase, self.context != nil else { return false }
+        guard case .open(let node) = self.phase, self.context != nil else { return false }
+        if message.recordBytes >= PeerMessage.longBytes {
+            guard let known = message.downgraded(to: self.format) else { return true }
+            let bulk = self.bulk ?? BulkSender(link: self, to: node, shell: self.shell)
+            self.bulk = bulk
+            return bulk.send(known)
+        }
+        if let bulk = self.bulk, bulk.holdsBack(message) { return bulk.send(message) }
+        return self.sendDirectly(message)
+    }
+
+    /// Appends a message to the output of this turn; false when it was dropped.
+    func sendDirectly(_ message: PeerMessage) -> Bool {
         if self.isBusy || !self.values.isEmpty, case .forwarded(let tag, .found(let record)) = message,
             record.readableBytes >= WaitingValues.bytesLeast
         {
             return self.values.append(record, tag: tag, at: self.shell.now.instant)
-                || self.send(.forwarded(tag: tag, .failed(.overloaded)))
+                || self.sendDirectly(.forwarded(tag: tag, .failed(.overloaded)))
         }
         guard self.isWritable, self.output.bytes.readableBytes < self.outputMost else { return self.squeeze(message) }
         self.squeezedBytes = 0
@@ -327,13 +340,7 @@ final class PeerLink: ChannelInboundHandler {
     }
 
     private func write(_ message: PeerMessage) -> Bool {
-        do throws(WireError) {
-            if case .replicate(_, _, let record, _, _) = message, record.readableBytes > 4 << 20 {
-                try self.write(long: message)
-            } else {
-                try FrameEncoder.encode(message, into: &self.output.bytes)
-            }
-        } catch {
+        do throws(WireError) { try FrameEncoder.encode(message, into: &self.output.bytes) } catch {
             self.shell.counters.framesUnsendable += 1
             return false
         }
@@ -342,18 +349,19 @@ final class PeerLink: ChannelInboundHandler {
         return true
     }
 
-    /// All owners get the same frame, so it is made once. It leaves at once: whatever was appended would copy it.
-    private func write(long message: PeerMessage) throws(WireError) {
-        var frame = self.shell.longFrame.flatMap { $0.message == message ? $0.bytes : nil } ?? ByteBuffer()
-        if frame.readableBytes == 0 { try FrameEncoder.encode(message, into: &frame) }
-        self.shell.longFrame = (message, frame)
+    /// Writes a long frame for which no second connection could be opened. `done` is not called if the link ends first.
+    func write(_ frame: FrameParts, then done: @escaping () -> Void) {
         self.flush()
-        if self.output.bytes.readableBytes == 0 {
-            self.output.bytes = frame
-        } else {
-            self.output.bytes.writeBuffer(&frame)
+        guard let context = self.context else { return }
+        var frame = frame
+        while let part = frame.nextPiece(bytesMax: .max) {
+            self.shell.counters.sentBytes &+= UInt64(part.readableBytes)
+            context.write(self.wrapOutboundOut(part), promise: nil)
         }
-        self.flush()
+        context.writeAndFlush(self.wrapOutboundOut(ByteBuffer())).assumeIsolated().whenSuccess {
+            self.onWritten()
+            done()
+        }
     }
 
     /// Writes what this turn produced.
@@ -392,6 +400,7 @@ final class PeerLink: ChannelInboundHandler {
         self.context = nil
         self.countMemory()
         self.dropEarly()
+        self.bulk.take()?.end()
         while self.values.next() != nil { self.shell.counters.peerMessagesDropped += 1 }
         if self.shell.linksByAddress[self.address] === self { self.shell.linksByAddress[self.address] = nil }
         if case .open(let node) = phase { self.shell.linkClosed(self, to: node) }

@@ -2,22 +2,64 @@ import GyreMessages
 import NIOCore
 
 extension PeerMessage {
+    /// The bytes of the records and values that it carries.
+    var recordBytes: Int {
+        switch self {
+        case .replicate(_, _, let record, _, _), .hint(_, _, _, let record), .fetched(_, .record(let record)):
+            record.readableBytes
+        case .forward(_, _, let request): request.valueBytes
+        case .forwarded(_, let response): response.recordBytes
+        case .transaction(_, let message): message.records.bytes
+        case .exchange(_, _, _, .merge(let records)): records.bytes
+        case .exchanged(_, _, let answer): answer.recordBytes
+        case .traced(_, let message): message.recordBytes
+        default: 0
+        }
+    }
+
     /// Whether it belongs to a client's request or to membership, and carries no long value.
     var isShort: Bool {
         switch self {
-        case .replicate(_, _, let record, _, _), .hint(_, _, _, let record), .fetched(_, .record(let record)),
-            .forwarded(_, .found(let record)):
-            record.readableBytes < WaitingValues.bytesLeast
-        case .forward(_, _, let request): request.valueBytes < WaitingValues.bytesLeast
-        case .transaction(_, .prepare(_, _, let records, _)):
-            records.reduce(0) { $0 + $1.bytes } < WaitingValues.bytesLeast
-        case .transaction(_, .vote(let request)):
-            (request.preparation?.records ?? []).reduce(0) { $0 + $1.bytes } < WaitingValues.bytesLeast
+        case .replicate, .hint, .forward, .forwarded, .fetched, .transaction, .replicated, .fetch, .fetchTail,
+            .fetchHint, .behind, .lock, .membership:
+            self.recordBytes < WaitingValues.bytesLeast
         case .traced(_, let message): message.isShort
-        case .replicated, .fetch, .fetchTail, .fetchHint, .behind, .fetched, .forwarded, .lock, .membership,
-            .transaction:
-            true
         default: false
         }
     }
+}
+
+extension ClientResponse {
+    /// The bytes of the records that it carries.
+    var recordBytes: Int {
+        switch self {
+        case .found(let record): record.readableBytes
+        case .compared(let answer): answer.recordBytes
+        default: 0
+        }
+    }
+}
+
+extension TransactionMessage {
+    /// The records that it prepares.
+    var records: [NamedRecord] {
+        switch self {
+        case .prepare(_, _, let records, _): records
+        case .vote(let request): request.preparation?.records ?? []
+        default: []
+        }
+    }
+}
+
+extension ExchangeAnswer {
+    fileprivate var recordBytes: Int {
+        switch self {
+        case .records(let records), .objects(let records, _): records.bytes
+        default: 0
+        }
+    }
+}
+
+extension [NamedRecord] {
+    fileprivate var bytes: Int { self.reduce(0) { $0 + $1.bytes } }
 }

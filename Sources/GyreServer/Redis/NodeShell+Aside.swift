@@ -1,10 +1,13 @@
 import Dispatch
+import GyreWire
 import NIOCore
 import Synchronization
 
 extension NodeShell {
     /// One job at a time, since each may take hundreds of MiB.
     private static let aside = DispatchQueue(label: "gyre.collections")
+    /// Frames have a queue of their own, because a job on a collection can take seconds.
+    private static let frames = DispatchQueue(label: "gyre.frames")
 
     func doAside<Result: Sendable>(_ work: @escaping @Sendable () -> Result, then: @escaping (Result) -> Void) {
         let done = self.loop.makePromise(of: Result.self)
@@ -15,6 +18,16 @@ extension NodeShell {
         Self.aside.async { done.succeed(work()) }
     }
 
+    /// Encodes a long frame on another thread. `convertsRecords` says that this is more work than a checksum.
+    func encodeAside(
+        convertsRecords: Bool = false, _ encode: @escaping @Sendable () throws -> FrameParts
+    ) -> EventLoopFuture<FrameParts> {
+        let done = self.loop.makePromise(of: FrameParts.self)
+        let queue = convertsRecords ? Self.aside : Self.frames
+        queue.async { done.completeWith(Result { try encode() }) }
+        return done.futureResult
+    }
+
     func freeAside(_ value: some Sendable) {
         let last = Mutex(Optional(value))
         // Only when the caller has let go of it.
@@ -23,6 +36,8 @@ extension NodeShell {
 
     /// Waits for the jobs that were handed in, whose results need the loop.
     static func finishAside() async {
-        await withCheckedContinuation { continuation in self.aside.async { continuation.resume() } }
+        for queue in [self.aside, self.frames] {
+            await withCheckedContinuation { continuation in queue.async { continuation.resume() } }
+        }
     }
 }

@@ -42,7 +42,9 @@ extension NodeShell {
         case .dial(let address):
             guard self.stop == nil else { return }
             let link = RegionLink(self, dialled: address, version: self.identity.format.rawValue)
-            self.connect(link, to: address, timeout: .seconds(3)) { link.end(self.fault(of: $0, at: address).reason) }
+            self.connect(link, to: address, encryptedBy: self.encryption(to: address), timeout: .seconds(3)) {
+                link.end(self.fault(of: $0, at: address).reason)
+            }
         }
     }
 

@@ -1,0 +1,46 @@
+import GyreBase
+import GyreMessages
+import GyreWire
+import NIOCore
+
+/// Encoding the responses to a native client.
+extension InboundConnection {
+    private static var tooLarge: ClientResponse { .failed(.tooLarge(limit: UInt64(WireLimits.recordFrameBytesMax))) }
+
+    /// Appends an answer, or why it cannot be sent; returns how many bytes it has.
+    func write(_ response: ClientResponse, tag: UInt64) -> Int {
+        do throws(WireError) {
+            let added = try self.output.append(response, tag: tag)
+            self.note(added)
+            return added.bytes
+        } catch {
+            self.shell.counters.framesUnsendable += 1
+            self.append(.response(tag: tag, Self.tooLarge))
+            return 0
+        }
+    }
+
+    /// The same for an answer with long records, which is converted and encoded on another thread and written in pieces.
+    func write(long response: ClientResponse, tag: UInt64, for format: FormatVersion, asDigests: Bool) -> Int {
+        let encoded = self.shell.encodeAside(convertsRecords: format < .largeValues) {
+            try FrameEncoder.parts(of: response.converted(to: format, asDigests: asDigests), tag: tag)
+        }
+        let frame = encoded.assumeIsolated().flatMapErrorThrowing { _ -> FrameParts in
+            self.shell.counters.framesUnsendable += 1
+            return try FrameEncoder.parts(of: Self.tooLarge, tag: tag)
+        }
+        let bytes = response.recordBytes
+        self.output.append(frame.nonisolated(), bytes: bytes)
+        self.announceOutput()
+        self.countMemory()
+        return bytes
+    }
+}
+
+extension ClientResponse {
+    /// The response for a client of `format`. `asDigests` is set if the client asked for the digests of these records.
+    func converted(to format: FormatVersion, asDigests: Bool) -> ClientResponse {
+        if asDigests, case .compared = self { return self.asDigestListing(for: format) }
+        return self.downgraded(to: format)
+    }
+}

@@ -1,0 +1,162 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+import GyreWire
+import Logging
+import NIOCore
+
+/// Sends the long messages of a link over a second connection, so that they do not delay its other messages.
+///
+/// The connection is opened for a long message and closed after it. The peer closes its side once it has read everything,
+/// which releases the short messages that had to wait. Confined to the shell's loop.
+final class BulkSender {
+    /// The most messages on one connection, because their subjects are remembered until it is closed.
+    private static let messagesPerConnectionMax = 16
+    /// After a failed dial, long messages use the link itself for this long.
+    private static let redialDelay = TimeSpan.seconds(10)
+
+    private let shell: NodeShell
+    private let node: NodeID
+    private let bytesMax: Int
+    /// Nil once the link has ended.
+    private var link: PeerLink?
+    private var queue = BulkQueue()
+    private var values: WaitingValues
+    private var connection: BulkConnection?
+    /// Whether a dial, a frame or a close is in progress, whose end calls `advance`.
+    private var isWaiting = false
+    private var dialAt = Instant.start
+    /// What is left to be written of the current frame.
+    private var frameBytes = 0
+    /// What the memory budget was told.
+    private var countedBytes = 0
+
+    init(link: PeerLink, to node: NodeID, shell: NodeShell) {
+        self.link = link
+        self.node = node
+        self.shell = shell
+        self.bytesMax = shell.peerOutputMost
+        self.values = WaitingValues(shell.memory, bytesGranted: self.bytesMax)
+    }
+
+    private var longBytes: Int { self.queue.longBytes + self.frameBytes }
+    private var unsentBytes: Int { self.longBytes + self.queue.shortBytes }
+
+    // MARK: - Messages
+
+    /// Whether a short message must be passed to `send`, because it would otherwise overtake an earlier one.
+    func holdsBack(_ message: PeerMessage) -> Bool { self.queue.holdsBack(message) }
+
+    /// Takes a long message, or a short one that is held back; false if it was dropped.
+    func send(_ message: PeerMessage) -> Bool {
+        guard let link = self.link else { return false }
+        if self.longBytes > 0, case .forwarded(let tag, .found(let record)) = message {
+            return self.values.append(record, tag: tag, at: self.shell.now.instant)
+                || link.sendDirectly(.forwarded(tag: tag, .failed(.overloaded)))
+        }
+        let fitsReserve = message.recordBytes < PeerMessage.longBytes && self.queue.shortBytes < self.bytesMax / 8
+        guard self.unsentBytes < self.bytesMax || fitsReserve else { return false }
+        self.queue.append(message)
+        self.countMemory()
+        if !self.isWaiting { self.advance() }
+        return true
+    }
+
+    /// Starts the next step.
+    private func advance() {
+        guard let link = self.link else { return }
+        self.isWaiting = true
+        if let connection = self.connection {
+            // Short messages that wait are released only by the end of the connection.
+            let messagesMax = self.queue.shortBytes > 0 ? 1 : Self.messagesPerConnectionMax
+            guard self.queue.takenCount < messagesMax, let message = self.queue.takeLong() else {
+                return connection.finish()
+            }
+            return self.write(message, over: connection)
+        }
+        for message in self.queue.takeReleased() {
+            if !link.sendDirectly(message) { self.shell.counters.peerMessagesDropped += 1 }
+        }
+        self.countMemory()
+        if self.queue.count > 0, self.shell.now.instant >= self.dialAt {
+            let connection = BulkConnection(link: link, to: self.node, shell: self.shell, sender: self)
+            self.connection = connection
+            connection.dial()
+        } else if let message = self.queue.takeLong() {
+            self.write(message, over: nil)
+        } else {
+            self.isWaiting = false
+        }
+    }
+
+    /// Without a connection, the frame goes over the link.
+    private func write(_ message: PeerMessage, over connection: BulkConnection?) {
+        self.frameBytes = message.recordBytes
+        let encoded = self.shell.encodeAside { try FrameEncoder.parts(of: message) }
+        encoded.assumeIsolated().whenComplete { result in
+            guard let link = self.link else { return }
+            guard case .success(let frame) = result else {
+                self.shell.counters.framesUnsendable += 1
+                return self.onWritten()
+            }
+            self.shell.counters.peerSent[PeerKind.of(message).rawValue] &+= 1
+            guard let connection else { return link.write(frame) { self.onWritten() } }
+            connection.channel?.writeInPieces(frame, onPiece: self.onPiece, then: self.onWritten)
+        }
+    }
+
+    private func onPiece(_ bytes: Int) {
+        self.shell.counters.sentBytes &+= UInt64(bytes)
+        // The frame counts as unsent until `onWritten`, which lets the next waiting value in.
+        self.frameBytes = max(1, self.frameBytes - bytes)
+        self.countMemory()
+    }
+
+    private func onWritten() {
+        self.shell.readClock()
+        self.frameBytes = 0
+        if let value = self.values.next() { self.queue.append(value) }
+        self.countMemory()
+        self.advance()
+    }
+
+    private func countMemory() {
+        let bytes = self.link == nil ? 0 : self.unsentBytes
+        self.shell.memory.count(bytes - self.countedBytes)
+        self.countedBytes = bytes
+    }
+
+    // MARK: - The connection
+
+    /// The peer has welcomed the connection.
+    func onOpened() { self.advance() }
+
+    /// The peer has read everything, and has closed its side.
+    func onFinished() {
+        self.connection = nil
+        self.advance()
+    }
+
+    /// The connection could not be opened, so nothing was sent over it.
+    func onDialFailed(_ reason: String) {
+        guard let link = self.link else { return }
+        self.shell.notice(
+            "cannot open a second connection to peer; large records will delay other messages to it",
+            about: link.address, ["reason": "\(reason)"])
+        self.dialAt = self.shell.now.instant.advanced(by: Self.redialDelay)
+        self.onFinished()
+    }
+
+    /// The connection has ended, and messages may be lost. The node learns that from the end of the link.
+    func onBroken() { self.link?.close() }
+
+    /// Drops all messages, because the link has ended.
+    func end() {
+        self.link = nil
+        self.connection.take()?.abandon()
+        self.shell.counters.peerMessagesDropped += UInt64(self.queue.count)
+        self.queue = BulkQueue()
+        while self.values.next() != nil { self.shell.counters.peerMessagesDropped += 1 }
+        self.countMemory()
+    }
+}
