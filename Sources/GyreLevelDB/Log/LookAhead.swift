@@ -2,6 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreStorage
 import NIOCore
+import Synchronization
 
 extension CommitWriter {
     /// Fewer deletes than this are looked up one by one.
