@@ -64,6 +64,7 @@ extension RawSocket {
                 .peer(.lock(.renew(let tag, _, _))), .peer(.tombstones(.marker(let tag))),
                 .peer(.forwarded(let tag, _)):
                 tags.append(tag)
+            case .peer(.forward(let tag, _, _)): tags.append(tag)
             case .peer(.transaction(let id, _)): tags.append(id.number)
             default: break
             }
@@ -138,6 +139,18 @@ struct BulkConnectionTests {
             #expect(try peer.accept().tags() == [1])
             #expect(try peer.link?.tags(1) == [4])
             #expect(try peer.accept().tags() == [2, 3])
+        }
+    }
+
+    @Test func aForwardedWriteIsSentOnceBecauseTheNextConnectionMayReachARestartedPeer() async throws {
+        try await TestServer.with { test in
+            let peer = try MockPeer(of: test)
+            let id = RequestID(client: 1, sequence: 1)
+            let put = PutRequest(id: id, name: try self.name("a"), seen: .overwrite, value: self.record)
+            try await peer.request(.forward(tag: 1, timeoutMilliseconds: 5_000, .put(put)))
+            #expect(try peer.accept().tags() == [1])
+            try await peer.request(.forward(tag: 1, timeoutMilliseconds: 4_500, .put(put)), self.long(2, "b"))
+            #expect(try peer.accept().tags() == [2])
         }
     }
 

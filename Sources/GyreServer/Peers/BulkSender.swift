@@ -14,6 +14,8 @@ final class BulkSender {
     private static let messagesPerConnectionMax = 16
     /// After a failed dial, long messages use the link itself for this long.
     private static let redialDelay = TimeSpan.seconds(10)
+    /// Far more long forwards than can be sent before the node repeats the first of them.
+    private static let forwardTagsMax = 1_024
 
     private let shell: NodeShell
     private let node: NodeID
@@ -22,6 +24,8 @@ final class BulkSender {
     private var link: PeerLink?
     private var queue = BulkQueue()
     private var values: WaitingValues
+    /// The tags of the last long forwards that were accepted.
+    private var forwardTags = CircularBuffer<UInt64>()
     private var connection: BulkConnection?
     /// Whether a dial, a frame or a close is in progress, whose end calls `advance`.
     private var isWaiting = false
@@ -54,12 +58,25 @@ final class BulkSender {
             return self.values.append(record, tag: tag, at: self.shell.now.instant)
                 || link.sendDirectly(.forwarded(tag: tag, .failed(.overloaded)))
         }
-        let fitsReserve = message.recordBytes < PeerMessage.longBytes && self.queue.shortBytes < self.bytesMax / 8
+        let isLong = message.recordBytes >= PeerMessage.longBytes
+        let fitsReserve = !isLong && self.queue.shortBytes < self.bytesMax / 8
         guard self.unsentBytes < self.bytesMax || fitsReserve else { return false }
+        if isLong, self.isRepeatedForward(message) { return true }
         self.queue.append(message)
         self.countMemory()
         if !self.isWaiting { self.advance() }
         return true
+    }
+
+    /// Remembers a forward, and returns whether it was accepted before. A repetition must not be sent: a new connection may
+    /// reach a restarted peer, which would not recognize the write and would apply it twice.
+    private func isRepeatedForward(_ message: PeerMessage) -> Bool {
+        if case .traced(_, let inner) = message { return self.isRepeatedForward(inner) }
+        guard case .forward(let tag, _, _) = message else { return false }
+        if self.forwardTags.contains(tag) { return true }
+        if self.forwardTags.count == Self.forwardTagsMax { self.forwardTags.removeFirst() }
+        self.forwardTags.append(tag)
+        return false
     }
 
     /// Starts the next step.
