@@ -55,7 +55,8 @@ struct Told {
         case .clock, .clocksDisagree:
             self.clockEvents.append((index, event))
         case .normal, .member, .ring, .dotClash, .duplicateIdentity, .diskIsBehind, .left, .drained, .slow, .diskFull,
-            .strictRedis, .accessMode, .user, .expired, .collecting, .changed, .published, .region, .health:
+            .strictRedis, .keptStrict, .accessMode, .user, .expired, .collecting, .changed, .published, .region,
+            .health:
             break
         }
     }
