@@ -8,13 +8,12 @@ struct UnsyncedCommitTests {
         let cluster = try RedisCluster(nodes: 3)
         try converse("MSET a 0 b 0 -> +OK\nwait 1000", in: cluster)
         let client = cluster.connect(0)
-        let before = (0..<3).map(cluster.syncs)
+        let before = (0..<3).map(cluster.dataSyncs)
         for number in 1...20 {
             #expect(try cluster.ask(client, ["MSET a \(number) b \(number)"]) == "+OK")
             try cluster.pass(.milliseconds(50))
         }
-        // The count includes the background work of this second, and is still less than a second sync for each commit.
-        for node in 0..<3 { #expect(cluster.syncs(of: node) - before[node] < 2 * 20, "node \(node)") }
+        for node in 0..<3 { #expect(cluster.dataSyncs(of: node) - before[node] == 20, "node \(node)") }
         try cluster.pass(.milliseconds(500))
         #expect((0..<3).map(cluster.transactionRecords) == [0, 0, 0])
     }

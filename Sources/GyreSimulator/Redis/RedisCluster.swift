@@ -191,8 +191,8 @@ package final class RedisCluster {
     /// How many records of transactions the disk of a node has.
     package func transactionRecords(of node: Int) -> Int { self.world.nodes[node].disk.recovered.transactions.count }
 
-    /// How often the disk of a node has synced.
-    package func syncs(of node: Int) -> Int { self.world.nodes[node].disk.syncs }
+    /// How often the disk of a node has synced for a record or a transaction's entry.
+    package func dataSyncs(of node: Int) -> Int { self.world.nodes[node].disk.dataSyncs }
 
     /// What each owner of a key has on its disk.
     package func records(of name: ObjectName) -> [Siblings] {

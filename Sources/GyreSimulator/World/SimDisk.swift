@@ -19,8 +19,8 @@ struct SimDisk: Sendable {
     private(set) var isBusy = false
     /// Whether the group that is being written is answered without a sync.
     private(set) var skipsSync = false
-    /// How many groups were synced.
-    private(set) var syncs = 0
+    /// How many groups needed a sync for a record or a transaction's entry. The node's periodic work does not count.
+    private(set) var dataSyncs = 0
     /// Replies that wait for the sync under way.
     private var due: [StorageReply] = []
     /// Records written and not synced, for the mistake of showing them.
@@ -159,6 +159,11 @@ struct SimDisk: Sendable {
         self.queue.removeFirst(taken.count)
         self.background.removeFirst(piece.count)
         self.skipsSync = piece.isEmpty && taken.arePreparedMerges(in: taken.indices)
+        let syncsData = taken.contains { request in
+            if case .transactions = request { return true }
+            return request.written != nil && !request.isPreparedMerge
+        }
+        if syncsData { self.dataSyncs += 1 }
         return (taken + piece).map { request in
             let (asked, planted) = self.planted(request)
             var replies: [StorageReply] = []
@@ -192,7 +197,6 @@ struct SimDisk: Sendable {
             self.engine.publish()
         } else {
             self.engine.sync()
-            self.syncs += 1
         }
         self.written.removeAll()
         if self.bug == .removeTombstoneEarly { self.removeTombstones() }
