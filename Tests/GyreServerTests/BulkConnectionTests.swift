@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMembership
 import GyreMessages
 import GyreWire
