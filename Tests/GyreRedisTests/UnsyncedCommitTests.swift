@@ -13,7 +13,9 @@ struct UnsyncedCommitTests {
             #expect(try cluster.ask(client, ["MSET a \(number) b \(number)"]) == "+OK")
             try cluster.pass(.milliseconds(50))
         }
-        for node in 0..<3 { #expect(cluster.dataSyncs(of: node) - before[node] == 20, "node \(node)") }
+        for node in 1..<3 { #expect(cluster.dataSyncs(of: node) - before[node] == 20, "node \(node)") }
+        // Depending on the order of the votes, the coordinator stores its acceptance in a separate write.
+        #expect((20...24).contains(cluster.dataSyncs(of: 0) - before[0]))
         try cluster.pass(.milliseconds(500))
         #expect((0..<3).map(cluster.transactionRecords) == [0, 0, 0])
     }

@@ -37,7 +37,7 @@ struct ChangeLogTests {
         #expect(try store.page().entries.flatMap(\.names) == [self.logged("during"), self.logged("during", .received)])
     }
 
-    @Test(arguments: EngineKind.allCases)
+    @Test(arguments: EngineKind.withWholeBatches)
     func aCommitHasOneEntryWithWhatItCoordinatedAndChanged(_ kind: EngineKind) throws {
         let store = try self.running(kind)
         let (own, hinted) = (try self.logged("a"), try self.logged("h", .fallback(Sample.b)))

@@ -26,7 +26,7 @@ struct ConformanceTests {
         #expect(read == digest)
     }
 
-    @Test(arguments: EngineKind.allCases)
+    @Test(arguments: EngineKind.withWholeBatches)
     func laterRequestsOfABatchSeeEarlierOnesAndReadsDoNot(_ kind: EngineKind) throws {
         let store = try Store(kind)
         let name = try Sample.name("k")

@@ -14,6 +14,9 @@ enum EngineKind: CaseIterable, Sendable {
     case valueFiles
     /// Every write counts as long, and so is postponed and prepared.
     case longWrites
+
+    /// The kinds that do all requests of a batch in one commit.
+    static let withWholeBatches = Self.allCases.filter { $0 != .longWrites }
 }
 
 /// A directory that goes away with the test.
