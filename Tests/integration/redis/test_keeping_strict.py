@@ -66,10 +66,13 @@ def test_status_names_the_command_that_makes_a_collection_writable_again(cluster
     fill(nodes[0])
     until(lambda: "will become read-only" in problems(nodes[0]), "the status warns before the join")
     nodes.add(wait=False)
-    until(lambda: "is read-only, because its bucket allows fallback nodes" in problems(nodes[0]), "the status reports it")
-    until(lambda: [row["state"] for row in nodes[0].json("status", code=None)["nodes"]] == ["up"] * 4, "the join has ended")
+
+    def is_only_problem():
+        status = nodes[0].json("status", code=None)
+        return ["is read-only, because its bucket allows fallback" in problem for problem in status["problems"]] == [True]
+
+    until(is_only_problem, "the join has ended and the status reports the collection")
     assert is_error(nodes[0].client()("HDEL", "big", 0), "TOOLARGE")
-    until(lambda: "ring" not in problems(nodes[0]), "all nodes have the new ring")
     nodes[0].gyre("bucket", "set", "redis", "sloppy=default")
     until(lambda: "run 'gyre strict-redis on'" in problems(nodes[0]), "the status names the setting")
     nodes[0].gyre("strict-redis", "on")
