@@ -95,6 +95,7 @@ final class NodeShell {
     var dialFaults: [PeerAddress: LinkFault] = [:]
     private var dirtyCallers: [Caller] = []
     private var dirtyLinks: [PeerLink] = []
+    private(set) lazy var pieceWriter = PieceWriter(on: self.loop)
     private var flushIsScheduled = false
 
     private(set) var tickTask: RepeatedTask?

@@ -292,7 +292,7 @@ extension AnsweringConnection {
         let channel = context.channel
         encoded.assumeIsolated().whenComplete { result in
             guard case .success(let frame) = result else { return channel.close(promise: nil) }
-            channel.writeInPieces(frame) { bytes in
+            self.shell.pieceWriter.write(frame, to: channel) { bytes in
                 self.shell.counters.sentBytes &+= UInt64(bytes)
                 self.output.noteQueuedPiece(bytes)
                 self.countMemory()

@@ -118,7 +118,8 @@ final class BulkSender {
             }
             self.shell.counters.peerSent[PeerKind.of(message).rawValue] &+= 1
             guard let connection else { return link.write(frame) { self.onWritten() } }
-            connection.channel?.writeInPieces(frame, onPiece: self.onPiece, then: self.onWritten)
+            guard let channel = connection.channel else { return }
+            self.shell.pieceWriter.write(frame, to: channel, onPiece: self.onPiece, then: self.onWritten)
         }
     }
 

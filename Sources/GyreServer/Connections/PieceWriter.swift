@@ -1,0 +1,58 @@
+import GyreWire
+import NIOCore
+
+/// Writes long frames in pieces, between which the loop polls its other connections. Confined to the loop.
+///
+/// One write would encrypt the whole frame at once, and would keep the loop for as long as the receiver keeps up. The loop
+/// polls only when no task is due, so all frames share one timer: with a timer each, one of them would always be due.
+final class PieceWriter {
+    private struct Job {
+        var rest: FrameParts
+        let channel: any Channel
+        let onPiece: (Int) -> Void
+        let done: () -> Void
+    }
+
+    private static let pieceBytes = 1 << 20
+    private static let pause = TimeAmount.microseconds(50)
+
+    private let loop: any EventLoop
+    /// The frames whose last piece has left, in turn. A connection has at most one.
+    private var ready = CircularBuffer<Job>()
+    private var isScheduled = false
+
+    init(on loop: any EventLoop) { self.loop = loop }
+
+    /// The caller must write nothing else to `channel` until `done` is called, which does not happen if the connection ends first.
+    func write(
+        _ frame: FrameParts, to channel: any Channel, onPiece: @escaping (_ bytes: Int) -> Void,
+        then done: @escaping () -> Void
+    ) {
+        self.enqueue(Job(rest: frame, channel: channel, onPiece: onPiece, done: done))
+    }
+
+    private func enqueue(_ job: Job) {
+        self.ready.append(job)
+        self.schedule()
+    }
+
+    private func schedule() {
+        guard !self.isScheduled, !self.ready.isEmpty else { return }
+        self.isScheduled = true
+        self.loop.assumeIsolated().scheduleTask(in: Self.pause) {
+            let job = self.ready.removeFirst()
+            self.writePiece(of: job)
+            self.isScheduled = false
+            self.schedule()
+        }
+    }
+
+    private func writePiece(of job: Job) {
+        guard job.channel.isActive else { return }
+        var job = job
+        guard let piece = job.rest.nextPiece(bytesMax: Self.pieceBytes) else { return job.done() }
+        job.onPiece(piece.readableBytes)
+        let written: EventLoopFuture<Void> = job.channel.writeAndFlush(piece)
+        written.assumeIsolated().whenSuccess { [job] in self.enqueue(job) }
+    }
+}
