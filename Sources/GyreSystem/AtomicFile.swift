@@ -32,6 +32,7 @@ package final class AtomicFile {
     /// Tells this temporary file from a later one with the same name.
     private let inode: ino_t
     private var isPending = true
+    private var pace = SyncPace()
 
     /// Creates the temporary file for `path`. It has the permissions `mode`, less the umask, from the moment it exists.
     package init(_ path: String, mode: UInt32, temporaryName: TemporaryName = .suffix(".new")) throws(FileError) {
@@ -89,7 +90,15 @@ package final class AtomicFile {
     /// Appends all of `bytes`. After a failure the file is discarded, because a part of the bytes may be missing.
     package func append(_ bytes: some Collection<UInt8>) throws(FileError) {
         try self.checkPending()
-        do { try FileBytes.write(bytes, to: self.descriptor, path: self.path) } catch {
+        var rest = bytes[...]
+        do throws(FileError) {
+            while !rest.isEmpty {
+                let step = rest.prefix(self.pace.roomBytes)
+                try FileBytes.write(step, to: self.descriptor, path: self.path)
+                try self.pace.noteWritten(step.count, to: self.descriptor, path: self.path)
+                rest = rest[step.endIndex...]
+            }
+        } catch {
             self.discard()
             throw error
         }

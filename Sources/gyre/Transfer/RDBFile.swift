@@ -22,6 +22,8 @@ final class RDBFile: KeySource {
 
     private let descriptor: Int32
     private let name: String
+    /// Nil unless the file will be synced.
+    private var pace: SyncPace?
     /// How many bytes were written.
     private(set) var length = 0
     /// Off where changes are followed, which come by `DUMP`.
@@ -39,6 +41,7 @@ final class RDBFile: KeySource {
     /// Writes the contents of `file`, which the caller commits.
     convenience init(writingTo file: AtomicFile, name: String) throws(InputError) {
         try self.init(fcntl(file.descriptor, F_DUPFD_CLOEXEC, 0), name: name)
+        self.pace = SyncPace()
     }
 
     deinit { close(self.descriptor) }
@@ -99,8 +102,10 @@ final class RDBFile: KeySource {
     func write(_ bytes: ByteBuffer, at offset: Int? = nil) throws {
         var (rest, offset) = (bytes, offset ?? self.length)
         while rest.readableBytes > 0 {
-            let count = rest.withUnsafeReadableBytes { pwrite(self.descriptor, $0.baseAddress, $0.count, offset) }
+            let step = min(rest.readableBytes, self.pace?.roomBytes ?? .max)
+            let count = rest.withUnsafeReadableBytes { pwrite(self.descriptor, $0.baseAddress, step, offset) }
             guard count > 0 else { throw Self.failure("write", self.name) }
+            try self.pace?.noteWritten(count, to: self.descriptor, path: self.name)
             rest.moveReaderIndex(forwardBy: count)
             offset += count
         }

@@ -1,6 +1,8 @@
 """Records of several MiB travel between nodes over a second connection, as docs/internals/long-frames.md describes."""
 
+import os
 import signal
+from collections import Counter
 
 import pytest
 
@@ -26,3 +28,12 @@ def test_long_values_keep_their_order_and_survive_a_restart(cluster, encrypted):
     nodes[1].restart(signal.SIGKILL)
     nodes.wait_until_healthy()
     write_and_check(nodes, [node.client() for node in nodes], "y")
+
+
+def test_backup_and_export_sync_a_large_file_in_steps(cluster, tmp_path):
+    (node,) = cluster(1, partitions=8)
+    assert node.client()("SET", "k", os.urandom(20 << 20)) == "OK"
+    for command in ("backup", "export"):
+        lines = node.gyre(command, tmp_path / command, env=cluster.preload("print_fsync")).stderr.splitlines()
+        syncs = Counter(line for line in lines if line.startswith("fsync ") and line.endswith(".part"))
+        assert max(syncs.values()) == 3, syncs
