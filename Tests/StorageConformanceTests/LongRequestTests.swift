@@ -144,6 +144,24 @@ struct LongRequestTests {
         #expect(self.valueFiles.isEmpty)
     }
 
+    @Test func aLongRunIsFreedCompletelyAndItsNeighborStays() throws {
+        let engine = try self.open()
+        var writer = try CommitWriter(engine, postponesLongWrites: true)
+        let other = try Sample.name("other")
+        let runBytes = 9 << 20
+        _ = try writer.commitAll([
+            Self.put(self.name, Self.entry(1, bytes: runBytes)), Self.put(other, Self.entry(2, bytes: Self.longBytes)),
+        ])
+        _ = try writer.finishPostponed()
+        let before = engine.figures.diskBytes
+        _ = try writer.commitAll([.update(StorageTag(rawValue: 3), self.name, .delete(seen: .overwrite))])
+        _ = try writer.finishPostponed()
+        try engine.sweepValues(mayWait: false)
+        #expect(self.valueFiles.count == 1)
+        #expect(engine.figures.diskBytes + UInt64(runBytes) <= before)
+        #expect(try engine.read(other, .record).refusal == nil)
+    }
+
     @Test func theMailboxKeepsBackgroundRequestsAndStaysOpenWhileAPieceIsPostponed() throws {
         let mailbox = Mailbox()
         let scrub = StorageRequest.list(StorageTag(rawValue: 1), self.scrub)

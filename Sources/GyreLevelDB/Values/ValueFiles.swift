@@ -40,6 +40,8 @@ final class ValueFiles: Sendable {
     private static let garbageMost: UInt64 = 4 << 20
     /// So many files are looked through in one step, besides those that were put off.
     private static let filesPerSweep = 8
+    private static let punchStepBytes: UInt64 = 4 << 20
+    private static let punchRestMicroseconds: UInt32 = 1_000
     private static let prefix = "values-"
 
     private struct Garbage {
@@ -271,24 +273,29 @@ final class ValueFiles: Sendable {
     /// Gives the disk back what no place in `living` takes, which have the order of their offsets; without any the file goes.
     func sweep(_ number: UInt64, living: [ValuePlace]) {
         let name = self.name(number)
-        guard !living.isEmpty else {
-            unlink(name)
-            return
-        }
+        defer { if living.isEmpty { unlink(name) } }
         let descriptor = open(name, O_WRONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return }
         defer { close(descriptor) }
-        // Where the file system knows no holes, a file goes when all that is in it is garbage.
-        func punch(_ from: UInt64, _ to: UInt64) {
-            guard to > from else { return }
-            _ = gyre_punch_hole(descriptor, from, to - from)
-        }
         var end: UInt64 = 0
         for place in living {
-            punch(end, place.offset)
+            Self.punch(descriptor, from: end, to: place.offset)
             end = place.end
         }
         var status = stat()
-        if fstat(descriptor, &status) == 0 { punch(end, UInt64(clamping: status.st_size) + ValueFile.blockBytes) }
+        guard fstat(descriptor, &status) == 0 else { return }
+        Self.punch(descriptor, from: end, to: UInt64(clamping: status.st_size) + ValueFile.blockBytes)
+    }
+
+    /// Frees a range in steps, because the syncs of the log may have to wait while the disk discards the blocks.
+    private static func punch(_ descriptor: Int32, from start: UInt64, to end: UInt64) {
+        var offset = start
+        while offset < end {
+            if offset > start { usleep(Self.punchRestMicroseconds) }
+            let count = min(end - offset, Self.punchStepBytes)
+            // On a file system without holes, the space is freed only when the whole file is deleted.
+            guard gyre_punch_hole(descriptor, offset, count) == 0 else { return }
+            offset += count
+        }
     }
 }
