@@ -158,7 +158,8 @@ struct LongRequestTests {
         _ = try writer.finishPostponed()
         try engine.sweepValues(mayWait: false)
         #expect(self.valueFiles.count == 1)
-        #expect(engine.figures.diskBytes + UInt64(runBytes) <= before)
+        // A file with holes is measured in whole blocks.
+        #expect(engine.figures.diskBytes + UInt64(runBytes) <= before + 4 * ValueFile.blockBytes)
         #expect(try engine.read(other, .record).refusal == nil)
     }
 
