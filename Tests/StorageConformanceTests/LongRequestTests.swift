@@ -179,6 +179,24 @@ struct LongRequestTests {
         #expect(requests.count == 1)
     }
 
+    @Test(arguments: [false, true])
+    func aBackgroundMergeOvertakesAListingButNoRemoval(isBehindRemoval: Bool) throws {
+        let scrub = StorageRequest.list(StorageTag(rawValue: 1), self.scrub)
+        let removal = StorageRequest.remove(StorageTag(rawValue: 2), [])
+        let name = try ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "other"))
+        let merge = StorageRequest.merge(StorageTag(rawValue: 3), name, ByteBuffer(), kind: .background)
+        var postponed = PostponedWrites()
+        postponed.append(scrub)
+        let mailbox = Mailbox()
+        _ = mailbox.append([isBehindRemoval ? removal : scrub, merge], reads: false)
+        var requests: [StorageRequest] = []
+        _ = mailbox.take(into: &requests, until: 0, postponed: postponed)
+        #expect(requests.map(\.isMerge) == (isBehindRemoval ? [] : [true]))
+
+        if isBehindRemoval { postponed.append(removal) }
+        #expect(postponed.blocks(merge) == isBehindRemoval)
+    }
+
     /// The first long answer is not consumed until the test says so, which stops only the thread for long reads.
     @Test func aShortReadOvertakesLongOnesWhichAreServedOneAtATime() throws {
         let engine = try self.open()

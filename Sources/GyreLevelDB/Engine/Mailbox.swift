@@ -45,6 +45,8 @@ final class Mailbox: @unchecked Sendable {
     private var longWrite: LongWrite?
     /// Whether the taker has postponed a piece of background requests, and wants no further one yet.
     private var holdsBackground = false
+    /// Whether it nevertheless takes background merges.
+    private var takesMerges = false
     private var isAbandoned = false
     private var isClosed = false
     /// How many requests must be there before the taker is woken; nil while it is awake.
@@ -109,6 +111,7 @@ final class Mailbox: @unchecked Sendable {
             pthread_cond_signal(self.largeCondition)
         }
         self.holdsBackground = postponed.hasBackground
+        self.takesMerges = postponed.hasBackground && !postponed.hasRemoval
         var isLate = false
         while self.count == 0 {
             let isDrained = self.largeNames.isEmpty && postponed.requests.isEmpty
@@ -135,13 +138,18 @@ final class Mailbox: @unchecked Sendable {
             self.background.movePiece(into: &requests, weightMax: StorageRequest.pieceMax, passed: self.largePassed) {
                 $0.weight
             }
+        } else if self.takesMerges {
+            self.background.moveMerges(into: &requests, countMax: StorageRequest.pieceMax, passed: self.largePassed)
         }
         return .requests
     }
 
     /// What can be taken; background requests count as one, of which the next `take` takes a piece. With the mutex held.
     private var count: Int {
-        let hasBackground = !self.holdsBackground && self.background.hasPiece(passed: self.largePassed)
+        let hasBackground =
+            self.holdsBackground
+            ? self.takesMerges && self.background.firstMerge(passed: self.largePassed) != nil
+            : self.background.hasPiece(passed: self.largePassed)
         return self.waiting.count + self.piece.count + (hasBackground ? 1 : 0) + (self.longWrite == nil ? 0 : 1)
     }
 

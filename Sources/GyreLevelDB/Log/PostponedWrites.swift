@@ -9,19 +9,25 @@ struct PostponedWrites {
     private(set) var requests: [StorageRequest] = []
     /// Whether one of them is a background request.
     private(set) var hasBackground = false
+    /// Whether one of them removes objects.
+    private(set) var hasRemoval = false
     /// The objects whose later writes must wait.
     private var names: Set<ObjectName> = []
 
     /// Whether `request` must wait. A background request runs after all requests that were queued before it.
+    ///
+    /// A background merge waits only for its own object and for removals, because locked reads of a strict key wait for it.
     func blocks(_ request: StorageRequest) -> Bool {
         guard !self.requests.isEmpty else { return false }
-        return request.isBackground || request.written.map(self.names.contains) ?? false
+        if request.isBackground, self.hasRemoval || !request.isMerge { return true }
+        return request.written.map(self.names.contains) ?? false
     }
 
     mutating func append(_ request: StorageRequest) {
         // Clients may overtake a background request until its preparation begins.
         if self.requests.isEmpty || !request.isBackground { self.names.formUnion(Self.names(changedBy: request)) }
         if request.isBackground { self.hasBackground = true }
+        if request.isRemoval { self.hasRemoval = true }
         self.requests.append(request)
     }
 
@@ -30,6 +36,17 @@ struct PostponedWrites {
         case .remove(_, let objects): objects.map(\.name)
         case .collect(_, let name, _, _, _): [name]
         default: request.written.map { [$0] } ?? []
+        }
+    }
+}
+
+extension StorageRequest {
+    var isMerge: Bool { if case .merge = self { true } else { false } }
+
+    var isRemoval: Bool {
+        switch self {
+        case .remove, .collect: true
+        default: false
         }
     }
 }
