@@ -184,7 +184,7 @@ struct LongRequestTests {
         let scrub = StorageRequest.list(StorageTag(rawValue: 1), self.scrub)
         let removal = StorageRequest.remove(StorageTag(rawValue: 2), [])
         let name = try ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "other"))
-        let merge = StorageRequest.merge(StorageTag(rawValue: 3), name, ByteBuffer(), kind: .background)
+        let merge = StorageRequest.merge(StorageTag(rawValue: 3), name, record: ByteBuffer(), kind: .background)
         var postponed = PostponedWrites()
         postponed.append(scrub)
         let mailbox = Mailbox()
