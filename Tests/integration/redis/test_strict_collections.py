@@ -290,6 +290,6 @@ def test_collection_of_128_mib(cluster, tmp_path, kind):
     replies = [reply for first in extra[::500] for reply in client.pipeline(queue.kind.add(range(first, first + 500)))]
     assert is_error(replies[-1], "TOOLARGE") and "128 MiB" in replies[-1]
     assert costs[1] <= 2 * costs[0]
-    assert max(pauses[phase] for phase in ("loading", "small commands")) <= 0.1, pauses
-    # Here all nodes and the backup share one disk, which long writes can saturate. Set TMPDIR=/dev/shm to leave that out.
+    assert max(pauses[phase] for phase in ("growing", "trimming", "loading", "small commands")) <= 0.1, pauses
+    # Here all nodes and the backup share one disk, which whole transfers can saturate. Set TMPDIR=/dev/shm to leave that out.
     assert max(pauses.values()) <= (0.1 if tmp_path.is_relative_to("/dev/shm") else 0.5), pauses
