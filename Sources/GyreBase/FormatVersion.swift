@@ -77,8 +77,11 @@ extension FormatVersion {
     package static let largeValues = Self(rawValue: 22)
     /// Transactions validate their reads when they prepare, and prepare and accept in one step.
     package static let fastCommits = Self.largeValues
+    /// Regions replay each other's journal entries. An older program would ship a replayed write back, and would lose
+    /// the hidden numbers of its entry.
+    package static let regionReplay = Self(rawValue: 23)
     /// The format that this program reads, and writes once all members read it.
-    package static let newest = Self.largeValues
+    package static let newest = Self.regionReplay
 
     /// Every format, oldest first. `FormatTableTests` compares it with docs/operating/upgrade.md.
     package static let table = [
@@ -104,6 +107,7 @@ extension FormatVersion {
         Row(.ballots, firstRelease: "0.15.0", diskUpgrade: .automatic),
         Row(.directMessages, firstRelease: "0.17.0", diskUpgrade: .never),
         Row(.largeValues, firstRelease: "0.19.0", diskUpgrade: .automatic),
+        Row(.regionReplay, firstRelease: "0.20.0", diskUpgrade: .automatic),
     ]
 }
 
