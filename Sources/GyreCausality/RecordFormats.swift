@@ -30,5 +30,6 @@ extension Siblings {
 }
 
 extension Version {
-    fileprivate var needsLargeValues: Bool { self.isStringJournal || self.isLargeJournal }
+    /// Format 22 is also the first in which a reader accepts hidden numbers in any entry of a journal.
+    fileprivate var needsLargeValues: Bool { self.isStringJournal || self.isLargeJournal || self.listsHiddenNumbers }
 }

@@ -221,12 +221,14 @@ final class CollectionCache {
     ) {
         let rules = keys.map { hasIntent && self.store.mergesByRules($0.name) }
         let removalTime = self.store.removalTime.milliseconds
+        let isLinked = self.store.isLinked
         @Sendable func encode(upTo most: Int) -> Result<[WriteRequest], KeyError> {
             Result { () throws(KeyError) in
                 var writes: [WriteRequest] = []
                 for (key, byRules) in zip(keys, rules) {
                     let request = try key.request(
-                        id, mayAppend: mayAppend, byRules: byRules, wholeBytesMax: most, removalTime: removalTime)
+                        id, mayAppend: mayAppend, byRules: byRules, wholeBytesMax: most, removalTime: removalTime,
+                        isLinked: isLinked)
                     if case .write(let write) = request { writes.append(write) }
                 }
                 return writes

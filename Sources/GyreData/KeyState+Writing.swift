@@ -37,7 +37,7 @@ extension KeyState {
     /// Fields of a hash are removed only if they have expired by `removalTime` too.
     package func request(
         _ id: RequestID, writes: QuorumSize = .standard, primaryWrites: QuorumSize = .standard, mayAppend: Bool = false,
-        byRules: Bool = false, wholeBytesMax: Int = .max, removalTime: UInt64 = .max
+        byRules: Bool = false, wholeBytesMax: Int = .max, removalTime: UInt64 = .max, isLinked: Bool = false
     ) throws(KeyError) -> ClientRequest? {
         guard self.needsWrite else { return nil }
         guard !self.isTooLarge() else { throw self.sizeError }
@@ -79,8 +79,12 @@ extension KeyState {
         case .none, .sum, .hyperLogLog, .members: break
         }
         if let kind = self.kind {
+            // Another region can replay only those entries that list their hidden numbers.
+            let isListed = self.stored?.version.listsHiddenNumbers ?? false
+            let listsHidden = byRules && (isListed || isLinked && self.format >= .regionReplay)
             try self.encode(
-                kind, into: &put, &intent, mayAppend: mayAppend, byRules: byRules, wholeBytesMax,
+                kind, into: &put, &intent, mayAppend: mayAppend, byRules: byRules, listsHidden: listsHidden,
+                wholeBytesMax,
                 removalTime: min(self.now, removalTime))
         } else if let pages = self.pages {
             try self.encode(pages, into: &put, mayAppend: mayAppend, wholeBytesMax)
@@ -89,8 +93,22 @@ extension KeyState {
         intent.set(.replaces, if: self.isReplaced || self.stored == nil && self.kind != nil)
         intent.set(.adds, if: self.gainedAt > 0)
         intent.set(.givesLife, if: self.hasNewLife)
+        if let replay = self.replay { Self.prepare(&put, &intent, for: replay, context: self.context) }
         if self.kind != nil || intent != Intent() { put.metadata = put.metadata.intending(intent) }
         return .put(put)
+    }
+
+    /// The write of a replay supersedes the other region's version too. The bucket's W must not hold up the link.
+    private static func prepare(
+        _ put: inout PutRequest, _ intent: inout Intent, for replay: Replay, context: VersionVector
+    ) {
+        var context = context
+        context.merge(replay.context)
+        put.seen = .given(context)
+        put.writes = .quorum
+        put.primaryWrites = .quorum
+        if let head = replay.head { put.metadata = head.added(to: put.metadata) }
+        intent.set(.replays)
     }
 
     /// Removes exactly what was read, where siblings do not merge by the rules. A concurrent write stays, and so does
@@ -130,7 +148,7 @@ extension KeyState {
 
     private func encode(
         _ kind: Collection.Kind, into put: inout PutRequest, _ intent: inout Intent, mayAppend: Bool, byRules: Bool,
-        _ wholeBytesMax: Int, removalTime: UInt64
+        listsHidden: Bool, _ wholeBytesMax: Int, removalTime: UInt64
     ) throws(KeyError) {
         guard var members = self.members ?? self.stored.flatMap({ Collection($0.version) }) else { throw .corrupt }
         members.see(self.context)
@@ -142,8 +160,14 @@ extension KeyState {
             return
         }
         if !byRules, self.wasLarge { throw .largeCollection(.notStrict) }
-        defer { intent.note(members) }
-        if mayAppend, let entry = self.stored?.journal?.entry(for: members) {
+        defer {
+            intent.note(members)
+            intent.set(.listsHidden, if: listsHidden && members.hasHidden)
+        }
+        // A journal whose earlier entries do not list their hidden numbers is rewritten once.
+        let hasUnlisted =
+            listsHidden && self.stored.map { $0.version.hasHiddenNumbers && !$0.version.listsHiddenNumbers } ?? false
+        if mayAppend, !hasUnlisted, let entry = self.stored?.journal?.entry(for: members, listsHidden: listsHidden) {
             (put.value, put.metadata) = entry
             return
         }

@@ -34,6 +34,19 @@ package struct KeyState: Sendable {
         }
     }
 
+    /// What the write of a replay needs besides the members. Boxed for the same reason.
+    final class Replay: Sendable {
+        /// The writes that it takes over.
+        let context: VersionVector
+        /// Nil if it only joins the local siblings.
+        let head: MergedHead?
+
+        init(context: VersionVector, head: MergedHead?) {
+            self.context = context
+            self.head = head
+        }
+    }
+
     /// The longest string, once the cluster has adopted `FormatVersion.largeValues`.
     package static let valueBytesMax = StringJournal.bytesMax
 
@@ -84,6 +97,8 @@ package struct KeyState: Sendable {
     private(set) var hasGrown = false
     /// Whether its commands are of those that Redis runs when it is full.
     var mayUseReserve = false
+    /// Set if it is written for another region's sake, and not for a client.
+    private(set) var replay: Replay?
     /// That of a string which was put.
     private(set) var metadata = VersionMetadata.none
 
@@ -346,6 +361,18 @@ package struct KeyState: Sendable {
     /// Has it written as it is, so that what was read is final.
     mutating func touch() {
         if !self.isChanged, self.context != VersionVector() { (self.edit, self.isTouched) = (.expiry, true) }
+    }
+
+    /// Takes the collection that results from merging another region's writes, or from joining the siblings.
+    mutating func replay(_ members: Collection, _ replay: Replay) {
+        self.members = members
+        self.value = ByteBuffer()
+        if let head = replay.head { self.expiry = head.expiry }
+        self.replay = replay
+        self.edit = .members
+        self.changedAt = self.access
+        self.hasGrown = true
+        self.isTouched = true
     }
 
     /// Takes another form of the same list.

@@ -1,4 +1,5 @@
 package import GyreBase
+import GyreCausality
 package import NIOCore
 
 /// One name in the change log. Pure value.
@@ -131,8 +132,10 @@ package struct ChangeLog: Sendable {
         }
         guard case .updated(_, _, _, .some) = outcome else { return }
         switch request {
-        case .update(_, let name, .put(_, _, _, let now, _, _, _, _, _)), .update(_, let name, .delete(_, let now)):
-            self.add(LoggedName(name, .own), at: now)
+        case .update(_, let name, .put(let version, _, _, let now, _, _, _, _, _)):
+            let isReplay = version.metadata.intent?.has(.replays) ?? false
+            self.add(LoggedName(name, isReplay ? .received : .own), at: now)
+        case .update(_, let name, .delete(_, let now)): self.add(LoggedName(name, .own), at: now)
         case .hint(_, .update(let target, let name, _, let now)): self.add(LoggedName(name, .fallback(target)), at: now)
         default: break
         }

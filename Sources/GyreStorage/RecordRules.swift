@@ -95,6 +95,8 @@ package enum RecordRules {
             let proposal):
             if let proposal, !self.admits(proposal, over: siblings) { return RecordDecision(.refused(.outbid)) }
             if !isDated { self.date(&version, after: siblings) }
+            // A higher ballot must not drop a replayed write. The context would still cover the other region's writes.
+            let marked = proposal == nil || version.metadata.intent?.has(.replays) == true ? nil : version.dot
             if byRules {
                 // Expired siblings wait for a round, which a key that never rests does not get. A `SET` ends them all anyway.
                 if siblings.versions.count >= Siblings.siblingsMax, version.isSet { seen = .overwrite }
@@ -130,7 +132,7 @@ package enum RecordRules {
                 }
             }
             siblings.put(version, seen: seen)
-            if let proposal { siblings.propose(proposal.ballot, of: proposal.cluster, adding: version.dot) }
+            if let proposal { siblings.propose(proposal.ballot, of: proposal.cluster, adding: marked) }
             // What has expired waits to be collected, and is no sibling that anybody could merge.
             let after = self.liveCount(siblings, at: now)
             if after > Siblings.siblingsMax, after > before, !skipsLimits {

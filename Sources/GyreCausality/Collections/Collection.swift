@@ -304,6 +304,12 @@ package struct Collection: Equatable, Sendable {
         return old
     }
 
+    /// Makes the next journal entry name a key whose member has not changed.
+    mutating func mention(_ key: ByteBuffer) {
+        let member = self.member(key)
+        self.changes?.updateValue(member, forKey: key)
+    }
+
     /// Changes a collection that has no `changes`.
     mutating func set(_ key: ByteBuffer, to member: Member?) {
         self.count(member, inPlaceOf: self.store(member, under: key))

@@ -86,30 +86,53 @@ extension Collection {
             while entries.readableBytes > 0 {
                 let entry = try JournalEntry(decoding: &entries)
                 let own = isStored || entries.readableBytes > 0 ? Origin(time: entry.time, dot: entry.dot) : nil
-                var reader = try Self.reader(of: entry)
-                let (members, seen) = try Self.members(&reader, own)
-                var removed: [ByteBuffer] = []
-                while reader.readableBytes > 0 { removed.append(try reader.readCounted(bytesMax: Self.keyBytesMax)) }
-                self.apply(members, removed: removed, seen: seen, by: own?.dot)
+                let change = try Self.change(in: entry, by: own)
+                self.apply(change.members, removed: change.removed, seen: change.seen, by: own?.dot)
+                if change.hidden.bytes > 0 { self.hidden.join(change.hidden) }
             }
             return true
         } catch { return false }
     }
 
-    /// The members that an entry of a journal puts; nil if it cannot be read.
-    static func members(putBy entry: JournalEntry) -> [Member]? {
-        guard var reader = try? Self.reader(of: entry) else { return nil }
-        return try? Self.members(&reader, Origin(time: entry.time, dot: entry.dot)).0
+    /// What one entry of a journal contains.
+    struct Change {
+        let members: [Member]
+        let removed: [ByteBuffer]
+        /// The writes that its writer had seen.
+        let seen: VersionVector
+        /// The hidden numbers of these members and keys, if the entry lists them.
+        let hidden: HiddenNumbers
     }
 
-    /// Skips the hidden numbers that a first entry may have from before its collection became large.
-    private static func reader(of entry: JournalEntry) throws(DecodeError) -> ByteReader {
+    static func change(in entry: JournalEntry, by own: Origin?) throws(DecodeError) -> Change {
         var reader = ByteReader(entry.bytes)
-        if entry.bytes.getInteger(at: entry.bytes.readerIndex) == Self.formWithHidden {
-            _ = try reader.readFixed(as: UInt8.self)
-            _ = try HiddenNumbers(decoding: &reader)
-        }
-        return reader
+        let hidden = try Self.hiddenNumbers(of: entry, &reader)
+        let (members, seen) = try Self.members(&reader, own)
+        var removed: [ByteBuffer] = []
+        while reader.readableBytes > 0 { removed.append(try reader.readCounted(bytesMax: Self.keyBytesMax)) }
+        return Change(members: members, removed: removed, seen: seen, hidden: hidden)
+    }
+
+    /// The members that an entry of a journal puts; nil if it cannot be read.
+    static func members(putBy entry: JournalEntry) -> [Member]? {
+        try? Self.change(in: entry, by: Origin(time: entry.time, dot: entry.dot)).members
+    }
+
+    /// The writes that the writer of an entry had seen. The members are not decoded.
+    static func seen(by entry: JournalEntry) throws(DecodeError) -> VersionVector {
+        var reader = ByteReader(entry.bytes)
+        _ = try Self.hiddenNumbers(of: entry, &reader)
+        guard try reader.readFixed(as: UInt8.self) == Self.form else { throw .invalid(field: "collection form") }
+        return try VersionVector(decoding: &reader)
+    }
+
+    /// Reads the hidden numbers with which an entry may begin.
+    private static func hiddenNumbers(of entry: JournalEntry, _ reader: inout ByteReader) throws(DecodeError)
+        -> HiddenNumbers
+    {
+        guard entry.bytes.getInteger(at: entry.bytes.readerIndex) == Self.formWithHidden else { return HiddenNumbers() }
+        _ = try reader.readFixed(as: UInt8.self)
+        return try HiddenNumbers(decoding: &reader)
     }
 
     /// Moves past one member, and returns its key.
@@ -210,7 +233,11 @@ extension Collection {
             if let rivals = copy.rivals { members += rivals }
             members.append(copy)
         }
-        for (key, member) in changes { if let member { members.append(member) } else { removed.append(key) } }
+        for (key, member) in changes {
+            // Only a member that comes from another region can have rivals.
+            if let rivals = member?.rivals { members += rivals }
+            if let member { members.append(member) } else { removed.append(key) }
+        }
         // The order of a dictionary must reach nobody.
         let order = members.indices.sorted { a, b in
             members[a].outline == members[b].outline

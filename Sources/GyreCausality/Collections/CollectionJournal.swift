@@ -73,7 +73,9 @@ package struct CollectionJournal: Sendable {
     /// What a put stores that makes `changed` of this; nil where the collection has to be written whole.
     ///
     /// That is when most of the journal is out of date or came after its beginning, which makes each change pay a constant share of it.
-    package func entry(for changed: Collection) -> (value: ByteBuffer, metadata: VersionMetadata)? {
+    package func entry(for changed: Collection, listsHidden: Bool = false) -> (
+        value: ByteBuffer, metadata: VersionMetadata
+    )? {
         guard !self.isLarge else { return nil }
         // The head of a long list begins anew with each seal.
         let base =
@@ -82,7 +84,9 @@ package struct CollectionJournal: Sendable {
         let most = min(
             2 * base + Self.slackBytes,
             max(changed.bytes, Collection.bytesMax) + Collection.bytesMax / 8)
-        guard let changes = changed.encodedChanges, self.mark.length + changes.readableBytes <= most else { return nil }
+        guard let changes = listsHidden ? changed.encodedChangesWithHidden : changed.encodedChanges,
+            self.mark.length + changes.readableBytes <= most
+        else { return nil }
         return (changes, changed.kind.metadata.appending(to: self.mark))
     }
 }

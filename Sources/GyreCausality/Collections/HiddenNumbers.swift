@@ -30,11 +30,16 @@ struct HiddenNumbers: Sendable {
         (self.tree, self.bytes) = (RankedTree(numbers), numbers.reduce(0) { $0 + $1.bytes })
     }
 
-    private var all: [Number] { self.tree[0..<self.tree.count] }
+    var all: [Number] { self.tree[0..<self.tree.count] }
 
     func find(_ key: ByteBuffer) -> (place: Int, number: Number?) {
         let place = self.tree.rank(near: key.outline) { Collection.order($0, key) < 0 }
         return (place, place < self.tree.count && self.tree[place].key == key ? self.tree[place] : nil)
+    }
+
+    /// The numbers under these keys, which are sorted and unique.
+    func restricted(to keys: [ByteBuffer]) -> HiddenNumbers {
+        self.bytes == 0 ? HiddenNumbers() : HiddenNumbers(sorted: keys.compactMap { self.find($0).number })
     }
 
     mutating func add(_ number: Number) {
@@ -125,6 +130,18 @@ extension Collection {
             into: &writer, countMax: self.isEmpty ? .max : max(Self.hiddenLeast, self.count(at: 0)),
             bytesMax: Self.bytesMax - self.bytes)
         writer.writeImmutableBuffer(self.encoded)
+        return writer.finish()
+    }
+
+    /// As `encodedChanges`, preceded by the hidden numbers of the changed keys if they have any.
+    var encodedChangesWithHidden: ByteBuffer? {
+        guard let changes = self.encodedChanges, let keys = self.changes?.keys else { return nil }
+        let numbers = self.hidden.restricted(to: keys.sorted { Self.order($0, $1) < 0 })
+        guard numbers.bytes > 0 else { return changes }
+        var writer = ByteWriter(capacity: 16 + numbers.bytes + changes.readableBytes)
+        writer.writeInteger(Self.formWithHidden)
+        numbers.encode(into: &writer, countMax: .max, bytesMax: .max)
+        writer.writeImmutableBuffer(changes)
         return writer.finish()
     }
 

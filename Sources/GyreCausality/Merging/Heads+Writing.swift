@@ -41,9 +41,15 @@ extension Heads {
             let given = self.all.lazy.map(\.life.given).max() ?? .zero
             if isSet { counter.base = nil } else { (life.born, life.given) = (birth, isEnd ? given : given.next) }
         }
+        if intent.has(.replays), let merged = Life(metadata) {
+            // The writer has merged these heads with the version of another region.
+            life = merged
+            counter = metadata.control(.tally).flatMap(Counter.init(encoded:)) ?? Counter()
+        }
         if intent.has(.givesLife) || isRestore { life.given = date }
         if intent.has(.endsAlone) { life.given = .zero }
         (life.hasNumbers, life.hasHidden) = (intent.has(.hasNumbers), intent.has(.hasHidden))
+        life.listsHidden = intent.has(.listsHidden)
         life.isHyperLogLog = intent.has(.hyperLogLog)
         intent.set(.prepared)
 

@@ -24,6 +24,10 @@ package struct Intent: Equatable, Sendable {
         case prepared = 256
         /// Its value is the HyperLogLog that was read, with more elements. Format 14.
         case hyperLogLog = 512
+        /// It contains no write of a client, but only what other regions have sent. Format 23.
+        case replays = 1_024
+        /// Each entry of its journal lists the hidden numbers of the members that it changes. Format 23.
+        case listsHidden = 2_048
     }
 
     private var flags: UInt16 = 0

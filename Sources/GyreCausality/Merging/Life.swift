@@ -13,6 +13,8 @@ struct Life {
     var (hasNumbers, hasHidden) = (false, false)
     /// Whether its value is a HyperLogLog that was added to. Its tally then has an increment of 0 for each addition.
     var isHyperLogLog = false
+    /// Whether it has hidden numbers, and each entry of its journal lists those of the members that it changes.
+    var listsHidden = false
 
     init(_ date: HybridTime) { (self.date, self.born, self.given) = (date, date, date) }
 
@@ -20,21 +22,30 @@ struct Life {
     init(_ version: Version) {
         self.init(version.time)
         guard !version.metadata.isEmpty else { return }
-        var field = version.metadata.control(.life)
-        guard let (flags, date, born, given) = field?.readMultipleIntegers(as: (UInt8, UInt64, UInt64, UInt64).self)
-        else {
+        guard let life = Life(version.metadata) else {
             self.hasNumbers = [.hash, .sorted].contains(version.collectionKind)
             return
         }
-        (self.date, self.born, self.given) = (
-            HybridTime(rawValue: date), HybridTime(rawValue: born), HybridTime(rawValue: given)
-        )
-        (self.hasNumbers, self.hasHidden, self.isHyperLogLog) = (flags & 1 != 0, flags & 2 != 0, flags & 4 != 0)
+        self = life
+    }
+
+    /// Returns nil if the field is missing.
+    init?(_ metadata: VersionMetadata) {
+        var field = metadata.control(.life)
+        guard let (flags, date, born, given) = field?.readMultipleIntegers(as: (UInt8, UInt64, UInt64, UInt64).self)
+        else { return nil }
+        self.date = HybridTime(rawValue: date)
+        self.born = HybridTime(rawValue: born)
+        self.given = HybridTime(rawValue: given)
+        self.hasNumbers = flags & 1 != 0
+        self.hasHidden = flags & 2 != 0
+        self.isHyperLogLog = flags & 4 != 0
+        self.listsHidden = flags & 8 != 0
     }
 
     var encoded: ByteBuffer {
         var writer = ByteWriter(capacity: 25)
-        let numbers: UInt8 = (self.hasNumbers ? 1 : 0) | (self.hasHidden ? 2 : 0)
+        let numbers: UInt8 = (self.hasNumbers ? 1 : 0) | (self.hasHidden ? 2 : 0) | (self.listsHidden ? 8 : 0)
         writer.writeInteger(self.isHyperLogLog ? numbers | 4 : numbers)
         writer.writeInteger(self.date.rawValue)
         writer.writeInteger(self.born.rawValue)

@@ -37,6 +37,11 @@ package enum RegionMessage: Field, Hashable, Sendable {
     case askBacklog(tag: UInt64)
     /// Its answer.
     case backlog(tag: UInt64, LinkBacklog)
+    /// As `records`, but the receiver may replay the journals that are not at the places `exact`. This and the following
+    /// ones need `FormatVersion.regionReplay`.
+    case changes(tag: UInt64, [NamedRecord], exact: [UInt64])
+    /// As `merged`, if some of the records that were not merged are tails with a gap before them.
+    case mergedWithGaps(tag: UInt64, but: [Unmerged], [JournalGap])
 
     package func encode(into writer: inout ByteWriter) {
         // On the wire; never renumber.
@@ -58,6 +63,8 @@ package enum RegionMessage: Field, Hashable, Sendable {
         case .check(let message): writer.write(UInt64(15), message)
         case .askBacklog(let tag): writer.write(UInt64(16), tag)
         case .backlog(let tag, let backlog): writer.write(UInt64(17), tag, backlog)
+        case .changes(let tag, let records, let exact): writer.write(UInt64(18), tag, records, exact)
+        case .mergedWithGaps(let tag, let but, let gaps): writer.write(UInt64(19), tag, but, gaps)
         }
     }
 
@@ -80,6 +87,8 @@ package enum RegionMessage: Field, Hashable, Sendable {
         case 15: self = try .check(reader.read())
         case 16: self = try .askBacklog(tag: reader.read())
         case 17: self = try .backlog(tag: reader.read(), reader.read())
+        case 18: self = try .changes(tag: reader.read(), reader.read(), exact: reader.read())
+        case 19: self = try .mergedWithGaps(tag: reader.read(), but: reader.read(), reader.read())
         default: throw .invalid(field: "region message")
         }
     }

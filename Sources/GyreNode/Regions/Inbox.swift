@@ -11,6 +11,12 @@ package final class Arrival {
     let records: [NamedRecord]
     /// By place in the batch, the change that clients are told of when the merge ends.
     var changes: [Int: Change] = [:]
+    /// The places of the records that must not be replayed; nil if the sender allows no replay at all.
+    var exactPlaces: Set<UInt64>?
+    /// The places of the records whose merge may have left siblings that are worth joining.
+    var placesToJoin: Set<Int> = []
+    /// The tails among the unmerged records that depend on writes which this region does not have.
+    var gaps: [JournalGap] = []
     /// The records that the sender has to send again.
     package fileprivate(set) var unmerged: [Unmerged] = []
     /// The memory that the batch occupies, with an estimate of the overhead of each record.

@@ -74,8 +74,7 @@ package struct Outbox {
     private var inFlightBytes = 0
     /// By token, how much of a journal was sent.
     private var journalMarks: [Token: JournalMark] = [:]
-    /// By token, when a large collection may be sent whole again.
-    private var pacedUntil: [Token: Instant] = [:]
+    var wholeTransfers = WholeTransferPace()
 
     /// An empty outbox for a region that has acknowledged the log up to `position`.
     package init(position: UInt64) { self.nextPosition = position }
@@ -107,7 +106,7 @@ package struct Outbox {
             self.ready.append(entry.shipment)
         }
         self.postponed.removeAll { now >= $0.due }
-        self.pacedUntil = self.pacedUntil.filter { now < $0.value }
+        self.wholeTransfers.forgetOldTransfers(at: now)
     }
 
     // MARK: - Following the log
@@ -229,10 +228,20 @@ package struct Outbox {
         self.ready.append(shipment)
     }
 
+    /// Makes a shipment ready again, to send the journal entries that a replica with this context lacks.
+    mutating func resend(_ shipment: Shipment, missingIn context: VersionVector) {
+        shipment.after = nil
+        shipment.remoteContext = context
+        shipment.isMarkReported = true
+        self.expectRecord(bytes: self.journalMark(of: shipment.name.token).length)
+        self.ready.append(shipment)
+    }
+
     /// Makes a shipment wait until `due`, unless another postponed shipment covers it.
     package mutating func postpone(_ shipment: Shipment, until due: Instant, isPaced: Bool = false) {
         if self.isRedundant(shipment) { return self.finish(shipment) }
         shipment.isMarkReported = false
+        shipment.remoteContext = nil
         self.postponed.append(Postponed(shipment: shipment, due: due, isPaced: isPaced))
         if shipment.holder == nil, let page = shipment.ticket.page { self.postponedFrom[shipment.name] = page.position }
     }
@@ -261,13 +270,6 @@ package struct Outbox {
         if self.journalMarks.count >= Self.journalMarksMax { self.journalMarks = [:] }
         self.journalMarks[token] = mark
     }
-
-    /// How long a large collection must wait before it is sent whole again; nil if it need not wait.
-    func pacingDelay(of token: Token, at now: Instant) -> TimeSpan? {
-        self.pacedUntil.isEmpty ? nil : self.pacedUntil[token]?.since(now)
-    }
-
-    mutating func pace(_ token: Token, until deadline: Instant) { self.pacedUntil[token] = deadline }
 
     // MARK: - Invariants
 

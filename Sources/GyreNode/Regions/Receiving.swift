@@ -7,14 +7,18 @@ import NIOCore
 
 /// Merging records of another region: on the own disk first, then on those of the other owners as for a put. It takes no dot and no lock.
 extension Node {
-    mutating func receive(_ records: [NamedRecord], _ tag: UInt64, over connection: RemoteConnection) {
+    mutating func receive(
+        _ records: [NamedRecord], _ tag: UInt64, exact: Set<UInt64>? = nil, over connection: RemoteConnection
+    ) {
         let state = self.regions
         guard state.inbox.hasRoom, !records.isEmpty else {
             return self.say(
                 .region(.merged(tag: tag, but: records.indices.map { Unmerged(place: UInt64($0), behind: nil) })),
                 over: connection)
         }
-        state.inbox.add(Arrival(state.nextTag(), records, remoteTag: tag, connection: connection.number))
+        let arrival = Arrival(state.nextTag(), records, remoteTag: tag, connection: connection.number)
+        arrival.exactPlaces = exact
+        state.inbox.add(arrival)
         state.hasWork = true
     }
 
@@ -34,12 +38,26 @@ extension Node {
     }
 
     private mutating func merge(_ item: Inbox.Item, hasSegments: Bool = true) {
-        let entry = item.record
         self.regions.inbox.beginMerge()
-        guard hasSegments, !self.isNoMember, !self.isForeign(entry.name.token),
-            self.regions.connections[item.arrival.connection] != nil, self.isReadByAll(entry.record),
+        guard hasSegments else { return self.end(item.arrival, item.place, isMerged: false) }
+        // The merge of a whole journal would succeed, but might leave siblings. That of a tail is refused instead.
+        if let journal = self.replayableJournal(in: item), !journal.hasTail, self.admits(item) {
+            return self.inspect(PendingReplay(item, .beforeMerge(journal)))
+        }
+        self.mergeOnDisk(item)
+    }
+
+    /// Merges a record by the ordinary rules.
+    mutating func mergeOnDisk(_ item: Inbox.Item) {
+        let entry = item.record
+        guard self.admits(item),
             self.mergeRecord(entry.record, of: entry.name, from: .region(item.arrival, place: item.place)) == .accepted
         else { return self.end(item.arrival, item.place, isMerged: false) }
+    }
+
+    private mutating func admits(_ item: Inbox.Item) -> Bool {
+        !self.isNoMember && !self.isForeign(item.record.name.token)
+            && self.regions.connections[item.arrival.connection] != nil && self.isReadByAll(item.record.record)
     }
 
     /// Whether all nodes can read `record`. If not, the sender tries again later.
@@ -57,7 +75,13 @@ extension Node {
     mutating func onMerged(_ arrival: Arrival, _ place: Int, _ outcome: StorageOutcome) {
         let name = arrival.records[place].name
         let record = arrival.records[place].record
-        if case .refused(.behind(let mark)) = outcome { return self.end(arrival, place, isMerged: false, behind: mark) }
+        if case .refused(.behind(let mark)) = outcome {
+            let item = Inbox.Item(arrival: arrival, place: place)
+            guard let journal = self.replayableJournal(in: item) else {
+                return self.end(arrival, place, isMerged: false, behind: mark)
+            }
+            return self.inspect(PendingReplay(item, .afterRefusal(journal, behind: mark)))
+        }
         let write = WriteRequest.delete(DeleteRequest(id: RequestID(client: 0, sequence: 0), name: name, seen: .blind))
         let isSloppy = !Siblings.isTail(record) && self.allowsFallbacks(in: name.bucket)
         let replicas = self.replicaSet(of: name.token, isSloppy: isSloppy, isRead: false)
@@ -65,8 +89,11 @@ extension Node {
             let own = replicas.owners.slot(of: self.me), let needs = self.needed(by: write, in: self.quorums)
         else { return self.end(arrival, place, isMerged: false) }
         if change != nil, self.now.instant < self.notices.until || Siblings.latest(of: record)?.isCollection ?? false {
-            arrival.changes[place] = Change(
-                received: (try? Siblings(encoded: record))?.versions.max { $0.time < $1.time }, of: name)
+            arrival.noteChange(at: place)
+        }
+        let isSame = digest == RecordDigest(of: record, name: name)
+        if !isSame, self.mayLeaveSiblingsToJoin(Inbox.Item(arrival: arrival, place: place)) {
+            arrival.placesToJoin.insert(place)
         }
         let tag = self.insertPut(
             .write(write), write,
@@ -75,7 +102,7 @@ extension Node {
                 needed: needs.all,
                 primariesNeeded: needs.primaries, deadline: self.now.instant.advanced(by: .seconds(5))))
         // The others get what stands here. What came may be older than a tombstone, and would reach them behind this node's marker.
-        guard digest == RecordDigest(of: record, name: name) else {
+        guard isSame else {
             return self.store(.update(StorageTag(rawValue: tag), name, .delete(seen: .blind)))
         }
         self.onOwnWrite(tag, .updated(record, digest, context: VersionVector(), change: nil))
@@ -84,18 +111,27 @@ extension Node {
     /// The put of a record, or the get of a segment, has its answer.
     mutating func onInboxAnswer(_ tag: UInt64, _ place: Int, _ response: ClientResponse) {
         let hasFailed = if case .failed = response { true } else { false }
-        if let arrival = self.regions.inbox.arrival(tag) { return self.end(arrival, place, isMerged: !hasFailed) }
+        if let arrival = self.regions.inbox.arrival(tag) {
+            guard !hasFailed, arrival.placesToJoin.contains(place) else {
+                return self.end(arrival, place, isMerged: !hasFailed)
+            }
+            return self.inspect(PendingReplay(Inbox.Item(arrival: arrival, place: place), .afterMerge))
+        }
         self.regions.inbox.endProbe(tag, isFound: !hasFailed && response != .notFound(context: VersionVector()))
     }
 
-    private mutating func end(_ arrival: Arrival, _ place: Int, isMerged: Bool, behind mark: JournalMark? = nil) {
+    /// A record needs no more work. The batch is answered after its last record.
+    mutating func end(_ arrival: Arrival, _ place: Int, isMerged: Bool, behind mark: JournalMark? = nil) {
         let failure = isMerged ? nil : Unmerged(place: UInt64(place), behind: mark)
         let isComplete = self.regions.inbox.endMerge(of: arrival, failure: failure)
         self.regions.hasWork = true
         if let change = arrival.changes[place] { self.event(.changed(change)) }
         guard isComplete else { return }
         self.changeLog.noteUpdate()
-        let answer = RegionMessage.merged(tag: arrival.remoteTag, but: arrival.unmerged)
+        let answer: RegionMessage =
+            arrival.gaps.isEmpty
+            ? .merged(tag: arrival.remoteTag, but: arrival.unmerged)
+            : .mergedWithGaps(tag: arrival.remoteTag, but: arrival.unmerged, arrival.gaps)
         self.effects.append(.link(.send(arrival.connection, .region(answer))))
     }
 
@@ -109,5 +145,13 @@ extension Node {
             state.inbox.beginProbe(tag, for: name)
             self.onRequest(.get(GetRequest(name: name, headOnly: true)), .region(tag, place: 0), timeout: .seconds(1))
         }
+    }
+}
+
+extension Arrival {
+    /// Clients are told of the record at that place when its merge ends.
+    func noteChange(at place: Int) {
+        let latest = (try? Siblings(encoded: self.records[place].record))?.versions.max { $0.time < $1.time }
+        self.changes[place] = Change(received: latest, of: self.records[place].name)
     }
 }

@@ -18,9 +18,10 @@ extension Node {
             try requireTotal("comparisons with a region", remote.comparison.active, recounted: exchanges)
         }
         // A received record is first merged on the local disk, and then replicated by a put.
-        var merges = 0
+        var merges = state.replays.count
         self.diskWork.visit { work in
             if case .region(.merge) = work { merges += 1 }
+            if case .region(.inspect) = work { merges += 1 }
         }
         self.puts.visit { put in
             if case .region = put.target, !put.machine.isAnswered { merges += 1 }

@@ -12,7 +12,7 @@ package struct RegionOptions: Sendable {
     package var logBytesMax: UInt64 = 256 << 20
     /// For so long after a reader has asked, the log is kept for the feed.
     package var watchSpan = TimeSpan.seconds(86_400)
-    /// A collection of so many bytes or more travels whole at a MiB a second at most.
+    /// Repeated whole transfers of collections of this size or more are paced.
     package var pacedBytes = 64 << 10
 
     /// The defaults.
@@ -31,6 +31,8 @@ package enum LinkInput: Sendable {
     case failed(PeerAddress, reason: String)
     /// A client's message is for the subscribers of other regions too.
     case publish(channel: ByteBuffer, message: ByteBuffer)
+    /// The executor has finished the `LinkEffect.replay` with this tag.
+    case replayed(UInt64, ReplayOutcome)
 }
 
 /// What a node does about such connections.
@@ -43,6 +45,8 @@ package enum LinkEffect: Sendable {
     case close(UInt64)
     /// The check before a first link on this connection waits for `Node.noteLargeCollection`.
     case findLargeCollection(UInt64)
+    /// For the executor. It must always end as `LinkInput.replayed` with this tag.
+    case replay(UInt64, ReplayRequest)
 }
 
 /// A connection to a node of another region.
@@ -174,6 +178,8 @@ final class RegionState {
     var comparesAfterHints = false
 
     var inbox = Inbox()
+    /// By tag, the received records that the executor is working on.
+    var replays: [UInt64: PendingReplay] = [:]
     var fetches: [ShipmentFetch] = []
     var barriers: [Barrier] = []
     var flushes: [Flush] = []
@@ -234,6 +240,7 @@ enum RegionWork {
     case page(RemoteRegion, epoch: UInt64)
     case read(Shipment, for: RemoteRegion)
     case merge(Arrival, place: Int)
+    case inspect(PendingReplay)
 }
 
 extension MemberRecord {

@@ -82,7 +82,8 @@ extension Node {
         case .flushed(let tag): self.onFlushed(tag, by: node)
         case .readLog(let tag, let request): self.readLog(FeedQuestion(asker: node, tag: tag, request: request))
         case .logRead(let tag, let place, let names): self.onLogRead(tag, place, names)
-        case .hello, .refused, .view, .ping, .pong, .records, .merged, .copyRefused, .check, .askBacklog, .backlog:
+        case .hello, .refused, .view, .ping, .pong, .records, .merged, .copyRefused, .check, .askBacklog, .backlog,
+            .changes, .mergedWithGaps:
             self.counters.malformedMessages += 1
         }
     }
@@ -98,6 +99,7 @@ extension Node {
         case (.read(let shipment, let remote), _):
             self.onRead(shipment, for: remote, self.fetchOutcome(outcome, shipment.name))
         case (.merge(let arrival, let place), _): self.onMerged(arrival, place, outcome)
+        case (.inspect(let replay), _): self.onInspected(replay, self.fetchOutcome(outcome, replay.item.record.name))
         case (.turned, .changes(let page)): self.onLogTurned(page.extent)
         case (.trimmed, _): self.changeLog.endTrim()
         case (.flush(let flush), .changes(let page)): flush.end = page.extent.end

@@ -29,6 +29,7 @@ extension Node {
             state.dialling.remove(address)
             self.noteFault(reason, at: address)
             self.noteUnreachable(address)
+        case .replayed(let tag, let outcome): self.onReplayed(tag, outcome)
         case .publish(let channel, let message):
             for connection in self.partners {
                 self.say(.published(channel: channel, message: message), over: connection)
@@ -184,7 +185,10 @@ extension Node {
     ) {
         switch message {
         case .records(let tag, let records): self.receive(records, tag, over: connection)
+        case .changes(let tag, let records, let exact): self.receive(records, tag, exact: Set(exact), over: connection)
         case .merged(let tag, let rest): self.onAcknowledged(tag, but: rest, over: connection, by: remote)
+        case .mergedWithGaps(let tag, let rest, let gaps):
+            self.onAcknowledged(tag, but: rest, gaps: gaps, over: connection, by: remote)
         case .flush, .flushed: self.onRegion(from: hello.node, message)
         case .table(_, let records):
             guard let own = self.regions.own?.name else { return }

@@ -7,6 +7,13 @@ import NIOCore
 
 /// Following the local change log, and sending the present record of each name to one owner in another region.
 extension Node {
+    /// A journal whose entries depend on writes that the receiver lacks is sent whole after so many attempts, about 0.3 s.
+    private static let gapAttemptsMax = 4
+    /// A record is merged without a replay, which needs a lock, after so many failed attempts, about 5 s.
+    private static let replayAttemptsMax = 8
+    /// A collection counts as idle if nothing was added to it for so long.
+    private static let idleMilliseconds: UInt64 = 10_000
+
     mutating func continueOutbox(of remote: RemoteRegion) {
         let now = self.now.instant
         remote.outbox.tick(at: now)
@@ -110,43 +117,71 @@ extension Node {
         }
     }
 
-    private mutating func ship(_ record: ByteBuffer, _ shipment: Shipment, to remote: RemoteRegion) {
+    private mutating func ship(_ stored: ByteBuffer, _ shipment: Shipment, to remote: RemoteRegion) {
         let token = shipment.name.token
-        let bytes = record.readableBytes
-        remote.outbox.noteRecord(bytes: bytes)
+        remote.outbox.noteRecord(bytes: stored.readableBytes)
         guard let connection = remote.route(token, rank: shipment.failures) else {
             return self.retry(shipment, for: remote)
         }
-        let journal = Siblings(journal: record)?.versions.first
-        let delay = remote.outbox.pacingDelay(of: token, at: self.now.instant)
-        if let journal, let mark = journal.journal, let after = shipment.after, journal.bytesMissing > 0 {
-            let isLarge = mark.length >= self.options.regions.pacedBytes
-            // Of a large one the head alone is sent first: its answer says how far the other region is.
-            if journal.entries(after: after) == nil, shipment.isMarkReported || !isLarge {
-                // Meanwhile another node may bring it, and then a tail does.
-                if isLarge, let delay {
-                    return self.postpone(shipment, for: remote, by: min(delay, .milliseconds(250)), isPaced: true)
-                }
-                shipment.after = nil
-                remote.outbox.expectRecord(bytes: mark.length)
-                if isLarge { self.pace(token, to: remote, bytes: mark.length) }
-                return self.read(shipment, for: remote)
-            }
-        } else if bytes >= self.options.regions.pacedBytes, shipment.after != nil,
-            (try? Siblings.peek(record))?.hasJournal ?? false
-        {
-            if let delay { return self.postpone(shipment, for: remote, by: delay, isPaced: true) }
-            self.pace(token, to: remote, bytes: bytes)
-        }
+        let journal = Siblings(journal: stored)?.versions.first
+        shipment.isExact = shipment.failures >= Self.replayAttemptsMax || self.isIdleDifference(journal, shipment)
+        guard let record = self.part(of: stored, journal, for: shipment, to: remote) else { return }
         if let mark = journal?.journal { remote.outbox.noteSent(mark, of: token) }
         remote.outbox.send(NamedRecord(name: shipment.name, record: record), for: shipment, in: &connection.batch)
         if connection.batch.isFull { self.sendBatch(over: connection, to: remote) }
     }
 
-    /// Each of the N owners may have the key in its log, and together they keep to a MiB a second.
-    private func pace(_ token: Token, to remote: RemoteRegion, bytes: Int) {
-        let span = TimeSpan.microseconds(Int64(bytes * self.ring.ownersPerPartition))
-        remote.outbox.pace(token, until: self.now.instant.advanced(by: span))
+    /// Whether a comparison has found a journal that nobody is adding to. Sending it whole makes the regions equal again.
+    private func isIdleDifference(_ journal: Version?, _ shipment: Shipment) -> Bool {
+        guard shipment.ticket.page == nil else { return false }
+        guard let added = journal?.lastAddition.milliseconds else { return true }
+        let now = self.now.wall.milliseconds
+        return max(added, now) - min(added, now) >= Self.idleMilliseconds
+    }
+
+    /// What to send of a stored record. Returns nil if the shipment has been postponed, or is being read again.
+    private mutating func part(
+        of record: ByteBuffer, _ journal: Version?, for shipment: Shipment, to remote: RemoteRegion
+    )
+        -> ByteBuffer?
+    {
+        if let context = shipment.remoteContext.take() {
+            switch journal?.entries(missingIn: context) {
+            case .entries(let entries) where !shipment.isExact:
+                return Siblings(journal: record)?.with(entries: entries).encoded ?? record
+            case .earlierWrites where shipment.failures < Self.gapAttemptsMax:
+                // They come from a third region, and are probably on their way.
+                self.retry(shipment, for: remote)
+                return nil
+            default: return self.maySendWhole(record.readableBytes, shipment, to: remote) ? record : nil
+            }
+        }
+        guard let after = shipment.after else { return record }
+        guard let journal, let mark = journal.journal, journal.bytesMissing > 0 else {
+            let hasJournal = (try? Siblings.peek(record))?.hasJournal ?? false
+            return !hasJournal || self.maySendWhole(record.readableBytes, shipment, to: remote) ? record : nil
+        }
+        if journal.entries(after: after) != nil { return record }
+        // Of a large one the head alone is sent first: its answer says how far the other region is.
+        if mark.length >= self.options.regions.pacedBytes, !shipment.isMarkReported { return record }
+        guard self.maySendWhole(mark.length, shipment, to: remote) else { return nil }
+        shipment.after = nil
+        remote.outbox.expectRecord(bytes: mark.length)
+        self.read(shipment, for: remote)
+        return nil
+    }
+
+    /// Returns false if the shipment has been postponed. Meanwhile another node may bring the record, and a tail will do.
+    private func maySendWhole(_ bytes: Int, _ shipment: Shipment, to remote: RemoteRegion) -> Bool {
+        guard bytes >= self.options.regions.pacedBytes else { return true }
+        let now = self.now.instant
+        if let delay = remote.outbox.wholeTransfers.delay(of: shipment.name.token, at: now) {
+            self.postpone(shipment, for: remote, by: min(delay, .seconds(1)), isPaced: true)
+            return false
+        }
+        remote.outbox.wholeTransfers.noteTransfer(
+            of: shipment.name.token, bytes: bytes, senders: max(1, self.ring.members.count), at: now)
+        return true
     }
 
     // MARK: - Sending
@@ -160,14 +195,18 @@ extension Node {
     private mutating func sendBatch(over connection: RemoteConnection, to remote: RemoteRegion) {
         let tag = self.regions.nextTag()
         let records = connection.batch.takeRecords()
-        self.say(.region(.records(tag: tag, records)), over: connection)
+        let message: RegionMessage =
+            self.diskFormat >= .regionReplay
+            ? .changes(tag: tag, records, exact: connection.batch.exactPlaces) : .records(tag: tag, records)
+        self.say(.region(message), over: connection)
         remote.figures.sentBytes += UInt64(connection.batch.bytes)
         connection.sent[tag] = connection.batch
         connection.batch = Batch()
     }
 
     mutating func onAcknowledged(
-        _ tag: UInt64, but rest: [Unmerged], over connection: RemoteConnection, by remote: RemoteRegion
+        _ tag: UInt64, but rest: [Unmerged], gaps: [JournalGap] = [], over connection: RemoteConnection,
+        by remote: RemoteRegion
     ) {
         guard let batch = connection.sent.removeValue(forKey: tag) else { return }
         remote.outbox.complete(batch)
@@ -178,7 +217,9 @@ extension Node {
                 remote.outbox.finish(shipment)
                 continue
             }
-            if let mark = failure.behind, !shipment.isMarkReported {
+            if !shipment.isMarkReported, let gap = gaps.first(where: { $0.place == failure.place }) {
+                remote.outbox.resend(shipment, missingIn: gap.context)
+            } else if let mark = failure.behind, !shipment.isMarkReported {
                 remote.outbox.resend(shipment, after: mark)
             } else {
                 self.retry(shipment, for: remote)

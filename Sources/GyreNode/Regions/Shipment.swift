@@ -13,6 +13,10 @@ package final class Shipment {
     var after: JournalMark?
     /// Whether the other region has reported that mark.
     var isMarkReported = false
+    /// The writes that the other region has, if it has just reported a gap. The entries to send are chosen by them.
+    var remoteContext: VersionVector?
+    /// Whether the other region has to merge the record as it is, so that both end up with the same bytes.
+    var isExact = false
     /// The number of failed attempts, which selects the remote owner and the delay of the next one.
     var failures = 0
 
@@ -37,6 +41,9 @@ package struct Batch {
     package init() {}
 
     var isFull: Bool { self.shipments.count >= Self.countMax || self.bytes >= Self.bytesMax }
+
+    /// The places of the records that the receiver must not replay.
+    var exactPlaces: [UInt64] { self.shipments.indices.filter { self.shipments[$0].isExact }.map(UInt64.init) }
 
     mutating func append(_ record: NamedRecord, for shipment: Shipment) {
         self.shipments.append(shipment)

@@ -1,9 +1,11 @@
 import CoreMetrics
 import GyreBase
+import GyreData
 import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreNode
+import GyreRedis
 import GyreTLS
 import GyreWire
 import NIOCore
@@ -39,6 +41,8 @@ extension NodeShell {
         case .send(let number, let message): self.regions.links[number]?.send(message)
         case .close(let number): self.regions.links[number]?.end()
         case .findLargeCollection(let number): self.findLargeCollections(forLink: number)
+        case .replay(let tag, let request):
+            self.redis.executor.replay(request) { self.deliver(.link(.replayed(tag, $0))) }
         case .dial(let address):
             guard self.stop == nil else { return }
             let link = RegionLink(self, dialled: address, version: self.identity.format.rawValue)

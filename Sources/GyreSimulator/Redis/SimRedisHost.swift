@@ -53,6 +53,11 @@ final class SimRedisHost: RedisHost {
         self.later { () throws(Violation) in try self.world.feed(self.machine.index, input) }
     }
 
+    /// Carries out `LinkEffect.replay`.
+    func replay(_ request: ReplayRequest, tag: UInt64) {
+        self.later { self.service.executor.replay(request) { self.feed(.link(.replayed(tag, $0))) } }
+    }
+
     func connect() -> SimConnection {
         self.connections += 1
         return SimConnection(self, number: self.connections)

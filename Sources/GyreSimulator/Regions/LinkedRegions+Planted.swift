@@ -23,8 +23,10 @@ extension LinkedRegions {
                 }
             }
             return .tombstones(.listed(round: round, marks: marks.sorted(), last: last))
-        case (.passBeforeMerged, .region(.records(let tag, let records)))
-        where !records.contains { Siblings.isTail($0.record) }:
+        case (.passBeforeMerged, _):
+            guard let (tag, records) = message.recordsForRegion,
+                !records.contains(where: { Siblings.isTail($0.record) })
+            else { break }
             self.way(way.number, from: way.region)?.frames.append((self.now, .region(.merged(tag: tag, but: []))))
         case (.passMissingRecord, .exchanged(let tag, let step, .inners)):
             return .exchanged(tag: tag, step: step, .same)

@@ -32,6 +32,8 @@ package final class LinkedRegions {
     package private(set) var clusters: [RedisCluster] = []
     /// The bytes of all frames with records.
     package private(set) var recordBytes = 0
+    /// How often an executor was asked to replay a journal or to join siblings.
+    package private(set) var replayCount = 0
     private(set) var now: Instant
     private(set) var ways: [Way] = []
     private var dials: [(due: Instant, region: Int, node: Int, life: UInt64, address: PeerAddress)] = []
@@ -176,6 +178,9 @@ package final class LinkedRegions {
         case .findLargeCollection(let number):
             let names = world.members.flatMap { $0.life?.node.storedLargeCollections().map(\.name) ?? [] }
             world.nodes[node].life?.node.noteLargeCollection(names.min(), forLink: number)
+        case .replay(let tag, let request):
+            self.replayCount += 1
+            world.nodes[node].life?.redis?.replay(request, tag: tag)
         case .close(let number): self.way(number, from: region)?.frames.append((due, nil))
         case .send(let number, let message):
             guard let way = self.way(number, from: region),
@@ -189,7 +194,7 @@ package final class LinkedRegions {
                 throw Violation("wire", "\(message) differs after encoding and decoding")
             }
             world.hash.record(bytes)
-            if case .region(.records) = message { self.recordBytes += bytes.readableBytes }
+            if message.recordsForRegion != nil { self.recordBytes += bytes.readableBytes }
             let place =
                 self.overtakes(message) ? way.frames.prefix { self.overtakes($0.message) }.count : way.frames.count
             way.frames.insert(
@@ -199,5 +204,15 @@ package final class LinkedRegions {
 
     func way(_ number: UInt64, from region: Int) -> Way? {
         self.ways.first { $0.number == number && $0.source == region }
+    }
+}
+
+extension PeerMessage {
+    /// The batch that it carries to another region, if any.
+    var recordsForRegion: (tag: UInt64, records: [NamedRecord])? {
+        switch self {
+        case .region(.records(let tag, let records)), .region(.changes(let tag, let records, _)): (tag, records)
+        default: nil
+        }
     }
 }

@@ -18,8 +18,13 @@ final class RegionWorkload {
     private var (members, strings, objects): ([Int: Fate], [Int: Fate], [Int: Fate]) = ([:], [:], [:])
     private var (jobs, unansweredPops) = (Set<String>(), 0)
     private var popped: Set<String> = []
+    private let shared: SharedCollections
 
-    init(random: SeededRandom, expires: Bool) { (self.random, self.expires) = (random, expires) }
+    init(random: SeededRandom, expires: Bool) {
+        self.random = random
+        self.expires = expires
+        self.shared = SharedCollections(random: random.split("shared collections"), expires: expires)
+    }
 
     private static func object(_ number: Int) -> ObjectName? {
         try? ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "o\(number)"))
@@ -34,8 +39,9 @@ final class RegionWorkload {
     /// Begins one request.
     func act(at host: SimRedisHost) {
         func send(_ commands: String..., then: @escaping (Reply) -> Void) {
-            host.connect().send(commands) { if let reply = $0.last, !reply.isError { then(reply) } }
+            host.connect().send(commands) { if let reply = $0.last, !reply.isErrorReply { then(reply) } }
         }
+        self.shared.act(at: host)
         self.number += 1
         let (new, index) = (self.number, Int(self.random.below(3)))
         switch self.random.below(14) {
@@ -46,7 +52,7 @@ final class RegionWorkload {
             for one in [index, 3] { self.counters[one].most += 1 }
             send("MULTI", "INCR c\(index)", "INCR c3", "EXEC") { reply in
                 guard case .array(let replies) = reply else { return }
-                for (one, reply) in zip([index, 3], replies) where !reply.isError { self.counters[one].least += 1 }
+                for (one, reply) in zip([index, 3], replies) where !reply.isErrorReply { self.counters[one].least += 1 }
             }
         case 2, 3: send("SADD s\(new % 2) m\(new)") { _ in self.members[new] = .there }
         case 4:
@@ -124,6 +130,7 @@ final class RegionWorkload {
                     "counter c\(index) is \(sum) in \(world.plan.regions.name), outside the expected range \(range)")
             }
         }
+        try self.shared.check(in: world.plan.regions.name) { shown($0).flatMap { Collection($0) } }
         let sets = ["s0", "s1"].map { shown($0).flatMap { Collection($0) } }
         try require(self.members, "m") { sets[$0 % 2]?.value(of: ByteBuffer(string: "m\($0)"), at: 0) != nil }
         try require(self.strings, "k") { shown("k\($0)") != nil }
@@ -150,5 +157,5 @@ extension SimWorld {
 }
 
 extension Reply {
-    fileprivate var isError: Bool { if case .error = self { true } else { false } }
+    var isErrorReply: Bool { if case .error = self { true } else { false } }
 }

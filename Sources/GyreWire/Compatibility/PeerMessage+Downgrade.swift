@@ -27,6 +27,10 @@ extension PeerMessage {
         case .region(.copyRefused(let reason, _, _)) where format < .clusterIdentity:
             // An older node links before it has met its region, so it must not unlink the region because of its own disk.
             return .region(.refused(reason: reason, by: nil))
+        case .region(.changes(let tag, let records, _)) where format < .regionReplay:
+            return .region(.records(tag: tag, records))
+        case .region(.mergedWithGaps(let tag, let unmerged, _)) where format < .regionReplay:
+            return .region(.merged(tag: tag, but: unmerged))
         case .region(.check) where format < .clusterIdentity,
             .region(.askBacklog) where format < .clusterIdentity,
             .region(.backlog) where format < .clusterIdentity:

@@ -1,0 +1,136 @@
+package import GyreBase
+package import NIOCore
+
+/// What a region lacks of another region's journal (docs/internals/region-replay.md).
+package enum MissingEntries: Equatable, Sendable {
+    /// These entries, which end the journal and may be none. Replaying them has the same result as joining the whole.
+    case entries(ByteBuffer)
+    /// An entry depends on a write that the region has not received and that is not in an entry before it.
+    case earlierWrites
+    /// The first entry, which is the whole collection.
+    case everything
+}
+
+extension Version {
+    /// Whether it is a journal, or the tail of one, that another region can merge into a journal of its own.
+    ///
+    /// A list cannot be, because its writes may have to seal segments.
+    package var isReplayable: Bool {
+        guard let kind = self.collectionKind, kind != .list, self.journal != nil else { return false }
+        guard Life(self.metadata) != nil, !self.isEnded, !self.isLargeJournal else { return false }
+        return self.bytesMissing == 0 || !self.hasHiddenNumbers || self.listsHiddenNumbers
+    }
+
+    /// Whether its collection has hidden numbers.
+    package var hasHiddenNumbers: Bool { Life(self.metadata)?.hasHidden ?? false }
+
+    /// Whether it has hidden numbers, and each entry of its journal lists those of the members that it changes.
+    package var listsHiddenNumbers: Bool { Life(self.metadata)?.listsHidden ?? false }
+
+    /// When a client last added to its collection. A replay does not change that time.
+    package var lastAddition: WallTime { Life(self).date.wall }
+
+    /// What a replica with this context lacks of the journal.
+    package func entries(missingIn context: VersionVector) -> MissingEntries {
+        var known = context
+        var reader = ByteReader(self.value)
+        var missingBytes = 0
+        while reader.readableBytes > 0 {
+            let remainingBytes = reader.readableBytes
+            guard let entry = try? JournalEntry(decoding: &reader) else { return .everything }
+            if known.covers(entry.dot) { continue }
+            if remainingBytes == self.journal?.length { return .everything }
+            guard let seen = try? Collection.seen(by: entry) else { return .everything }
+            guard known.descends(from: seen) else { return .earlierWrites }
+            known.record(entry.dot)
+            missingBytes = max(missingBytes, remainingBytes)
+        }
+        guard known.covers(self.dot), let entries = self.last(missingBytes) else { return .earlierWrites }
+        return .entries(entries)
+    }
+}
+
+/// The timestamps, the expiry and the tally of a collection after another region's version was merged into it. Pure value.
+package struct MergedHead: Sendable {
+    /// In milliseconds since 1970; nil for never.
+    package let expiry: UInt64?
+    private let life: Life
+    private let tally: Counter
+
+    /// Returns nil unless the members of both versions count at that time, and have the same type.
+    package init?(_ local: Version, _ remote: Version, remoteContext: VersionVector, at now: WallTime) {
+        guard Life(local.metadata) != nil, local.collectionKind == remote.collectionKind else { return nil }
+        let heads = Heads(remoteContext.covers(local.dot) ? [remote] : [local, remote], at: now)
+        guard let life = heads.life, heads.all.allSatisfy(\.lives) else { return nil }
+        self.expiry = heads.end == .max ? nil : heads.end
+        self.life = life
+        self.tally = heads.counter
+    }
+
+    /// The metadata of a put that stores them. `Heads.prepare` reads these fields.
+    package func added(to metadata: VersionMetadata) -> VersionMetadata {
+        var controls: [(ControlField, ByteBuffer)] = [(.life, self.life.encoded)]
+        if !self.tally.isEmpty { controls.append((.tally, self.tally.encoded)) }
+        return metadata.replacing([.life, .tally], by: controls)
+    }
+}
+
+/// Joins that leave `changes` intact, so that their result can be appended to the local journal.
+extension Collection {
+    /// Joins each entry with the members that it names. Returns false for bytes that are not entries.
+    ///
+    /// This collection must have seen every write that an entry depends on. No other member can then differ.
+    package mutating func join(entries: ByteBuffer) -> Bool {
+        var reader = ByteReader(entries)
+        while reader.readableBytes > 0 {
+            guard let entry = try? JournalEntry(decoding: &reader),
+                let change = try? Self.change(in: entry, by: Origin(time: entry.time, dot: entry.dot))
+            else { return false }
+            if self.hasSeen(entry.dot) { continue }
+            var theirs = Collection(self.kind, members: change.members, seen: change.seen, dots: [entry.dot])
+            theirs.hidden = change.hidden
+            let keys = Set(change.members.map(\.key) + change.removed).sorted { Self.order($0, $1) < 0 }
+            var part = Collection(self.kind, members: keys.compactMap(self.member), seen: self.seen, dots: self.dots)
+            part.hidden = self.hidden.restricted(to: keys)
+            part.joinWithNumbers(theirs)
+            for key in keys { self.adopt(key, from: part) }
+            self.see(all: part)
+        }
+        return true
+    }
+
+    /// Joins a whole collection. Only the members that this changes become part of `changes`.
+    package mutating func join(whole other: Collection) {
+        var joined = self
+        joined.joinWithNumbers(other)
+        let ownKeys = self.members[0..<self.count(at: 0)].map(\.key)
+        let joinedKeys = joined.members[0..<joined.count(at: 0)].map(\.key)
+        for key in ownKeys where joined.member(key) == nil { self.adopt(key, from: joined) }
+        for key in joinedKeys + joined.hidden.all.map(\.key) { self.adopt(key, from: joined) }
+        self.see(all: joined)
+    }
+
+    private mutating func adopt(_ key: ByteBuffer, from joined: Collection) {
+        let member = joined.member(key)
+        if !Member.areSame(self.member(key), member) { _ = self.change(key, to: member) }
+        guard let number = joined.hidden.find(key).number, number.tally != self.hidden.find(key).number?.tally else {
+            return
+        }
+        self.hidden.add(number)
+        self.mention(key)
+    }
+
+    private mutating func see(all other: Collection) {
+        var seen = other.seen
+        for dot in other.dots { seen.record(dot) }
+        self.see(seen)
+    }
+}
+
+extension Collection.Member {
+    fileprivate static func areSame(_ a: Self?, _ b: Self?) -> Bool {
+        guard let a, let b else { return a == nil && b == nil }
+        return a.origin == b.origin && a.content == b.content && a.end == b.end
+            && (a.rivals ?? []).elementsEqual(b.rivals ?? []) { Self.areSame($0, $1) }
+    }
+}

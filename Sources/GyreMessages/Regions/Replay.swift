@@ -1,0 +1,64 @@
+package import GyreBase
+package import GyreCausality
+
+/// What a node asks of its executor for a collection that several regions write (docs/internals/region-replay.md).
+package struct ReplayRequest: Sendable {
+    /// What is done under the key's lock.
+    package enum Task: Sendable {
+        /// Merge another region's journal, or its tail, into the local journal.
+        case merge(Siblings)
+        /// Replace the siblings of the key by one version, if it still exists.
+        case joinSiblings
+        /// The same after a delete has arrived. If no member is left, the siblings are replaced by a delete marker.
+        case joinSiblingsAfterDelete
+    }
+
+    /// The key.
+    package let name: ObjectName
+    /// The task.
+    package let task: Task
+
+    /// Joins the two.
+    package init(_ name: ObjectName, _ task: Task) {
+        self.name = name
+        self.task = task
+    }
+}
+
+/// How a `ReplayRequest` has ended.
+package enum ReplayOutcome: Equatable, Sendable {
+    /// The result is on a majority of the owners.
+    case stored
+    /// The key already had all of it.
+    case known
+    /// The entries depend on writes that the key, which has this context, does not have.
+    case lacksWrites(VersionVector)
+    /// The versions can be merged only as siblings.
+    case notPossible
+    /// The key could not be locked or written. A later attempt may succeed.
+    case failed
+}
+
+/// The answer to a journal tail that depends on writes which the receiver does not have.
+package struct JournalGap: Field, Hashable, Sendable {
+    /// The index of the record in its batch.
+    package let place: UInt64
+    /// The writes that the receiver has.
+    package let context: VersionVector
+
+    /// Joins the two.
+    package init(place: UInt64, context: VersionVector) {
+        self.place = place
+        self.context = context
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(self.place)
+        self.context.encode(into: &writer)
+    }
+
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        self.place = try reader.read()
+        self.context = try VersionVector(decoding: &reader)
+    }
+}

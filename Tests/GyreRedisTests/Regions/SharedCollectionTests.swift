@@ -1,0 +1,89 @@
+import GyreBase
+import GyreMessages
+import GyreSimulator
+import Testing
+
+/// Collections that several regions write (docs/internals/region-replay.md).
+struct SharedCollectionTests {
+    /// Regions that have a sorted set `z` of 100 kB, in which each has incremented `hot` at the same time.
+    private static func diverged(_ nodes: [Int]) throws -> LinkedRegions {
+        let regions = try LinkedRegions.linked(nodes)
+        let padding = String(repeating: "x", count: 1_000)
+        try regions.ask(["ZADD z 0 hot " + (0..<100).map { "1 \($0)\(padding)" }.joined(separator: " ")], in: 0)
+        try regions.settle()
+        for region in nodes.indices { try regions.ask(["ZINCRBY z 1 hot"], in: region) }
+        try regions.settle()
+        try #require(regions.replayCount > 0)
+        return regions
+    }
+
+    @Test(arguments: [[3, 3], [5, 1], [1, 1, 1]])
+    func theLinkCarriesOnlyTheChanges(nodes: [Int]) throws {
+        let regions = try Self.diverged(nodes)
+        let before = regions.recordBytes
+        for round in 0..<10 {
+            for region in nodes.indices {
+                try regions.ask(["ZINCRBY z 1 hot", "ZADD z 1 new\(round)-\(region)"], in: region)
+            }
+            try regions.wait(.milliseconds(30))
+        }
+        try regions.settle()
+        let sum = "\(11 * nodes.count)"
+        try regions.expect(["ZSCORE z hot", "ZCARD z"], "$\(sum.count) \(sum) :\(101 + 10 * nodes.count)")
+        let commands = 20 * nodes.count
+        #expect((regions.recordBytes - before) / commands / (nodes.count - 1) < 2_000)
+    }
+
+    @Test func aReplayIsNotSentBack() throws {
+        let regions = try Self.diverged([3, 3])
+        let before = (bytes: regions.recordBytes, replays: regions.replayCount)
+        try regions.wait(.seconds(3))
+        #expect(regions.recordBytes == before.bytes)
+        #expect(regions.replayCount == before.replays)
+    }
+
+    @Test func changesDuringACutAreReplayed() throws {
+        let regions = try Self.diverged([3, 1])
+        try regions.sever(1)
+        let before = regions.recordBytes
+        try regions.ask(["ZREM z hot", "EXPIRE z 1000"], in: 0)
+        try regions.ask(["ZINCRBY z 5 hot", "ZADD z 2 other"], in: 1)
+        try regions.settle()
+        try regions.expect(["ZSCORE z hot", "ZSCORE z other", "EXPIRE z 1000 NX"], "$1 5 $1 2 :0")
+        #expect(regions.recordBytes - before < 10_000)
+        try regions.ask(["PERSIST z"], in: 1)
+        try regions.settle()
+        try regions.expect(["TTL z"], ":-1")
+    }
+
+    @Test(arguments: [[3, 3], [5, 5]])
+    func aDeleteRemovesTheKeyFromAllListingsAndDisks(nodes: [Int]) throws {
+        let regions = try Self.diverged(nodes)
+        try regions.ask(["DEL z"], in: 0)
+        try regions.settle()
+        try regions.expect(["EXISTS z", "KEYS *"], ":0 *0")
+        try regions.expectNoName { _ in true }
+    }
+
+    @Test(arguments: [("SET z text", "+string"), ("SADD z a", "+set"), ("ZADD z 1 a", "+zset")])
+    func aKeyCanBeReplaced(command: String, type: String) throws {
+        let regions = try Self.diverged([3, 3])
+        try regions.ask(["DEL z", command], in: 1)
+        try regions.settle()
+        try regions.expect(["TYPE z"], type)
+        if type == "+zset" { try regions.expect(["ZCARD z"], ":1") }
+    }
+
+    @Test func aRewriteIsSentWholeOnlyOnce() throws {
+        let regions = try Self.diverged([1, 1])
+        let before = regions.recordBytes
+        let padding = String(repeating: "y", count: 1_000)
+        for round in 0..<80 {
+            for region in 0..<2 { try regions.ask(["ZADD z \(round) \(region)\(padding)"], in: region) }
+            try regions.wait(.milliseconds(30))
+        }
+        try regions.settle()
+        try regions.expect(["ZSCORE z 0\(padding)", "ZSCORE z 1\(padding)"], "$2 79 $2 79")
+        #expect(regions.recordBytes - before < 1_000_000)
+    }
+}
