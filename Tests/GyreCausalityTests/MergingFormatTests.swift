@@ -108,6 +108,39 @@ struct MergingFormatTests {
         #expect(bytes.ranges(of: "young".utf8).count == 1_024 && !bytes.contains("old".utf8))
     }
 
+    @Test func anEntryOfFormat23ListsItsHiddenNumbers() throws {
+        var siblings = Siblings()
+        var hash = Collection(.hash)
+        hash.add(5, to: ByteBuffer(string: "f"), at: 0)
+        let first = try self.put(1, Collection.Kind.hash.metadata, hash.encoded, on: &siblings)
+        let whole = try #require(first.entry(after: .start))
+        let journal = try #require(CollectionJournal(whole))
+        hash = journal.all
+        hash.remove(ByteBuffer(string: "f"), at: 0)
+        let change = "01  01 000000000000000a 01  00  01 66"
+        let unlisted = try #require(journal.entry(for: hash))
+        self.expect(unlisted.value, change)
+        let listed = try #require(journal.entry(for: hash, listsHidden: true))
+        self.expect(listed.value, "02 01  01 66 0000000000010000 0f 01 00 01 000000000000000a 01 0a 01 0a  \(change)")
+
+        var intent = Intent()
+        intent.note(hash)
+        intent.set(.listsHidden)
+        let second = try self.put(2, listed.metadata.intending(intent), listed.value, on: &siblings)
+        #expect(String(buffer: second.metadata.fields[0].name) == "\0life")
+        self.expect(second.metadata.fields[0].value, "0b 0000000000010000 0000000000010000 0000000000000001")
+        #expect(second.listsHiddenNumbers && !first.listsHiddenNumbers)
+    }
+
+    @Test(arguments: zip([Intent.Flag.replays, .listsHidden], ["0400", "0800"]))
+    func anIntentOfFormat23(flag: Intent.Flag, golden: String) {
+        var intent = Intent()
+        intent.set(flag)
+        let metadata = VersionMetadata.none.intending(intent)
+        self.expect(metadata.fields[0].value, golden)
+        #expect(metadata.intent == intent)
+    }
+
     @Test func anIntent() {
         var intent = Intent(expiry: 9)
         intent.set(.givesLife)

@@ -123,6 +123,27 @@ struct RegionFormatTests {
         }
     }
 
+    @Test func messagesAboutReplaysHaveTheirBytesAndAnOlderForm() throws {
+        let records = [NamedRecord(name: try Self.name(), record: ByteBuffer(string: "r"))]
+        let unmerged = [Unmerged(place: 3, behind: nil)]
+        let gap = JournalGap(place: 3, context: VersionVector([Dot(node: Self.node, counter: 300)]))
+        let messages: [(RegionMessage, String, older: RegionMessage)] = [
+            (.changes(tag: 2, records, exact: []), "12 02 01 0162016b 0172 00", .records(tag: 2, records)),
+            (.changes(tag: 2, records, exact: [0]), "12 02 01 0162016b 0172 01 00", .records(tag: 2, records)),
+            (
+                .mergedWithGaps(tag: 2, but: unmerged, [gap]), "13 02 01 0300 01 03 01 \(Self.nodeBytes) ac02",
+                .merged(tag: 2, but: unmerged)
+            ),
+        ]
+        for (message, payload, older) in messages {
+            try self.expect(.peer(.region(message)), kind: 0x3F, payload)
+            #expect(PeerMessage.region(message).downgraded(to: .segments) == nil)
+            #expect(PeerMessage.region(message).downgraded(to: .regions) == .region(older))
+            #expect(PeerMessage.region(message).downgraded(to: .largeValues) == .region(older))
+            #expect(PeerMessage.region(message).downgraded(to: .regionReplay) == .region(message))
+        }
+    }
+
     @Test(arguments: zip(RemovalCause.allCases, ["01", "02", "03", "04"]))
     func aRemovedRegionHasItsBytesAndStaysRemoved(cause: RemovalCause, hex: String) throws {
         let linked = RegionRecord(name: 7, region: "eu", seeds: [])
