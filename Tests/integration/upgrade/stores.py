@@ -9,8 +9,9 @@ from harness.cli import ROOT
 
 RECORDINGS = ROOT / "Tests/upgrade"
 # The newest format that a data directory takes automatically.
-DISK_FORMAT = 22
+DISK_FORMAT = 23
 BALLOTS_FORMAT = 20
+LARGE_VALUES_FORMAT = 22
 
 # The values that the recordings hold.
 TEXT = "0123456789" * 10
