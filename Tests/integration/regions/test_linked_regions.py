@@ -10,7 +10,6 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import threading
 import time
 import urllib.request
@@ -18,49 +17,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness import Error, is_error, served, until
-from harness.cli import ROOT, environment
+from harness.cli import environment
 from harness.process import DIE_WITH_PARENT
+from harness.regions import Network
 
 LARGE = pytest.param(int(os.environ.get("REGION_KEYS", "300000")), marks=[pytest.mark.long, pytest.mark.timeout(3600)])
-
-
-class Network:
-    """Starts nodes that other regions reach through a proxy with a round-trip time of 100 ms."""
-
-    def __init__(self, launcher):
-        self._launcher = launcher
-        self._proxies = []
-        self._is_cut = False
-
-    def region(self, name, count=3, **options):
-        nodes = self._launcher(0, prefix=name, region=name, partitions=64, memory="256MiB", **options)
-        for _ in range(count):
-            self.add(nodes)
-        nodes.wait_until_healthy()
-        return nodes
-
-    def add(self, nodes):
-        port = self._launcher.port()
-        node = nodes.add(start=False, advertise_region=f"127.0.0.1:{port}")
-        words = sys.executable, ROOT / "cluster/delay.py", 100, f"{port}:{node.ports['listen']}"
-        proxy = self._launcher.spawn(*words, ready="^ready")
-        self._proxies.append(proxy)
-        if self._is_cut:
-            proxy.pause()
-        node.start()
-
-    @contextlib.contextmanager
-    def cut(self):
-        """Stops all traffic between regions, without closing connections."""
-        self._is_cut = True
-        for proxy in self._proxies:
-            proxy.pause()
-        try:
-            yield
-        finally:
-            self._is_cut = False
-            for proxy in self._proxies:
-                proxy.resume()
 
 
 class Linked:
