@@ -235,6 +235,12 @@ package enum MetricCatalogue {
         gauge(
             "region_connected", "0 or 1", by: "region",
             "1 if every node in this region is connected to every node in the remote region, otherwise 0."),
+        gauge(
+            "region_incoming_lag_seconds", "seconds", by: "region",
+            "Greatest possible age of a change in the remote region that has not arrived here, or -1 if unknown."),
+        gauge(
+            "region_filling", "0 or 1", by: "region",
+            "1 until the first fill from the remote region has finished, otherwise 0."),
         MetricFamily(
             "gyre_region_sent_bytes_total", .counter, unit: "bytes", labels: ["region"],
             "Bytes of records that this node has sent to the remote region."),

@@ -37,6 +37,9 @@ package struct RegionSummary: Sendable {
             )
             (both.fault, both.grownBytes) = (max(first.fault, second.fault), max(first.grownBytes, second.grownBytes))
             both.fullInSeconds = [first.fullInSeconds, second.fullInSeconds].compactMap(\.self).min()
+            // Each is an upper bound, and the lower one comes from the node with the more recent reports.
+            both.incomingLagMilliseconds = [first, second].compactMap(\.incomingLagMilliseconds).min()
+            both.isFilling = first.isFilling == true || second.isFilling == true
             return both
         }.values.sorted { $0.region < $1.region }
         self.removal = answers.compactMap(\.removal).max()
@@ -60,7 +63,10 @@ package struct RegionSummary: Sendable {
             // Until the operator accepts the removal, `problems` gives its cause.
             own = self.isRemovalAccepted ? removal.text(for: region) : "region \(region) (not linked)"
         }
-        return ([own] + self.links.map { "\($0.region) is \($0.state), lag \($0.lagText)" }).joined(separator: "; ")
+        let links = self.links.map {
+            "\($0.region) is \($0.state), lag \($0.lagText), incoming lag \($0.incomingLagText)"
+        }
+        return ([own] + links).joined(separator: "; ")
     }
 
     /// What an operator should look at.
@@ -102,6 +108,13 @@ package struct RegionSummary: Sendable {
         } else if link.lagMilliseconds >= Self.lagTolerated {
             problems.append("region \(link.region) is behind: \(waiting)" + (link.note.isEmpty ? "" : ", \(link.note)"))
         }
+        if link.isFilling == true {
+            problems.append(
+                "the first fill from region \(link.region) has not finished, so keys may be missing in this region. "
+                    + "It requires all nodes of \(link.region) to be up; to wait for it, run 'gyre region wait'")
+        } else if link.fault.isEmpty, let lag = link.incomingLagMilliseconds, lag >= Self.lagTolerated {
+            problems.append("this region is behind region \(link.region): the incoming lag is \(link.incomingLagText)")
+        }
         if link.clockAheadMilliseconds.magnitude > 1_000 {
             let way = link.clockAheadMilliseconds > 0 ? "ahead of" : "behind"
             problems.append(
@@ -122,7 +135,14 @@ package struct RegionSummary: Sendable {
 
 extension LinkFigures {
     /// In seconds, with one decimal.
-    package var lagText: String { "\(self.lagMilliseconds / 1_000).\(self.lagMilliseconds % 1_000 / 100)s" }
+    package var lagText: String { Self.text(ofLag: self.lagMilliseconds) }
+
+    /// The same for the incoming lag.
+    package var incomingLagText: String { self.incomingLagMilliseconds.map { Self.text(ofLag: $0) } ?? "unknown" }
+
+    private static func text(ofLag milliseconds: UInt64) -> String {
+        "\(milliseconds / 1_000).\(milliseconds % 1_000 / 100)s"
+    }
 
     /// What the link is at work on besides the log; empty for nothing.
     package var note: String {
@@ -131,7 +151,8 @@ extension LinkFigures {
     }
 
     fileprivate var json: JSONText {
-        .object([
+        let incomingLag = self.incomingLagMilliseconds.map { JSONText.number(Double($0) / 1_000) } ?? JSONText.null
+        return .object([
             ("region", .text(self.region)), ("state", .text(self.state)),
             ("lag_s", .number(Double(self.lagMilliseconds) / 1_000)),
             ("waiting_bytes", .unsigned(self.waitingBytes)), ("sent_bytes", .unsigned(self.sentBytes)),
@@ -140,6 +161,7 @@ extension LinkFigures {
             ("uncompared_partitions", .unsigned(self.uncompared)), ("paced_keys", .unsigned(self.pacedKeys)),
             ("clock_ahead_ms", .integer(self.clockAheadMilliseconds)),
             ("fault", self.fault.isEmpty ? .null : .text(self.fault)),
+            ("incoming_lag_s", incomingLag), ("filling", .bool(self.isFilling == true)),
         ])
     }
 }

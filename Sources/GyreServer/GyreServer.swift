@@ -209,6 +209,15 @@ package final class GyreServer: Sendable {
         }
     }
 
+    /// The region from which the node's own region, which was empty, has yet to receive all keys; nil if there is none.
+    package var regionAwaitedForReadiness: String? {
+        get async {
+            let shell = self.shell
+            // The call fails only after the loop has ended, and `servesClients` is false then.
+            return try? await self.loop.submit { shell.value?.node.regionAwaitedForReadiness }.get()
+        }
+    }
+
     // MARK: - Stop
 
     /// Stops accepting, refuses what is new, finishes what is in flight within `ShellLimits.drainTimeout`. Returns at once.

@@ -114,6 +114,7 @@ struct ExporterTests {
             let later: Set = [
                 "gyre_hints_pending", "gyre_hint_bytes", "gyre_replication_lag_seconds", "gyre_region_connected",
                 "gyre_region_lag_seconds", "gyre_region_sent_bytes_total", "gyre_region_waiting_bytes",
+                "gyre_region_incoming_lag_seconds", "gyre_region_filling",
             ]
             #expect(known.subtracting(shown).isSubset(of: later), "missing: \(known.subtracting(shown).sorted())")
         }

@@ -52,6 +52,13 @@ struct RegionDocumentTests {
         #expect(test.disk.engine.recovered.regions == ByteBuffer(bytes: parts.joined()))
     }
 
+    @Test func aNodeReadsTheFirstFillsAtItsEnd() throws {
+        let cluster = try self.cluster(with: Self.golden + Self.bytes("01 02 02"))
+        try cluster.restart(0)
+        let awaited = cluster.nodes[0].node.regionAwaitedForReadiness
+        #expect(awaited == "us")
+    }
+
     @Test func noNodeStartsWithOneThatIsCutOff() throws {
         for count in Self.golden.indices {
             let cluster = try self.cluster(with: Self.golden[..<count])

@@ -144,6 +144,16 @@ struct RegionFormatTests {
         }
     }
 
+    @Test func firstFillsHaveTheirBytesAndReachNoOlderPeer() throws {
+        let message = RegionMessage.fills([
+            FirstFill(source: 7, stage: .running), FirstFill(source: 8, stage: .runningFromEmpty),
+            FirstFill(source: 300, stage: .finished),
+        ])
+        try self.expect(.peer(.region(message)), kind: 0x3F, "14 03 0701 0802 ac0203")
+        #expect(PeerMessage.region(message).downgraded(to: FormatVersion(rawValue: 22)) == nil)
+        #expect(PeerMessage.region(message).downgraded(to: .regionReplay) == .region(message))
+    }
+
     @Test(arguments: zip(RemovalCause.allCases, ["01", "02", "03", "04"]))
     func aRemovedRegionHasItsBytesAndStaysRemoved(cause: RemovalCause, hex: String) throws {
         let linked = RegionRecord(name: 7, region: "eu", seeds: [])
@@ -207,7 +217,7 @@ struct RegionFormatTests {
         ("no message of that kind", "7f"), ("an unknown cause of removal", "0e 00 07 05"),
         ("an unknown cause in a record", "03 00 01 07 026575 05 00 00 00"), ("no check of that kind", "0f 05"),
         ("a position beyond the ring", "0f 03 8080808080808010"), ("a flag that is none", "02 00 02 07"),
-        ("a forged count", "07 01 ffffffff0f"),
+        ("an unknown stage of a first fill", "14 01 07 04"), ("a forged count", "07 01 ffffffff0f"),
         ("a region in capitals", "03 00 01 07 024555 00 00 00 00"),
         ("nine seeds", "03 00 01 07 026575 00 09 000000000000000000 00 00"),
     ])

@@ -158,9 +158,13 @@ struct AdminRoutes: Sendable {
             if let fault = await self.server.sheddingFault {
                 return Answer(.serviceUnavailable, "text/plain", "degraded (\(fault.rawValue)): \(fault.symptom)\n")
             }
-            return await self.server.servesClients
-                ? Answer(.ok, "text/plain", "ready\n")
-                : Answer(.serviceUnavailable, "text/plain", "not a member yet\n")
+            guard await self.server.servesClients else {
+                return Answer(.serviceUnavailable, "text/plain", "not a member yet\n")
+            }
+            if let region = await self.server.regionAwaitedForReadiness {
+                return Answer(.serviceUnavailable, "text/plain", "waiting for the first fill from region \(region)\n")
+            }
+            return Answer(.ok, "text/plain", "ready\n")
         }
     }
 

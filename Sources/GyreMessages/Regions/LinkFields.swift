@@ -101,7 +101,7 @@ package struct RegionView: Field, Hashable, Sendable {
     }
 }
 
-/// A record of a batch that W disks do not have.
+/// A record of a batch that too few disks have.
 package struct Unmerged: Field, Hashable, Sendable {
     package var place: UInt64
     /// How far the receiver has the journal, where a tail did not go on from there.
@@ -150,7 +150,7 @@ package struct LinkShare: Field, Hashable, Sendable {
     }
 }
 
-/// What one node still has to send to a region that is about to remove the node's region.
+/// What one node still has to send to the region that asks.
 package struct LinkBacklog: Field, Hashable, Sendable {
     /// The age of its oldest unacknowledged change.
     package var lagMilliseconds: UInt64

@@ -14,7 +14,7 @@ package enum RegionMessage: Field, Hashable, Sendable {
     case ping(sent: UInt64, date: UInt64, ceiling: UInt64, table: UInt64)
     /// Its answer, with the time of that cluster.
     case pong(sent: UInt64, wall: UInt64)
-    /// Merge these on W disks each.
+    /// Merge these, and replicate them to their other owners.
     case records(tag: UInt64, [NamedRecord])
     /// Its answer.
     case merged(tag: UInt64, but: [Unmerged])
@@ -42,6 +42,8 @@ package enum RegionMessage: Field, Hashable, Sendable {
     case changes(tag: UInt64, [NamedRecord], exact: [UInt64])
     /// As `merged`, if some of the records that were not merged are tails with a gap before them.
     case mergedWithGaps(tag: UInt64, but: [Unmerged], [JournalGap])
+    /// Inside a region: the first fills that the sender knows of.
+    case fills([FirstFill])
 
     package func encode(into writer: inout ByteWriter) {
         // On the wire; never renumber.
@@ -65,6 +67,7 @@ package enum RegionMessage: Field, Hashable, Sendable {
         case .backlog(let tag, let backlog): writer.write(UInt64(17), tag, backlog)
         case .changes(let tag, let records, let exact): writer.write(UInt64(18), tag, records, exact)
         case .mergedWithGaps(let tag, let but, let gaps): writer.write(UInt64(19), tag, but, gaps)
+        case .fills(let fills): writer.write(UInt64(20), fills)
         }
     }
 
@@ -89,6 +92,7 @@ package enum RegionMessage: Field, Hashable, Sendable {
         case 17: self = try .backlog(tag: reader.read(), reader.read())
         case 18: self = try .changes(tag: reader.read(), reader.read(), exact: reader.read())
         case 19: self = try .mergedWithGaps(tag: reader.read(), but: reader.read(), reader.read())
+        case 20: self = try .fills(reader.read())
         default: throw .invalid(field: "region message")
         }
     }

@@ -55,6 +55,10 @@ package struct LinkFigures: Codable, Hashable, Sendable {
     /// Since the fault began: by how much this node's disk has filled, and when it is full at that rate.
     package var grownBytes: UInt64 = 0
     package var fullInSeconds: UInt64?
+    /// The greatest possible age of a change in the other region that has not arrived here; nil if it is unknown.
+    package var incomingLagMilliseconds: UInt64?
+    /// Whether this region still lacks keys that the other one had when they were linked; nil from an older node.
+    package var isFilling: Bool?
 
     /// One without figures.
     package init(region: String) { self.region = region }

@@ -32,6 +32,8 @@ final class Flush {
     /// The writes under way; nil when the log was asked for its end behind them.
     var tags: [UInt64]?
     var end: UInt64?
+    /// Whether the other owners have received what this node had to pass on to them when those writes had ended.
+    var hasDeliveredCopies = false
 
     init(_ tag: UInt64, for asker: NodeID, tags: [UInt64], at now: Instant) {
         self.asker = asker
@@ -56,6 +58,9 @@ extension Node {
         let now = self.now.instant
         if now >= state.secondAt || state.toldTables != self.buckets.table.hash ^ self.access.spread.table.hash {
             self.moveHomes()
+        }
+        if state.mayOweCopies, self.puts.count + self.diskWork.count == 0, !self.hasUndeliveredCopies {
+            state.mayOweCopies = false
         }
         for flush in state.flushes { self.continueFlush(flush) }
         for barrier in state.barriers {
@@ -115,13 +120,20 @@ extension Node {
             flush.tags = nil
             self.askLog(.note([], at: self.now.wall), .flush(flush))
         }
-        let isOver =
-            self.changeLog.isOn && !state.comparesAfterHints
-            && state.remotes.allSatisfy {
-                $0.outbox.acknowledged >= flush.end ?? .max && $0.note.compared == self.comparisonEpoch
-            }
+        if flush.end != nil, !state.mayOweCopies || !self.hasUndeliveredCopies { flush.hasDeliveredCopies = true }
+        let isFilled = !state.remotes.contains { state.fills.isRunning(from: $0.record.name) }
+        let isSent = state.remotes.allSatisfy {
+            $0.outbox.acknowledged >= flush.end ?? .max && $0.note.compared == self.comparisonEpoch
+        }
+        let isOver = self.changeLog.isOn && !state.comparesAfterHints && flush.hasDeliveredCopies && isFilled && isSent
         if isOver { self.tell(flush.asker, .flushed(tag: flush.tag)) }
         if isOver || self.now.instant.since(flush.askedAt) > .seconds(5) { state.flushes.removeAll { $0 === flush } }
+    }
+
+    /// Whether another owner has missed a write that this node has yet to make up for.
+    private var hasUndeliveredCopies: Bool {
+        !self.handoff.targets.isEmpty || !self.catchUps.owed.isEmpty || !self.catchUps.begun.isEmpty
+            || !self.healing.missedWrites.nodes.isEmpty
     }
 
     // MARK: - Homes

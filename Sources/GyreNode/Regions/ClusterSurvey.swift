@@ -4,8 +4,8 @@ import GyreMembership
 import GyreMessages
 import NIOCore
 
-/// Reads the local cluster for the check before a first link: first its restore notes and whether it has a large
-/// collection, then pages of its keys on request.
+/// Reads the local cluster for the check before a first link: first its restore notes, whether it is empty and whether it
+/// has a large collection, then pages of its keys on request.
 final class ClusterSurvey {
     /// A part of the listing of all buckets.
     struct KeyPage {
@@ -23,6 +23,7 @@ final class ClusterSurvey {
     private static let sourcesMax = 1_024
     private static let readsMax = 32
     private static let pageNames: UInt32 = 4_096
+    private static let firstKeyPageNames: UInt32 = 64
 
     /// Why the cluster could not be read completely.
     private(set) var failure: String?
@@ -31,6 +32,10 @@ final class ClusterSurvey {
     var sentInventory: LinkInventory?
     /// A collection that the link would make read-only.
     private(set) var largeCollection: ObjectName?
+    /// Whether the cluster was found to have no keys.
+    private(set) var isEmpty = false
+    /// Where the search for any key continues, which follows the notes; nil once it has ended.
+    private var firstKeySearch: ListPosition? = .start
     private var awaitsLargeCollection = true
     private var nextNotes: ListPosition? = .start
     private var unreadNotes: [ObjectName] = []
@@ -43,7 +48,7 @@ final class ClusterSurvey {
     /// Whether everything that precedes the keys has been read, and no large collection was found.
     var isReady: Bool {
         guard !self.awaitsLargeCollection, self.largeCollection == nil else { return false }
-        return self.nextNotes == nil && self.unreadNotes.isEmpty && (self.requestsInFlight == 0 || self.isListingKeys)
+        return self.firstKeySearch == nil
     }
 
     /// Takes the result of the search for large collections.
@@ -52,15 +57,18 @@ final class ClusterSurvey {
         self.awaitsLargeCollection = false
     }
 
-    /// The next request for restore notes, if one may begin now.
+    /// The next request for restore notes or for the first key, if one may begin now.
     func nextWork() -> Work? {
         guard self.failure == nil, self.requestsInFlight < Self.readsMax else { return nil }
         if let name = self.unreadNotes.popLast() {
             self.requestsInFlight += 1
             return .read(name)
         }
-        guard self.requestsInFlight == 0, let position = self.nextNotes else { return nil }
+        guard self.requestsInFlight == 0, let searchPosition = self.firstKeySearch else { return nil }
         self.requestsInFlight += 1
+        guard let position = self.nextNotes else {
+            return .list(ListRequest(bucket: nil, from: searchPosition, limit: Self.firstKeyPageNames))
+        }
         return .list(
             ListRequest(
                 bucket: ByteBuffer(string: RestoreNoteKeys.bucket), prefix: ByteBuffer(string: RestoreNoteKeys.prefix),
@@ -99,14 +107,19 @@ final class ClusterSurvey {
         guard let names = try? page.names.map(ObjectName.init(fieldBytes:)) else {
             preconditionFailure("the listing of a survey has an invalid name")
         }
-        guard self.isListingKeys else {
+        guard self.nextNotes == nil else {
             self.unreadNotes = names.filter(RestoreNote.isPage)
             self.nextNotes = page.next
             return
         }
         // Pages of notes may have siblings, and scripts with the same hash are equal.
         let keys = names.filter { !RestoreNote.isPage($0) && $0.bucket != ScriptKeys.bucket }
-        self.keys = KeyPage(names: keys, next: page.next)
+        if self.isListingKeys {
+            self.keys = KeyPage(names: keys, next: page.next)
+        } else {
+            self.firstKeySearch = keys.isEmpty ? page.next : nil
+            self.isEmpty = keys.isEmpty && page.next == nil
+        }
     }
 
     private func onNotes(_ record: ByteBuffer) {

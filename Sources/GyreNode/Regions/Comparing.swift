@@ -11,6 +11,8 @@ struct RegionComparison {
         let epoch: UInt64
         let began: WallTime
         let ticket = Ticket()
+        /// Whether a record was given up during the pass, which then proves nothing.
+        var isIncomplete = false
     }
 
     /// Each question costs a round trip.
@@ -32,6 +34,19 @@ struct RegionComparison {
     /// The rounds that nobody asks for.
     var roundAt = Instant.start
     var roundPartition = 0
+    /// When a record was first given up, or when the last incomplete pass ended; nil after a complete pass.
+    var gaveUpAt: Instant?
+    /// The number of incomplete passes in a row.
+    var incompletePasses = 0
+
+    /// Whether a pass may begin. While records keep failing, the pause doubles from 5 s to a minute unless a barrier waits.
+    func mayBeginPass(at now: Instant, isAwaited: Bool) -> Bool {
+        // One cause is noticed by several members.
+        guard now.since(self.epochChangedAt) > .milliseconds(1_200) else { return false }
+        guard let gaveUpAt = self.gaveUpAt else { return true }
+        let seconds: Int64 = isAwaited ? 5 : min(60, 5 << Int64(min(self.incompletePasses, 4)))
+        return now.since(gaveUpAt) > .seconds(seconds)
+    }
 }
 
 /// Finding what no log has. A node only sends what differs, as it sends the names of its log; the other region does the same.
@@ -48,6 +63,24 @@ extension Node {
     mutating func noteLoss() {
         guard self.isLinked else { return }
         self.regions.losses = max(self.regions.losses &+ 1, self.now.wall.milliseconds)
+    }
+
+    /// Gives up a shipment. Barriers, removals and the lag treat the link as behind until a later pass is complete.
+    ///
+    /// The note that a comparison is due reaches the disk in the same write as the log position that passes the shipment.
+    mutating func leaveToComparison(_ shipment: Shipment, for remote: RemoteRegion) {
+        let changedAt = (shipment.ticket.page?.time ?? self.now.wall).milliseconds
+        remote.comparison.since = min(remote.comparison.since ?? changedAt, changedAt)
+        remote.comparison.pass?.isIncomplete = true
+        remote.note.compared = 0
+        remote.outbox.finish(shipment)
+        // This node compares only the partitions that it owns.
+        if shipment.holder != nil || self.rank(in: self.ring.partition(of: shipment.name.token).index) == nil {
+            self.noteLoss()
+        }
+        guard remote.comparison.gaveUpAt == nil else { return }
+        remote.comparison.gaveUpAt = self.now.instant
+        self.event(.region(remote.record.region, "has not accepted some records; a comparison will send them again"))
     }
 
     mutating func continueComparison(with remote: RemoteRegion) {
@@ -68,9 +101,7 @@ extension Node {
         if let pass = remote.comparison.pass, remote.comparison.rest.isEmpty, remote.comparison.active == 0,
             pass.ticket.openShipments == 0
         {
-            remote.note.compared = pass.epoch
-            remote.comparison.pass = nil
-            remote.comparison.since = pass.epoch == epoch ? nil : pass.began.milliseconds
+            self.endPass(pass, with: remote)
         }
         let isDue = remote.note.compared != epoch
         if isDue, remote.comparison.since == nil {
@@ -83,14 +114,26 @@ extension Node {
         else { return }
         if remote.comparison.pass != nil { return self.continuePass(with: remote) }
         guard isDue else { return self.continueRound(with: remote) }
-        // One cause is noticed by several members.
-        guard now.since(remote.comparison.epochChangedAt) > .milliseconds(1_200) else { return }
+        guard remote.comparison.mayBeginPass(at: now, isAwaited: !state.flushes.isEmpty) else { return }
         remote.comparison.pass = RegionComparison.Pass(epoch: epoch, began: self.now.wall)
         // The first owner comes first, and the others find little left to send.
         let ranks = (0..<self.options.partitionCount).compactMap { partition in
             self.rank(in: partition).map { ($0, partition) }
         }
         remote.comparison.rest = ranks.sorted(by: >).map(\.1)
+    }
+
+    private func endPass(_ pass: RegionComparison.Pass, with remote: RemoteRegion) {
+        remote.comparison.pass = nil
+        if pass.isIncomplete {
+            remote.comparison.gaveUpAt = self.now.instant
+            remote.comparison.incompletePasses += 1
+            return
+        }
+        remote.note.compared = pass.epoch
+        remote.comparison.since = pass.epoch == remote.comparison.epoch ? nil : pass.began.milliseconds
+        remote.comparison.gaveUpAt = nil
+        remote.comparison.incompletePasses = 0
     }
 
     private func rank(in partition: Int) -> Int? {

@@ -12,6 +12,9 @@ extension Node {
             var figures = remote.figures
             figures.nodes = max(remote.members.count, remote.connections.count)
             figures.connected = remote.connections.count
+            figures.isFilling = self.regions.fills.isRunning(from: remote.record.name)
+            figures.incomingLagMilliseconds = remote.incoming.lagMilliseconds(
+                of: remote.members.map(\.node), at: self.now.instant)
             if remote.connections.isEmpty { figures.roundTripMilliseconds = nil }
             for share in [self.share(of: remote)] + others where share.region == remote.record.name {
                 figures.lagMilliseconds = max(figures.lagMilliseconds, share.lag)
@@ -72,6 +75,7 @@ extension Node {
             links: self.regions.remotes.map { self.share(of: $0) })
         for node in nodes where node != self.me {
             self.send(node, .region(.beat(beat)))
+            self.tellFills(to: node)
             // One that knows no regions says nothing.
             if self.regions.shares[node] == nil { self.tellTable(to: node) }
         }

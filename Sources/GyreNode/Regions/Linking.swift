@@ -113,7 +113,7 @@ extension Node {
         if state.staged.records.isEmpty, self.linkObstacle == nil,
             hello.table.contains(where: { ($0.name, $0.region, $0.isRemoved) == (own.name, own.region, false) })
         {
-            self.learn(hello.table)
+            self.learnLinks(hello.table)
         }
         guard self.admits(hello, over: connection), let remote = state[hello.region] else { return }
         if connection.dialled == nil { self.greet(connection) }
@@ -189,7 +189,7 @@ extension Node {
             record.seeds = invitation.change.seeds
             record.seedsVersion = record.seedsVersion &+ 1
             state.invitation = nil
-            self.learn(hello.table + [record])
+            self.learnLinks(hello.table + [record], isEmpty: connection.survey?.isEmpty ?? false)
             return self.answerWhenKept(invitation.target ?? .nobody)
         }
         var reason = own.difference(from: hello) ?? own.objection(toJoining: hello) ?? self.objection(toAccessOf: hello)
@@ -207,7 +207,7 @@ extension Node {
         }
         if let reason { return self.refuse(connection, reason) }
         if isNewLink, self.checksNewLinks, !self.isChecked(connection) { return }
-        self.learn(own.table + hello.table)
+        self.learnLinks(own.table + hello.table, isEmpty: connection.survey?.isEmpty ?? false)
         self.say(.region(.hello(self.hello(over: connection, invites: hello.invites))), over: connection)
         self.close(connection)
     }

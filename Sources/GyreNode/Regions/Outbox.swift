@@ -39,9 +39,11 @@ package struct Outbox {
     private static let pendingReadsMax = 16
     /// The log is not read further while this many shipments wait.
     private static let readyMax = 1_024
-    private static let postponedMax = 16_384
     private static let coveredMax = 750_000
     private static let journalMarksMax = 65_536
+
+    /// The log is not read further while this many shipments are postponed.
+    private let postponedMax: Int
 
     /// The log position at which the next page begins.
     package private(set) var nextPosition: UInt64
@@ -77,12 +79,18 @@ package struct Outbox {
     var wholeTransfers = WholeTransferPace()
 
     /// An empty outbox for a region that has acknowledged the log up to `position`.
-    package init(position: UInt64) { self.nextPosition = position }
+    package init(position: UInt64, options: RegionOptions = RegionOptions()) {
+        self.nextPosition = position
+        self.postponedMax = options.postponedMax
+    }
 
     /// Whether more shipments may be added.
-    package var hasRoom: Bool { self.ready.count < Self.readyMax && self.postponed.count < Self.postponedMax }
+    package var hasRoom: Bool { self.ready.count < Self.readyMax && self.postponed.count < self.postponedMax }
 
-    /// The other region has every change before this log position.
+    /// Whether so many shipments are postponed that further ones would soon stop the reading of the log.
+    package var isCrowded: Bool { self.postponed.count >= self.postponedMax / 2 }
+
+    /// The other region has every change before this log position, except those that were left to a comparison.
     package var acknowledged: UInt64 { self.firstOpenPage?.position ?? self.nextPosition }
 
     /// The time of the oldest change that was read from the log and is not acknowledged.
@@ -246,7 +254,7 @@ package struct Outbox {
         if shipment.holder == nil, let page = shipment.ticket.page { self.postponedFrom[shipment.name] = page.position }
     }
 
-    /// The shipment was acknowledged, or is no longer needed.
+    /// The shipment was acknowledged, is no longer needed, or was left to a comparison.
     package mutating func finish(_ shipment: Shipment) {
         precondition(shipment.ticket.openShipments > 0, "a shipment was finished twice")
         shipment.ticket.openShipments -= 1

@@ -83,11 +83,17 @@ extension Node {
             return self.inspect(PendingReplay(item, .afterRefusal(journal, behind: mark)))
         }
         let write = WriteRequest.delete(DeleteRequest(id: RequestID(client: 0, sequence: 0), name: name, seen: .blind))
-        let isSloppy = !Siblings.isTail(record) && self.allowsFallbacks(in: name.bucket)
+        guard let needs = self.needed(by: write, in: self.quorums) else {
+            return self.end(arrival, place, isMerged: false)
+        }
+        let isSloppy = needs.primaries.most == 0 && !Siblings.isTail(record) && self.allowsFallbacks(in: name.bucket)
         let replicas = self.replicaSet(of: name.token, isSloppy: isSloppy, isRead: false)
         guard self.replicateOutcome(outcome, name) == .durable, case .merged(let digest, _, let change) = outcome,
-            let own = replicas.owners.slot(of: self.me), let needs = self.needed(by: write, in: self.quorums)
+            let own = replicas.owners.slot(of: self.me)
         else { return self.end(arrival, place, isMerged: false) }
+        // A bucket that needs more disks than the region's default must not hold up the link. Barriers wait for the rest.
+        let needed = needs.all.lowered(to: self.quorums.each { $0.writes })
+        if needed.isBelow(needs.all) { self.regions.mayOweCopies = true }
         if change != nil, self.now.instant < self.notices.until || Siblings.latest(of: record)?.isCollection ?? false {
             arrival.noteChange(at: place)
         }
@@ -99,8 +105,7 @@ extension Node {
             .write(write), write,
             Admission(
                 target: .region(arrival.tag, place: place), replicas: replicas, ownPlace: own, isSloppy: isSloppy,
-                needed: needs.all,
-                primariesNeeded: needs.primaries, deadline: self.now.instant.advanced(by: .seconds(5))))
+                needed: needed, primariesNeeded: 0, deadline: self.now.instant.advanced(by: .seconds(5))))
         // The others get what stands here. What came may be older than a tombstone, and would reach them behind this node's marker.
         guard isSame else {
             return self.store(.update(StorageTag(rawValue: tag), name, .delete(seen: .blind)))
@@ -112,6 +117,8 @@ extension Node {
     mutating func onInboxAnswer(_ tag: UInt64, _ place: Int, _ response: ClientResponse) {
         let hasFailed = if case .failed = response { true } else { false }
         if let arrival = self.regions.inbox.arrival(tag) {
+            // The local disk has the record, so a comparison will not send it again.
+            if hasFailed { self.regions.mayOweCopies = true }
             guard !hasFailed, arrival.placesToJoin.contains(place) else {
                 return self.end(arrival, place, isMerged: !hasFailed)
             }

@@ -42,7 +42,7 @@ struct RegionNote: Field, Equatable {
     /// The other region has all names of the log before this place.
     var epoch: UInt64 = 0
     var position: UInt64 = 0
-    /// The comparison epoch in which all partitions were last compared.
+    /// The comparison epoch in which all partitions were last compared; 0 if a record has been given up since.
     var compared: UInt64 = 0
     /// The time of the oldest change that it may lack, in milliseconds.
     var oldest: UInt64?
@@ -75,9 +75,12 @@ struct RegionDocument: Field, Equatable {
     /// What is left of `RegionOptions.watchSpan`, in 24ths.
     var watchedFor: UInt64 = 0
     var notes: [RegionNote] = []
+    /// Since `FormatVersion.regionReplay`, and omitted if empty.
+    var fills: [FirstFill] = []
 
     func encode(into writer: inout ByteWriter) {
         writer.write(self.name, self.table, self.lives, self.losses, self.watchedFor, self.notes)
+        if !self.fills.isEmpty { writer.write(self.fills) }
     }
 }
 
@@ -86,6 +89,7 @@ extension RegionDocument {
         try self.init(
             name: reader.read(), table: reader.read(), lives: reader.read(), losses: reader.read(),
             watchedFor: reader.read(), notes: reader.read())
+        if reader.readableBytes > 0 { self.fills = try reader.read() }
     }
 
     /// What a node that is started in a region, or in none, goes on with.

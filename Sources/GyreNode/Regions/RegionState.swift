@@ -14,6 +14,8 @@ package struct RegionOptions: Sendable {
     package var watchSpan = TimeSpan.seconds(86_400)
     /// Repeated whole transfers of collections of this size or more are paced.
     package var pacedBytes = 64 << 10
+    /// How many records may wait for another attempt to send them to one region.
+    package var postponedMax = 16_384
 
     /// The defaults.
     package init() {}
@@ -99,6 +101,7 @@ final class RemoteRegion {
     var ring: Ring?
     var outbox: Outbox
     var comparison = RegionComparison()
+    var incoming = IncomingBacklog()
     var figures: LinkFigures
     /// The earliest time that any connected node of the region reported, as an origin of `ClusterClock`. It is kept during an
     /// outage, and is nil until the region has answered once since this node started.
@@ -109,11 +112,11 @@ final class RemoteRegion {
     /// When one of its nodes was last refused because of the authentication modes.
     var accessRefusedAt: Instant?
 
-    init(_ record: RegionRecord, _ note: RegionNote) {
+    init(_ record: RegionRecord, _ note: RegionNote, options: RegionOptions) {
         self.record = record
         self.note = note
         self.figures = LinkFigures(region: record.region)
-        self.outbox = Outbox(position: note.position)
+        self.outbox = Outbox(position: note.position, options: options)
     }
 
     var members: [RemoteMember] { self.note.nodes.map(\.member) }
@@ -153,6 +156,7 @@ final class RegionState {
     var staged: RecordTable<RegionRecord>
     /// Sorted as their records.
     var remotes: [RemoteRegion] = []
+    var fills: FirstFills
     var lives: [NodeLife]
     /// The document that the disk has; nil before the first of this life.
     var kept: RegionDocument?
@@ -177,6 +181,9 @@ final class RegionState {
     /// Whether hints were here when a comparison became due: it cannot have found their writes.
     var comparesAfterHints = false
 
+    /// Whether a received record may be on fewer disks than its bucket requires. After a restart, any hint may be one.
+    var mayOweCopies = true
+
     var inbox = Inbox()
     /// By tag, the received records that the executor is working on.
     var replays: [UInt64: PendingReplay] = [:]
@@ -187,9 +194,10 @@ final class RegionState {
     var hasWork = false
     private var lastTag: UInt64
 
-    init(_ document: RegionDocument, life: NodeLife) {
+    init(_ document: RegionDocument, life: NodeLife, options: RegionOptions) {
         self.name = document.name
         self.losses = document.losses
+        self.fills = FirstFills(document.fills)
         self.lastTag = life.number
         self.lives = document.lives.suffix(RegionDocument.livesMax - 1) + [life]
         self.standing = LinkStanding(isSettled: document.table.count { !$0.isRemoved } < 2)
@@ -197,7 +205,8 @@ final class RegionState {
         _ = self.table.merge(sorted: document.table)
         self.staged = self.table
         self.remotes = self.remoteRecords.map { record in
-            RemoteRegion(record, document.notes.first { $0.region == record.name } ?? RegionNote(region: record.name))
+            let note = document.notes.first { $0.region == record.name } ?? RegionNote(region: record.name)
+            return RemoteRegion(record, note, options: options)
         }
     }
 

@@ -80,6 +80,7 @@ extension Node {
         case .flush(let tag, let table, let homes):
             if table == self.regions.table.hash { self.beginFlush(tag, homes, for: node) }
         case .flushed(let tag): self.onFlushed(tag, by: node)
+        case .fills(let fills): self.onFills(fills)
         case .readLog(let tag, let request): self.readLog(FeedQuestion(asker: node, tag: tag, request: request))
         case .logRead(let tag, let place, let names): self.onLogRead(tag, place, names)
         case .hello, .refused, .view, .ping, .pong, .records, .merged, .copyRefused, .check, .askBacklog, .backlog,
@@ -167,7 +168,7 @@ extension Node {
         let document = RegionDocument(
             name: state.name, table: state.staged.records, lives: state.lives, losses: state.losses,
             watchedFor: self.watchedParts,
-            notes: state.remotes.map(\.note))
+            notes: state.remotes.map(\.note), fills: self.writableFills)
         guard document != state.kept else { return }
         let format: FormatVersion = state.removal ?? .removed > .removed ? .clusterIdentity : .regions
         self.withMembership { membership, _, out in membership.keep(format, into: &out) }
@@ -204,13 +205,19 @@ extension Node {
         for record in state.remoteRecords where state[record.name] == nil {
             self.event(.region(record.region, "is linked"))
         }
-        state.remotes = state.remoteRecords.map { state[$0.name] ?? RemoteRegion($0, RegionNote(region: $0.name)) }
+        let options = self.options.regions
+        state.remotes = state.remoteRecords.map {
+            state[$0.name] ?? RemoteRegion($0, RegionNote(region: $0.name), options: options)
+        }
         for node in self.peers.reachable + self.remoteNodes where node != self.me { self.tellTable(to: node) }
     }
 
     mutating func tellTable(to node: NodeID) {
         let records = self.regions.table.records
-        if !records.isEmpty { self.tell(node, .table(region: self.regions.name, records)) }
+        guard !records.isEmpty else { return }
+        // A member must not see a new link without its first fill.
+        if self.regions.connection(to: node) == nil, !self.remoteNodes.contains(node) { self.tellFills(to: node) }
+        self.tell(node, .table(region: self.regions.name, records))
     }
 
     /// A member may be new, or have missed something.

@@ -58,6 +58,8 @@ extension Node {
         connection.hello = hello
         remote.connections.insert(
             connection, at: remote.connections.count { $0.hello?.node ?? hello.node < hello.node })
+        // A node that has returned may accept the records that kept failing.
+        remote.comparison.incompletePasses = 0
         // Before any record: who may read it, and how.
         self.greetWithAccess(hello.node)
         self.greetWithBuckets(hello.node)
@@ -135,6 +137,7 @@ extension Node {
             ceiling: self.dots.ceiling,
             table: self.regions.table.hash)
         self.say(.region(ping), over: connection)
+        self.say(.region(.askBacklog(tag: IncomingBacklog.tag)), over: connection)
     }
 
     // MARK: - Messages
@@ -195,7 +198,7 @@ extension Node {
             if records.contains(where: { $0.name == own && $0.isRemoved }) {
                 self.unlinkOwnRegion(.removed)
             } else {
-                self.learn(records)
+                self.learnLinks(records)
             }
         case .view(let view):
             connection.view = view
@@ -228,7 +231,11 @@ extension Node {
             self.say(.region(.backlog(tag: tag, backlog)), over: connection)
         case .backlog(let tag, let backlog):
             if let removal = self.regions.pendingRemoval, removal.tag == tag { removal.answers[hello.node] = backlog }
-        case .hello, .refused, .copyRefused, .check, .beat, .readLog, .logRead: self.counters.malformedMessages += 1
+            guard let view = connection.view else { return }
+            remote.incoming.note(backlog, of: hello.node, inView: view.hash, at: self.now.instant)
+            self.continueFill(from: remote)
+        case .hello, .refused, .copyRefused, .check, .beat, .fills, .readLog, .logRead:
+            self.counters.malformedMessages += 1
         }
     }
 
@@ -250,6 +257,7 @@ extension Node {
             known.member = member
             return known
         }
+        remote.incoming.keep(only: view.members.map(\.node))
         remote.pingedAt = remote.pingedAt.filter { node, _ in view.members.contains { $0.node == node } }
     }
 }

@@ -11,6 +11,10 @@ extension Node {
     private static let gapAttemptsMax = 4
     /// A record is merged without a replay, which needs a lock, after so many failed attempts, about 5 s.
     private static let replayAttemptsMax = 8
+    /// A record is left to a comparison after so many failed attempts, about 20 s.
+    private static let attemptsMax = 12
+    /// The same while the outbox is crowded. Each attempt goes to another owner.
+    private static let crowdedAttemptsMax = 3
     /// A collection counts as idle if nothing was added to it for so long.
     private static let idleMilliseconds: UInt64 = 10_000
 
@@ -71,7 +75,10 @@ extension Node {
 
     private mutating func begin(_ shipment: Shipment, for remote: RemoteRegion) {
         let token = shipment.name.token
-        guard remote.route(token, rank: 0) != nil else { return self.postpone(shipment, for: remote, by: .seconds(1)) }
+        guard remote.route(token, rank: 0) != nil else {
+            if remote.outbox.isCrowded { return self.leaveToComparison(shipment, for: remote) }
+            return self.postpone(shipment, for: remote, by: .seconds(1))
+        }
         guard let holder = shipment.holder else {
             if !shipment.isMarkReported { shipment.after = remote.outbox.journalMark(of: token) }
             return self.read(shipment, for: remote)
@@ -238,8 +245,10 @@ extension Node {
     }
 
     /// The next attempt goes to another owner.
-    private func retry(_ shipment: Shipment, for remote: RemoteRegion) {
+    private mutating func retry(_ shipment: Shipment, for remote: RemoteRegion) {
         shipment.failures += 1
+        let limit = remote.outbox.isCrowded ? min(Self.crowdedAttemptsMax, remote.connections.count) : Self.attemptsMax
+        guard shipment.failures < limit else { return self.leaveToComparison(shipment, for: remote) }
         self.postpone(shipment, for: remote, by: .milliseconds(10 << min(shipment.failures, 9)))
     }
 

@@ -32,6 +32,11 @@ package struct Needed: Hashable, Sendable, ExpressibleByIntegerLiteral {
     /// The larger number of each ring.
     func raised(to other: Needed) -> Needed { Needed(max(self.ofRead, other.ofRead), max(self.ofOther, other.ofOther)) }
 
+    /// The smaller number of each ring.
+    func lowered(to other: Needed) -> Needed {
+        Needed(min(self.ofRead, other.ofRead), min(self.ofOther, other.ofOther))
+    }
+
     /// How many of `places` there are, and how many are needed, in the list of owners that is furthest from enough. Without `lists` both
     /// rings have the same owners.
     func tally(_ places: SlotSet, in lists: (SlotSet, SlotSet)?) -> Tally {

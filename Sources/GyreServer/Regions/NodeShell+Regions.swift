@@ -84,10 +84,13 @@ extension NodeShell {
         }
         for link in all {
             let label = [("region", link.region)]
-            let values = [
+            let incomingLag: Double = link.incomingLagMilliseconds.map { Double($0) / 1_000 } ?? -1
+            let values: [(String, Double)] = [
                 ("gyre_region_lag_seconds", Double(link.lagMilliseconds) / 1_000),
                 ("gyre_region_waiting_bytes", Double(link.waitingBytes)),
                 ("gyre_region_connected", link.fault.isEmpty ? 1 : 0),
+                ("gyre_region_incoming_lag_seconds", incomingLag),
+                ("gyre_region_filling", link.isFilling == true ? 1 : 0),
             ]
             var meter =
                 self.regions.meters[link.region] ?? (

@@ -52,7 +52,7 @@ package final class LinkedRegions {
     /// Regions with so many nodes each, not linked yet, and without faults but those that are asked for.
     package convenience init(
         nodes: [Int], seed: UInt64 = 1, logBytes: UInt64 = 1 << 20, names: [String] = LinkedRegions.names,
-        format: FormatVersion = .newest, limits: CollectionLimits = .large
+        format: FormatVersion = .newest, limits: CollectionLimits = .large, postponedMax: Int? = nil
     ) throws {
         try self.init(
             nodes.enumerated().map { region, count in
@@ -61,6 +61,7 @@ package final class LinkedRegions {
                 plan.spareCount = 1
                 plan.format = format
                 plan.collectionLimits = limits
+                if let postponedMax { plan.regions.postponedMax = postponedMax }
                 return try RedisCluster.world(plan, seed: seed &* 4 &+ UInt64(region))
             })
         for cluster in self.clusters { cluster.splitWork(false) }
@@ -108,6 +109,11 @@ package final class LinkedRegions {
 
     /// What the first node of a region says of its links.
     package func links(of region: Int) -> [LinkFigures] { self.worlds[region].witness?.life?.node.linkFigures ?? [] }
+
+    /// For each running node of a region, the region whose first fill keeps it from being ready.
+    package func awaitedRegions(in region: Int) -> [String?] {
+        self.worlds[region].members.compactMap(\.life).map { $0.node.regionAwaitedForReadiness }
+    }
 
     /// Lets nothing pass from a region to the others, and unless `isOneWay` nothing back; nil mends all.
     package func cut(_ region: Int?, isOneWay: Bool = false) {

@@ -67,6 +67,9 @@ final class RegionRun {
         (plan.deletion.countLeast, plan.deletion.countMax, plan.deletion.expiryDelay) = (32, 256, .seconds(2))
         (plan.regions.name, plan.regions.pacedBytes) = (LinkedRegions.names[region], 512)
         if random.chance(1, in: 3), all.plantedBug != .passMissingRecord { plan.regions.logBytesMax = 300 }
+        // A small outbox leaves records to comparisons after a few failures.
+        var outboxRandom = SeededRandom(seed: options.seed).split("outbox")
+        if outboxRandom.chance(1, in: 3), all.plantedBug == nil { plan.regions.postponedMax = 4 }
         if all.virtualSeconds >= 3_600 { plan.faultInterval = .seconds(Int64(all.virtualSeconds / 20)) }
         var upgradeRandom = SeededRandom(seed: options.seed).split("upgrade")
         if all.drawsUpgrade(&upgradeRandom) { plan.drawUpgrade(options, oldest: .regions, &upgradeRandom) }
@@ -194,6 +197,9 @@ final class RegionRun {
                 "the barrier across regions did not complete after the faults ended: "
                     + "\(self.worlds.indices.map(regions.links))"
             )
+        }
+        for region in self.worlds.indices where regions.awaitedRegions(in: region).contains(where: { $0 != nil }) {
+            throw Violation("INV 28", "region \(LinkedRegions.names[region]) is not ready after a barrier")
         }
         for world in self.worlds { try self.workload.check(world) }
         let tuning = Tuning(slowThreshold: nil, pace: 100, antiEntropyInterval: .seconds(3), scrubPeriod: .seconds(60))

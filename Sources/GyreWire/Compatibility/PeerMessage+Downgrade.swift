@@ -31,6 +31,7 @@ extension PeerMessage {
             return .region(.records(tag: tag, records))
         case .region(.mergedWithGaps(let tag, let unmerged, _)) where format < .regionReplay:
             return .region(.merged(tag: tag, but: unmerged))
+        case .region(.fills) where format < .regionReplay: return nil
         case .region(.check) where format < .clusterIdentity,
             .region(.askBacklog) where format < .clusterIdentity,
             .region(.backlog) where format < .clusterIdentity:

@@ -108,12 +108,13 @@ struct RegionCommand: AsyncParsableCommand {
                 }
                 var table = TextTable(
                     [.init("REGION"), .init("STATE")]
-                        + ["LAG", "WAITING", "SENT", "NODES", "RTT"].map { .init($0, isNumber: true) })
-                table.add([region, summary.removal == nil ? "here" : "removed", "-", "-", "-", "-", "-"])
+                        + ["LAG", "WAITING", "SENT", "NODES", "RTT", "INCOMING"].map { .init($0, isNumber: true) })
+                table.add([region, summary.removal == nil ? "here" : "removed", "-", "-", "-", "-", "-", "-"])
                 for link in summary.links {
                     table.add([
                         link.region, link.state, link.lagText, byteText(link.waitingBytes), byteText(link.sentBytes),
                         "\(link.connected)/\(link.nodes)", link.roundTripMilliseconds.map { "\($0)ms" } ?? "-",
+                        link.incomingLagText,
                     ])
                 }
                 let notes = summary.links.filter { !$0.note.isEmpty }.map { "\($0.region): \($0.note)" }

@@ -1,0 +1,31 @@
+package import GyreBase
+
+/// How far a region is with receiving the keys that another region had when the two were linked.
+package struct FirstFill: Field, Hashable, Sendable {
+    /// Of two reports, the one with the higher number wins. The numbers are stored and sent; never renumber them.
+    package enum Stage: UInt64, Hashable, Sendable {
+        case running = 1
+        /// As `running`, in a region that had no keys of its own. Its nodes are not ready for clients.
+        case runningFromEmpty = 2
+        case finished = 3
+    }
+
+    /// The identity of the region that sends the keys.
+    package let source: UInt64
+    package let stage: Stage
+
+    /// Joins the parts.
+    package init(source: UInt64, stage: Stage) {
+        self.source = source
+        self.stage = stage
+    }
+
+    package func encode(into writer: inout ByteWriter) { writer.write(self.source, self.stage.rawValue) }
+
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        let source: UInt64 = try reader.read()
+        let number: UInt64 = try reader.read()
+        guard let stage = Stage(rawValue: number) else { throw .invalid(field: "stage of a first fill") }
+        self.init(source: source, stage: stage)
+    }
+}

@@ -1,0 +1,83 @@
+import GyreBase
+import GyreMessages
+
+/// The first fills of the local region, one for each link. A link without an entry counts as filled.
+struct FirstFills {
+    /// Sorted by source.
+    private(set) var entries: [FirstFill] = []
+
+    init(_ entries: [FirstFill]) { _ = self.merge(entries) }
+
+    /// Whether the local region is still waiting for the keys of `source`.
+    func isRunning(from source: UInt64) -> Bool {
+        self.entries.contains { $0.source == source && $0.stage != .finished }
+    }
+
+    /// Keeps the later stage of each fill. Returns true if anything has changed.
+    mutating func merge(_ fills: [FirstFill]) -> Bool {
+        var hasChanged = false
+        for fill in fills.prefix(RegionRecord.countMax) {
+            let index = self.entries.firstIndex { $0.source >= fill.source } ?? self.entries.count
+            if index < self.entries.count, self.entries[index].source == fill.source {
+                guard self.entries[index].stage.rawValue < fill.stage.rawValue else { continue }
+                self.entries[index] = fill
+            } else {
+                guard self.entries.count < RegionRecord.countMax else { continue }
+                self.entries.insert(fill, at: index)
+            }
+            hasChanged = true
+        }
+        return hasChanged
+    }
+}
+
+/// Tracks whether the local region has received the keys that the other regions had when they were linked.
+extension Node {
+    /// The region whose keys this node must have before it is ready for clients; nil if it waits for none.
+    package var regionAwaitedForReadiness: String? {
+        guard !self.regions.isRemoved else { return nil }
+        for fill in self.regions.fills.entries where fill.stage == .runningFromEmpty {
+            if let record = self.regions.staged[fill.source], !record.isRemoved { return record.region }
+        }
+        return nil
+    }
+
+    /// Takes in records that came from another region. Each new region among them begins a first fill.
+    ///
+    /// The fills reach the disk in the same write as the links.
+    mutating func learnLinks(_ records: [RegionRecord], isEmpty: Bool = false) {
+        if self.diskFormat >= .regionReplay {
+            let stage: FirstFill.Stage = isEmpty && !self.isLinked ? .runningFromEmpty : .running
+            let state = self.regions
+            let added = records.filter { !$0.isRemoved && $0.region != state.name && state.staged[$0.name] == nil }
+            _ = state.fills.merge(added.map { FirstFill(source: $0.name, stage: stage) })
+        }
+        self.learn(records)
+    }
+
+    /// Another member has sent its fills.
+    mutating func onFills(_ fills: [FirstFill]) {
+        guard self.regions.fills.merge(fills) else { return }
+        // The sender has adopted the format, so this node may do so too.
+        self.enableMerging()
+        self.keepRegions()
+    }
+
+    /// The fills that may be stored and sent.
+    var writableFills: [FirstFill] { self.diskFormat >= .regionReplay ? self.regions.fills.entries : [] }
+
+    mutating func tellFills(to member: NodeID) {
+        let fills = self.writableFills
+        if !fills.isEmpty { self.send(member, .region(.fills(fills))) }
+    }
+
+    /// Ends the first fill from a region once all its nodes have reported a complete comparison.
+    mutating func continueFill(from remote: RemoteRegion) {
+        guard self.regions.fills.isRunning(from: remote.record.name), let view = remote.view,
+            remote.incoming.isCompared(by: remote.members.map(\.node), inView: view.hash)
+        else { return }
+        _ = self.regions.fills.merge([FirstFill(source: remote.record.name, stage: .finished)])
+        self.event(.region(remote.record.region, "has finished the first fill of this region"))
+        self.keepRegions()
+    }
+}
