@@ -141,6 +141,14 @@ extension Node {
     }
 
     private mutating func continuePass(with remote: RemoteRegion) {
+        // Records that were given up in other partitions must not wait for owners that are down.
+        if remote.comparison.pass?.isIncomplete == true {
+            let shape = self.trees.forest.shape
+            let canContinue = remote.comparison.rest.contains {
+                remote.route(shape.tokens(of: $0).lowerBound, rank: 0) != nil
+            }
+            if !canContinue { remote.comparison.rest = [] }
+        }
         while remote.comparison.active < RegionComparison.activeMax, self.now.instant >= remote.comparison.retryAt,
             let partition = remote.comparison.rest.popLast()
         {

@@ -64,6 +64,27 @@ struct FailingRecordTests {
         try regions.expect(["EXISTS " + (self.keys + later).joined(separator: " ")], ":64")
     }
 
+    @Test func comparisonsAreRepeatedWhileSomeOwnersAreDown() throws {
+        let regions = try self.link([1, 2])
+        try regions.clusters[1].kill(1)
+        try regions.clusters[1].setDiskRoom(DiskRoom(freeBytes: 0, sizeBytes: 1 << 30), of: 0)
+        try self.write(self.keys, in: regions)
+        // The first comparison gives up the records of the running node too.
+        try regions.wait(.seconds(10))
+        #expect(regions.clusters[1].storedNames == [])
+        try regions.clusters[1].setDiskRoom(DiskRoom(freeBytes: 1 << 29, sizeBytes: 1 << 30), of: 0)
+        try regions.wait(.seconds(30))
+        let arrived = Set(regions.clusters[1].storedNames)
+
+        try regions.clusters[1].start(1)
+        #expect(try regions.ask(.regionBarrier, in: 0) == self.passed)
+        try regions.clusters[1].kill(1)
+        var readable: Set<ObjectName> = []
+        for key in self.keys where try regions.ask(["GET \(key)"], in: 1) == "$1 v" { readable.insert(try name(key)) }
+        #expect(!readable.isEmpty)
+        #expect(arrived == readable)
+    }
+
     @Test(arguments: [false, true])
     func aRecordThatWasGivenUpKeepsTheLinkBehind(restartsSender: Bool) throws {
         let regions = try self.link([1, 1])
