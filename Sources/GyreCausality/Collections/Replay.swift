@@ -46,6 +46,8 @@ extension Version {
             missingBytes = max(missingBytes, remainingBytes)
         }
         guard known.covers(self.dot), let entries = self.last(missingBytes) else { return .earlierWrites }
+        // Without their hidden numbers, the entries would count a removed increment again.
+        if missingBytes > 0, self.hasHiddenNumbers, !self.listsHiddenNumbers { return .everything }
         return .entries(entries)
     }
 }

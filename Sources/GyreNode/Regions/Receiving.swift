@@ -115,6 +115,7 @@ extension Node {
 
     /// The put of a record, or the get of a segment, has its answer.
     mutating func onInboxAnswer(_ tag: UInt64, _ place: Int, _ response: ClientResponse) {
+        if let check = self.regions.checks.removeValue(forKey: tag) { return self.onChecked(check, response) }
         let hasFailed = if case .failed = response { true } else { false }
         if let arrival = self.regions.inbox.arrival(tag) {
             // The local disk has the record, so a comparison will not send it again.

@@ -54,6 +54,7 @@ extension Node {
 
     private mutating func checkOutbox(of remote: RemoteRegion) throws(InvariantViolation) {
         var reads = self.regions.fetches.count { $0.remote === remote }
+        reads += self.regions.checks.values.count { $0.remote === remote }
         self.diskWork.visit { work in
             if case .region(.read(_, let destination)) = work, destination === remote { reads += 1 }
         }

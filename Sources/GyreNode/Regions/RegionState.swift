@@ -188,6 +188,8 @@ final class RegionState {
     /// By tag, the received records that the executor is working on.
     var replays: [UInt64: PendingReplay] = [:]
     var fetches: [ShipmentFetch] = []
+    /// By the tag of their get.
+    var checks: [UInt64: ShipmentCheck] = [:]
     var barriers: [Barrier] = []
     var flushes: [Flush] = []
     /// Whether records can be read or merged at the end of this step.

@@ -114,7 +114,13 @@ extension Node {
         remote.outbox.endRead()
         self.regions.hasWork = true
         switch outcome {
-        case .record(let record): self.ship(record, shipment, to: remote)
+        case .record(let record):
+            remote.outbox.noteRecord(bytes: record.readableBytes)
+            let version = self.versionToCheck(in: record, of: shipment.name)
+            guard let version, shipment.failures < Self.checkAttemptsMax else {
+                return self.ship(record, shipment, to: remote, mayReplay: version == nil)
+            }
+            self.begin(ShipmentCheck(shipment: shipment, remote: remote, record: record, version: version))
         // A round has dropped it in all regions, or its new owners have it and compare.
         case .absent: remote.outbox.finish(shipment)
         case .corrupt:
@@ -124,14 +130,14 @@ extension Node {
         }
     }
 
-    private mutating func ship(_ stored: ByteBuffer, _ shipment: Shipment, to remote: RemoteRegion) {
+    mutating func ship(_ stored: ByteBuffer, _ shipment: Shipment, to remote: RemoteRegion, mayReplay: Bool) {
         let token = shipment.name.token
-        remote.outbox.noteRecord(bytes: stored.readableBytes)
         guard let connection = remote.route(token, rank: shipment.failures) else {
             return self.retry(shipment, for: remote)
         }
         let journal = Siblings(journal: stored)?.versions.first
-        shipment.isExact = shipment.failures >= Self.replayAttemptsMax || self.isIdleDifference(journal, shipment)
+        shipment.isExact =
+            !mayReplay || shipment.failures >= Self.replayAttemptsMax || self.isIdleDifference(journal, shipment)
         guard let record = self.part(of: stored, journal, for: shipment, to: remote) else { return }
         if let mark = journal?.journal { remote.outbox.noteSent(mark, of: token) }
         remote.outbox.send(NamedRecord(name: shipment.name, record: record), for: shipment, in: &connection.batch)
@@ -245,7 +251,7 @@ extension Node {
     }
 
     /// The next attempt goes to another owner.
-    private mutating func retry(_ shipment: Shipment, for remote: RemoteRegion) {
+    mutating func retry(_ shipment: Shipment, for remote: RemoteRegion) {
         shipment.failures += 1
         let limit = remote.outbox.isCrowded ? min(Self.crowdedAttemptsMax, remote.connections.count) : Self.attemptsMax
         guard shipment.failures < limit else { return self.leaveToComparison(shipment, for: remote) }
