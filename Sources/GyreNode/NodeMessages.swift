@@ -144,6 +144,8 @@ package enum NodeEvent: Hashable, Sendable {
     indirect case changed(Change)
     /// News of another region, for people.
     indirect case region(String, String)
+    /// A region was linked or removed, or an attempt to link one has ended.
+    indirect case linkChanged(LinkChange)
     /// A client of another region has published this, for the subscribers of all members.
     indirect case published(channel: ByteBuffer, message: ByteBuffer)
     /// A request took longer than `NodeOptions.slowThreshold`.

@@ -63,6 +63,7 @@ extension NodeShell {
             self.refreshAccess()
         case .region(let region, let news):
             self.log.notice("region status changed", metadata: ["region": "\(region)", "news": "\(news)"])
+        case .linkChanged(let change): self.auditLink(change)
         case .published(let channel, let message): self.redis.publishInRegion(message, on: channel)
         case .collecting(let marks): self.redis.onCollecting(marks)
         case .expired(let names): self.redis.onExpired(names)

@@ -186,6 +186,7 @@ extension Node {
     mutating func endInvitation(_ reason: String) {
         guard let invitation = self.regions.invitation.take() else { return }
         if let connection = invitation.connection { self.close(connection) }
+        self.event(.linkChanged(LinkChange(kind: .notAdded, region: invitation.change.region)))
         self.answer(
             invitation.target ?? .nobody,
             .failed(.badRequest("region \(invitation.change.region) was not added: \(reason)")))

@@ -192,6 +192,7 @@ extension Node {
             self.learnLinks(hello.table + [record], isEmpty: connection.survey?.isEmpty ?? false)
             return self.answerWhenKept(invitation.target ?? .nobody)
         }
+        if isNewLink { connection.requestingRegion = hello.regionName }
         var reason = own.difference(from: hello) ?? own.objection(toJoining: hello) ?? self.objection(toAccessOf: hello)
         if reason == nil {
             reason = self.objectionToLinks ?? self.refusalOfRegions ?? self.copyObjection(to: hello)?.reason
@@ -207,12 +208,14 @@ extension Node {
         }
         if let reason { return self.refuse(connection, reason) }
         if isNewLink, self.checksNewLinks, !self.isChecked(connection) { return }
+        self.endLinkRequest(over: connection, as: .accepted)
         self.learnLinks(own.table + hello.table, isEmpty: connection.survey?.isEmpty ?? false)
         self.say(.region(.hello(self.hello(over: connection, invites: hello.invites))), over: connection)
         self.close(connection)
     }
 
     mutating func refuse(_ connection: RemoteConnection, _ reason: String, isRemoved: Bool = false) {
+        self.endLinkRequest(over: connection, as: .refused)
         self.say(.region(.refused(reason: reason, by: isRemoved ? self.regions.own?.name : nil)), over: connection)
         self.close(connection, fault: reason)
     }

@@ -65,6 +65,8 @@ final class RemoteConnection {
     var rivals: [UInt64: Instant] = [:]
     /// Set while the connection carries the check before a first link.
     var survey: ClusterSurvey?
+    /// The region that has asked for a first link over this connection, until the request has an outcome.
+    var requestingRegion: String?
     /// Once both have accepted each other.
     var hello: LinkHello?
     var view: RegionView?

@@ -197,13 +197,18 @@ extension Node {
             for connection in remote.connections {
                 if let hello = connection.hello { _ = self.admits(hello, over: connection) }
             }
-            if remote.record.isRemoved { self.event(.region(remote.record.region, "was removed")) }
+            if remote.record.isRemoved {
+                self.event(.region(remote.record.region, "was removed"))
+                self.event(.linkChanged(LinkChange(kind: .removed, region: remote.record.region)))
+            }
         }
         if let cause = state.removal, !state.remotes.isEmpty {
             self.event(.region(state.name, "was removed and continues as a standalone cluster (cause: \(cause.word))"))
+            self.event(.linkChanged(LinkChange(kind: .removed, region: state.name)))
         }
         for record in state.remoteRecords where state[record.name] == nil {
             self.event(.region(record.region, "is linked"))
+            self.event(.linkChanged(LinkChange(kind: .linked, region: record.region)))
         }
         let options = self.options.regions
         state.remotes = state.remoteRecords.map {

@@ -71,6 +71,7 @@ extension Node {
     /// Nothing that still comes over it is listened to.
     mutating func close(_ connection: RemoteConnection, fault: String? = nil) {
         guard self.regions.connections.removeValue(forKey: connection.number) != nil else { return }
+        self.endLinkRequest(over: connection, as: .abandoned)
         self.effects.append(.link(.close(connection.number)))
         if let fault, let address = connection.dialled { self.noteFault(fault, at: address) }
         guard let hello = connection.hello, let remote = self.regions[hello.region] else { return }

@@ -17,6 +17,8 @@ final class RegionLink: ChannelInboundHandler {
     private static let messageBytesMax = 16 << 20
 
     let number: UInt64
+    /// The address of the other end, if that end has opened the connection.
+    private(set) var acceptedAddress: String?
     private let shell: NodeShell
     /// Nil for one that was accepted, and is past its handshake.
     private let dialled: PeerAddress?
@@ -41,6 +43,7 @@ final class RegionLink: ChannelInboundHandler {
     func handlerAdded(context: ChannelHandlerContext) {
         guard self.dialled == nil else { return }
         self.context = context
+        self.acceptedAddress = context.channel.remoteAddress?.text
         self.shell.deliver(.link(.opened(self.number, dialled: nil)))
     }
 
@@ -137,7 +140,8 @@ final class RegionLink: ChannelInboundHandler {
         self.isOver = true
         self.flush()
         self.context.take()?.close(promise: nil)
-        self.shell.regions.links[self.number] = nil
+        // The audit log looks up the address while the node handles the end of the connection.
+        defer { self.shell.regions.links[self.number] = nil }
         guard !self.shell.isOver else { return }
         let failed = self.decoder.isInHandshake ? self.dialled : nil
         self.shell.deliver(.link(failed.map { .failed($0, reason: reason) } ?? .closed(self.number)))

@@ -55,7 +55,8 @@ struct Told {
         case .clock, .clocksDisagree:
             self.clockEvents.append((index, event))
         case .normal, .member, .ring, .dotClash, .duplicateIdentity, .diskIsBehind, .left, .drained, .slow, .diskFull,
-            .strictRedis, .keptStrict, .accessMode, .user, .expired, .collecting, .changed, .published, .region,
+            .strictRedis, .keptStrict, .linkChanged, .accessMode, .user, .expired, .collecting, .changed, .published,
+            .region,
             .health:
             break
         }

@@ -138,7 +138,8 @@ extension ScenarioStage {
                 case .healed(let token): "healed \(self.key(of: token))"
                 case .refilled: "made up for its lost disk"
                 case .normal, .member, .ring, .dotClash, .duplicateIdentity, .diskIsBehind, .left, .drained, .slow,
-                    .clock, .clocksDisagree, .diskFull, .strictRedis, .keptStrict, .accessMode, .user, .health,
+                    .clock, .clocksDisagree, .diskFull, .strictRedis, .keptStrict, .linkChanged, .accessMode, .user,
+                    .health,
                     .expired,
                     .collecting, .changed, .published, .region:
                     "\(event)"

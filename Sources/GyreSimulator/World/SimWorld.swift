@@ -454,6 +454,7 @@ final class SimWorld {
         case .published(let channel, let text):
             self.nodes[index].life?.redis?.service.publishInRegion(text, on: channel)
         case .region, .member, .normal, .left, .drained, .slow, .clocksDisagree, .diskFull, .strictRedis, .keptStrict,
+            .linkChanged,
             .accessMode,
             .user:
             break
