@@ -23,7 +23,7 @@ extension GyreError {
             case .denied(let reason): .denied(reason)
             case .diskFull: .diskFull
             case .clocksDisagree: .clocksDisagree
-            case .readOnly(let home): GyreError(.badRequest, home.refusalText)
+            case .readOnly(let home, let bucket): GyreError(.badRequest, home.refusalText(bucket: bucket))
             case .longList: .longList
             case .corrupt: .corrupt
             case .missingSegment: .missingSegment

@@ -23,8 +23,8 @@ package enum Failure: Error, Hashable, Sendable {
     case diskFull
     /// The result depends on the time, and the node cannot tell which of the clocks that it reaches is right. Nothing was changed.
     case clocksDisagree
-    /// The bucket is written only in its home, which is another region.
-    case readOnly(BucketHome)
+    /// The bucket is written only in its home, which is another region. `bucket` is its printable name, which an older node omits.
+    indirect case readOnly(BucketHome, bucket: String? = nil)
     /// The key is a list that is stored in segments, and the request cannot read segments.
     case longList
     /// Every replica that answered holds a corrupt record.
@@ -79,7 +79,7 @@ extension Failure {
         case .notMember: "a node is not an active member of the cluster"
         case .diskFull: "the disks of all reachable replicas are full"
         case .clocksDisagree: "the clocks of the nodes disagree"
-        case .readOnly(let home): home.refusalText
+        case .readOnly(let home, let bucket): home.refusalText(bucket: bucket)
         case .longList: "the list is stored in segments, which this request cannot read"
         case .corrupt: "the record is corrupt on every replica that responded"
         case .missingSegment: "a segment of the list is missing"
@@ -92,12 +92,18 @@ extension Failure {
 }
 
 extension BucketHome {
-    /// Why a write in another region is refused.
-    package var refusalText: String {
+    /// Why a write to a bucket with this home is refused, and what to do.
+    package func refusalText(bucket: String?) -> String {
+        let subject = bucket.map { "bucket '\($0)'" } ?? "the bucket"
+        let refusal = "\(subject) is read-only in this region: its home region"
         if self.isRemoved {
-            return "the bucket is read-only in this region: its home region, \(self.region), was removed"
+            let argument = bucket.map { bucketArgument($0.utf8) } ?? "BUCKET"
+            return "\(refusal), \(self.region), was removed; "
+                + "to make it writable, give it another home or run 'gyre bucket set \(argument) home=none'"
         }
-        let change = self.isMoving ? "is changing to" : "is"
-        return "the bucket is read-only in this region: its home region \(change) \(self.region)"
+        if self.isMoving {
+            return "\(refusal) is changing to \(self.region); retry in region \(self.region) when the move has finished"
+        }
+        return "\(refusal) is \(self.region); connect to a node in region \(self.region) to write to it"
     }
 }

@@ -154,7 +154,7 @@ private func withNode(_ body: (GyreClient) async throws -> Void) async throws {
     @Test("the text of a bad request does not decide its cause")
     func textIsNotACause() {
         #expect(!GyreError(.badRequest(GyreError(Failure.longList).message)).isLongList)
-        #expect(!GyreError(.badRequest(BucketHome("eu").refusalText)).isReadOnly)
+        #expect(!GyreError(.badRequest(BucketHome("eu").refusalText(bucket: nil))).isReadOnly)
     }
 
     @Test func errorsSpeakToProgramsAndToTheCommandLineInTheirOwnWords() {

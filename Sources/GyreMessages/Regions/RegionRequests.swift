@@ -74,7 +74,7 @@ package struct BucketHome: Field, Hashable, Sendable {
     package let region: String
     /// Whether that region still waits for the last writes of the one before.
     package let isMoving: Bool
-    /// Whether the home is the local region, and that was removed. Only a `Failure` has such a home; it is never stored.
+    /// Whether that region was removed. Only a `Failure` has such a home; it is never stored.
     package let isRemoved: Bool
 
     /// Joins the parts.

@@ -148,10 +148,16 @@ extension Node {
     /// Why that bucket cannot be written here, if so.
     package mutating func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? {
         guard let home = self.buckets.table.properties(of: bucket)?.home else { return nil }
-        if home.isMoving || home.region != self.regions.name { return .readOnly(home) }
-        // The remaining regions may have given the bucket another home.
-        if self.regions.isRemoved { return .readOnly(BucketHome(home.region, isRemoved: true)) }
-        return self.isAwaitingLinks ? .notMember : nil
+        // A removed region refuses even as the home, because the remaining regions may have given the bucket another one.
+        if !home.isMoving, home.region == self.regions.name, !self.regions.isRemoved {
+            return self.isAwaitingLinks ? .notMember : nil
+        }
+        let records = self.regions.staged.records.filter { $0.region == home.region }
+        let isRemoved = !records.isEmpty && records.allSatisfy(\.isRemoved)
+        // A control character would break a Redis error or a log line.
+        let name = bucket.readableBytesView.map { $0 < 0x20 || $0 == 0x7F ? UInt8(ascii: "?") : $0 }
+        return .readOnly(
+            isRemoved ? BucketHome(home.region, isRemoved: true) : home, bucket: String(decoding: name, as: UTF8.self))
     }
 
     /// The home that a bucket gets for the one that an operator wants.

@@ -279,7 +279,7 @@ extension Reply {
         case .tooLarge(let limit): "TOOLARGE the request exceeds a limit of \(limit); see docs/reference/limits.md"
         case .timeout: "TIMEOUT the command timed out; if it was a write, it may still take effect"
         case .longList: "WRONGTYPE Operation against a key holding the wrong kind of value"
-        case .readOnly(let home): "READONLY \(home.refusalText)"
+        case .readOnly(let home, let bucket): "READONLY \(home.refusalText(bucket: bucket))"
         case .missingSegment:
             "ERR a segment of this list is missing; run 'gyre repair', restore a backup, "
                 + "or remove the missing elements with LTRIM"

@@ -26,6 +26,8 @@ extension Failure {
         static let home = "the bucket is read-only here: its home is region "
         static let movingHome = "the bucket is read-only here: its home is moving to region "
         static let removedHome = "the bucket is read-only here: its home is the removed region "
+        /// Separates the region from the bucket, since `FormatVersion.regionReplay`. The name of a region has no semicolon.
+        static let bucket = "; bucket "
     }
 
     /// Appends the kind, then its numbers; a reason that is too long is cut.
@@ -58,9 +60,10 @@ extension Failure {
         case .longList: Self.badRequest(Reason.longList).encode(into: &buffer)
         case .missingSegment: Self.badRequest(Reason.missingSegment).encode(into: &buffer)
         case .unexpectedResponse: Self.badRequest(Reason.unexpectedResponse).encode(into: &buffer)
-        case .readOnly(let home):
+        case .readOnly(let home, let bucket):
             let prefix = home.isRemoved ? Reason.removedHome : home.isMoving ? Reason.movingHome : Reason.home
-            Self.badRequest(prefix + home.region).encode(into: &buffer)
+            let suffix = bucket.map { Reason.bucket + $0 } ?? ""
+            Self.badRequest(prefix + home.region + suffix).encode(into: &buffer)
         }
     }
 
@@ -91,24 +94,28 @@ extension Failure {
 
     /// The cause that the reason of a bad request stands for.
     private init(reason: String) {
-        func region(after prefix: String) -> String? {
-            guard reason.utf8.starts(with: prefix.utf8) else { return nil }
-            return String(decoding: reason.utf8.dropFirst(prefix.utf8.count), as: UTF8.self)
-        }
         if reason == Reason.longList {
             self = .longList
         } else if reason == Reason.missingSegment {
             self = .missingSegment
         } else if reason == Reason.unexpectedResponse {
             self = .unexpectedResponse
-        } else if let region = region(after: Reason.home) {
-            self = .readOnly(BucketHome(region))
-        } else if let region = region(after: Reason.movingHome) {
-            self = .readOnly(BucketHome(region, isMoving: true))
-        } else if let region = region(after: Reason.removedHome) {
-            self = .readOnly(BucketHome(region, isRemoved: true))
         } else {
-            self = .badRequest(reason)
+            self = Self.readOnlyFailure(reason: reason) ?? .badRequest(reason)
         }
+    }
+
+    private static func readOnlyFailure(reason: String) -> Failure? {
+        let prefixes = [Reason.home, Reason.movingHome, Reason.removedHome]
+        guard let prefix = prefixes.first(where: { reason.utf8.starts(with: $0.utf8) }) else { return nil }
+        let rest = reason.utf8.dropFirst(prefix.utf8.count)
+        let region = rest.prefix(while: { $0 != UInt8(ascii: ";") })
+        let home = BucketHome(
+            String(decoding: region, as: UTF8.self), isMoving: prefix == Reason.movingHome,
+            isRemoved: prefix == Reason.removedHome)
+        let suffix = rest.dropFirst(region.count)
+        if suffix.isEmpty { return .readOnly(home) }
+        guard suffix.starts(with: Reason.bucket.utf8) else { return nil }
+        return .readOnly(home, bucket: String(decoding: suffix.dropFirst(Reason.bucket.utf8.count), as: UTF8.self))
     }
 }

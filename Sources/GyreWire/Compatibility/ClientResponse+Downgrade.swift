@@ -8,6 +8,7 @@ extension ClientResponse {
     /// Older clients get records without ballots or newer journals, the ring without N or the cluster ID, buckets
     /// without their home or strictness, users without their rules, and a denial as a bad request with the same reason.
     package func downgraded(to format: FormatVersion) -> ClientResponse {
+        if format < .regionReplay, case .failed(.readOnly(let home, _)) = self { return .failed(.readOnly(home)) }
         if format < .largeValues, case .compared(let answer) = self { return .compared(answer.downgraded(to: format)) }
         if format < .largeValues, case .found(let record) = self {
             // This may be only the tail, which cannot be converted.

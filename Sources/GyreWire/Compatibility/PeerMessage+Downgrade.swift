@@ -32,6 +32,8 @@ extension PeerMessage {
         case .region(.mergedWithGaps(let tag, let unmerged, _)) where format < .regionReplay:
             return .region(.merged(tag: tag, but: unmerged))
         case .region(.fills) where format < .regionReplay: return nil
+        case .forwarded(let tag, .failed(.readOnly(let home, _))) where format < .regionReplay:
+            return .forwarded(tag: tag, .failed(.readOnly(home)))
         case .region(.check) where format < .clusterIdentity,
             .region(.askBacklog) where format < .clusterIdentity,
             .region(.backlog) where format < .clusterIdentity:

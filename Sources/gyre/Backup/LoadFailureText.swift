@@ -51,7 +51,7 @@ extension LoadFailures {
 extension GyreError {
     /// The cause and the remedy. The usual hints address a client that can change its request, which a restore cannot.
     fileprivate var reason: String {
-        if self.isReadOnly { return "\(self.message); run the command in that region" }
+        if self.isReadOnly { return self.message }
         switch self.code {
         case .tooLarge: return "\(self.message); if any node runs a version before 0.11.0, upgrade it first"
         case .overloaded, .connectionLost:
