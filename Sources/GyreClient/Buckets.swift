@@ -173,8 +173,8 @@ extension GyreClient {
     /// Sets properties of one bucket, in order, and leaves the others as they are.
     ///
     /// When this returns, the change is on the disk of the node that took it and was sent to all peers that it can reach; the
-    /// others hear of it within seconds of being reachable. Of two changes of one bucket at the same time, through two
-    /// nodes, one is lost, also when they set different properties.
+    /// others hear of it within seconds of being reachable. Concurrent changes of different properties all take effect.
+    /// Of two concurrent changes of the same property, one wins on all nodes.
     /// - Parameter properties: 1 to 32.
     /// - Returns: all properties of the bucket.
     /// - Throws: `GyreError`; `badRequest` says which property is not possible, and then nothing was changed.

@@ -1,4 +1,5 @@
 package import GyreBase
+import NIOCore
 
 /// The one form of bucket properties, on the wire and on disk; docs/internals/buckets.md shows the bytes.
 extension BucketProperties {
@@ -86,22 +87,55 @@ extension BucketRecord: GossipedRecord {
     /// What is wrong with records that are not sorted by name.
     package static let disorder = DecodeError.invalid(field: "bucket order")
 
-    /// Appends name, counter (varint), node, properties.
+    /// Appends the name, the version and the properties. A record with a version for each property begins with an empty name,
+    /// which no bucket has.
     package func encode(into buffer: inout ByteWriter) {
-        self.name.encode(into: &buffer)
-        buffer.writeVarint(self.version.counter)
-        buffer.writeInteger(self.version.node.rawValue)
+        if self.hasPropertyVersions {
+            buffer.writeVarint(0)
+            self.name.encode(into: &buffer)
+            for version in self.versions { version.encode(into: &buffer) }
+        } else {
+            self.name.encode(into: &buffer)
+            self.version.encode(into: &buffer)
+        }
         self.properties.encode(into: &buffer)
     }
 
     /// Reads what `encode` wrote.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        let bytes = try buffer.readCounted(bytesMax: ObjectName.bucketBytesMax)
+        if bytes.readableBytes == 0 {
+            self = try Self.withPropertyVersions(decoding: &buffer)
+            return
+        }
+        let name: BucketName
+        do { name = try BucketName(bytes) } catch { throw .invalid(field: "bucket name") }
+        let version = try BucketVersion(decoding: &buffer)
+        self = BucketRecord(name: name, properties: try BucketProperties(decoding: &buffer), version: version)
+    }
+
+    private static func withPropertyVersions(decoding buffer: inout ByteReader) throws(DecodeError) -> BucketRecord {
         let name = try BucketName(decoding: &buffer)
+        var versions: [BucketVersion] = []
+        for _ in BucketProperties.Key.allCases { versions.append(try BucketVersion(decoding: &buffer)) }
+        let record = BucketRecord(name: name, properties: try BucketProperties(decoding: &buffer), versions: versions)
+        // A record has only one encoding.
+        guard record.hasPropertyVersions else { throw .invalid(field: "property versions") }
+        return record
+    }
+}
+
+extension BucketVersion {
+    fileprivate func encode(into buffer: inout ByteWriter) {
+        buffer.writeVarint(self.counter)
+        buffer.writeInteger(self.node.rawValue)
+    }
+
+    fileprivate init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let counter = try buffer.readVarint()
         let node = NodeID(rawValue: try buffer.readFixed(as: UInt64.self))
         guard node.rawValue != 0 else { throw .invalid(field: "node") }
-        let properties = try BucketProperties(decoding: &buffer)
-        self.init(name: name, properties: properties, version: BucketVersion(counter: counter, node: node))
+        self.init(counter: counter, node: node)
     }
 }
 

@@ -122,69 +122,6 @@ package enum BucketChange: Hashable, Sendable {
     package static let countMax = 32
 }
 
-/// Which of two records of one bucket is later: the higher counter, then the higher node. Pure value.
-package struct BucketVersion: Hashable, Comparable, Sendable {
-    /// One more than that of the record its writer knew; 0 only where nothing was ever set.
-    package let counter: UInt64
-    /// The node that took the change.
-    package let node: NodeID
-
-    /// Joins the two.
-    package init(counter: UInt64, node: NodeID) {
-        self.counter = counter
-        self.node = node
-    }
-
-    /// Later versions are greater.
-    package static func < (a: Self, b: Self) -> Bool { (a.counter, a.node) < (b.counter, b.node) }
-}
-
-/// All that is known of one bucket's properties. Pure value.
-///
-/// A record is replaced as a whole: of two changes that did not know each other, one is lost, also when they set different
-/// properties. Records are never removed, as an older one could then come back; a bucket without properties keeps an
-/// empty record.
-package struct BucketRecord: Hashable, Sendable {
-    /// The bucket.
-    package let name: BucketName
-    /// What is set.
-    package let properties: BucketProperties
-    /// Which change this is.
-    package let version: BucketVersion
-
-    /// The most records in a table and in a message; merges may pass the limit of what can be set, never this.
-    package static let countMax = 4_096
-
-    /// Joins the parts.
-    package init(name: BucketName, properties: BucketProperties, version: BucketVersion) {
-        self.name = name
-        self.properties = properties
-        self.version = version
-    }
-
-    /// The same for whoever knows no regions.
-    package var withoutHome: BucketRecord {
-        var properties = self.properties
-        properties.home = nil
-        return BucketRecord(name: self.name, properties: properties, version: self.version)
-    }
-
-    /// The later of two records of one bucket. Commutative, associative and idempotent.
-    ///
-    /// Should one version name two contents, which takes a disk that forgot what it had synced, the one with the greater bytes
-    /// is kept, so that all nodes still agree.
-    package func merged(with other: BucketRecord) -> BucketRecord {
-        if self.version != other.version { return self.version < other.version ? other : self }
-        if self.properties == other.properties { return self }
-        var mine = ByteWriter()
-        var theirs = ByteWriter()
-        self.properties.encode(into: &mine)
-        other.properties.encode(into: &theirs)
-        let isLess = mine.finish().readableBytesView.lexicographicallyPrecedes(theirs.finish().readableBytesView)
-        return isLess ? other : self
-    }
-}
-
 /// Records of buckets with what stands in for properties that are not set.
 package struct BucketReport: Hashable, Sendable {
     /// N, the same for all buckets.

@@ -40,7 +40,8 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
         #expect(report.replicas == 3 && report.reads == 2 && report.writes == 2)
         #expect(report.buckets.map(\.version) == [BucketVersion(counter: 1, node: cluster.ids[1])])
         for index in 0..<5 {
-            #expect(cluster.nodes[index].node.bucketTable.records == report.buckets, "node \(index)")
+            let records = cluster.nodes[index].node.bucketTable.records
+            #expect(records.map(\.withoutPropertyVersions) == report.buckets, "node \(index)")
             #expect(try cluster.properties(index)?.timeToLiveMilliseconds == 30_000)
         }
         guard case .buckets(let list) = cluster.ask(4, .admin(.bucketList)) else { return #expect(Bool(false)) }

@@ -37,6 +37,21 @@ import Testing
         #expect(back.count == BucketRecord.countMax)
     }
 
+    @Test func anOlderNodeGetsOneVersionForEachRecord() throws {
+        var properties = BucketProperties()
+        properties.home = BucketHome("us", isMoving: true)
+        let version = BucketVersion(counter: 2, node: NodeID(rawValue: 2))
+        let new = try self.records(["b"]).map { $0.changed(to: properties, version: version) }
+        let old = new.map { BucketRecord(name: $0.name, properties: properties, version: version) }
+        #expect(new != old)
+        let gossip = PeerMessage.buckets(.records(new, wantsRest: true))
+        #expect(gossip.downgraded(to: .regionReplay) == gossip)
+        #expect(gossip.downgraded(to: .largeValues) == .buckets(.records(old, wantsRest: true)))
+        let flush = PeerMessage.region(.flush(tag: 1, table: 2, homes: new))
+        #expect(flush.downgraded(to: .regionReplay) == flush)
+        #expect(flush.downgraded(to: .largeValues) == .region(.flush(tag: 1, table: 2, homes: old)))
+    }
+
     @Test func aTableAboveTheLimitIsNotSent() throws {
         let names = (0...BucketRecord.countMax).map { String(10_000 + $0) }
         var frame = ByteBuffer()

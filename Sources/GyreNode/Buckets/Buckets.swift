@@ -29,12 +29,13 @@ extension Node {
         self.set(changes, of: name, target)
     }
 
+    /// Clients, and therefore backups, get one version for the whole record.
     private mutating func report(_ records: [BucketRecord]) -> BucketReport {
         let strictness = records.map { self.strictness(of: $0.name) }
         let quorum = self.quorum
         return BucketReport(
             replicas: UInt8(quorum.replicas), reads: UInt8(quorum.reads), writes: UInt8(quorum.writes),
-            buckets: records, strictness: strictness)
+            buckets: records.map(\.withoutPropertyVersions), strictness: strictness)
     }
 
     private func record(of name: BucketName) -> BucketRecord {
@@ -95,23 +96,32 @@ extension Node {
                 return self.answer(target, .failed(error))
             }
         }
-        if properties == known.properties, self.buckets.keepsInFlight == 0 {
-            // Nothing to do, and what there is may be told: the disk has it.
-            return self.answer(target, .buckets(self.report([known])))
+        if properties == known.properties {
+            if self.buckets.keepsInFlight == 0 || self.buckets.staged[name] == nil {
+                return self.answer(target, .buckets(self.report([known])))
+            }
+            // The record may still be on its way to the disk, and must not be reported before it is durable.
+            return self.keepChange(known, target)
         }
         let (counter, overflow) = known.version.counter.addingReportingOverflow(1)
         guard !overflow else {
             return self.answer(
                 target, .failed(.badRequest("cannot change the bucket: its version counter is at the maximum")))
         }
-        let record = BucketRecord(
-            name: name, properties: properties, version: BucketVersion(counter: counter, node: self.me))
+        let record = known.changed(to: properties, version: BucketVersion(counter: counter, node: self.me))
+        // A disk has this format only after all nodes of all regions have been seen to read it.
+        self.keepChange(self.diskFormat >= .regionReplay ? record : record.withoutPropertyVersions, target)
+    }
+
+    private mutating func keepChange(_ record: BucketRecord, _ target: ReplyTarget) {
         self.buckets.stage(record)
         self.keepBuckets(.change(target, record))
     }
 
     private mutating func keepBuckets(_ work: BucketWork) {
-        if self.buckets.staged.records.contains(where: { $0.properties.home != nil }) {
+        if self.buckets.staged.records.contains(where: \.hasPropertyVersions) {
+            self.withMembership { membership, _, out in membership.keep(.regionReplay, into: &out) }
+        } else if self.buckets.staged.records.contains(where: { $0.properties.home != nil }) {
             self.withMembership { membership, _, out in membership.keep(.regions, into: &out) }
         }
         let tag = self.diskTag(.buckets(work))

@@ -173,7 +173,7 @@ extension Node {
                 inventory.users.append(user.name)
             }
         }
-        inventory.buckets = self.buckets.staged.records
+        inventory.buckets = self.buckets.staged.records.map(\.withoutPropertyVersions)
         return inventory
     }
 }

@@ -34,8 +34,9 @@ extension SimWorld {
             guard let kept = durable[record.name], kept.version >= record.version else {
                 throw Violation("INV 12", "node \(index) acknowledged a bucket change that is not on its disk")
             }
-            let known = self.acknowledgedBuckets[record.name] ?? record.version
-            self.acknowledgedBuckets[record.name] = max(known, record.version)
+            // The report has one version for the whole record, but the disk has the version of each property.
+            let known = self.acknowledgedBuckets[record.name] ?? kept
+            self.acknowledgedBuckets[record.name] = known.merged(with: kept)
         }
     }
 
@@ -56,8 +57,8 @@ extension SimWorld {
             throw Violation(
                 "INV 12", "the bucket properties on the disk of node \(index) differ from those in its memory")
         }
-        for (name, version) in self.acknowledgedBuckets.sorted(by: { $0.key < $1.key }) {
-            guard let record = table[name], record.version >= version else {
+        for (name, acknowledged) in self.acknowledgedBuckets.sorted(by: { $0.key < $1.key }) {
+            guard table.includes(acknowledged) else {
                 throw Violation("INV 12", "an acknowledged change to bucket \(String(buffer: name.bytes)) is lost")
             }
         }
@@ -67,13 +68,12 @@ extension SimWorld {
     /// The disk of node `index` goes for good: changes of buckets that no other disk knows are owed to nobody any more. A node that
     /// leaves must have told them.
     func loseBuckets(of index: Int, hasLeft: Bool) throws(Violation) {
-        for (name, version) in self.acknowledgedBuckets.sorted(by: { $0.key < $1.key }) {
-            var isKnown = false
+        for (name, acknowledged) in self.acknowledgedBuckets.sorted(by: { $0.key < $1.key }) {
+            var remaining = BucketTable()
             for other in self.members where other.index != index {
-                let table = try self.durableBuckets(other.index)
-                if let record = table[name], record.version >= version { isKnown = true }
+                remaining.merge(sorted: try self.durableBuckets(other.index).records)
             }
-            if isKnown { continue }
+            if remaining.includes(acknowledged) { continue }
             if hasLeft {
                 throw Violation(
                     "INV 12",
@@ -87,5 +87,13 @@ extension SimWorld {
         self.members.allSatisfy { machine in
             machine.life != nil && machine.life?.node.bucketTable.hash == self.witness?.life?.node.bucketTable.hash
         }
+    }
+}
+
+extension BucketTable {
+    /// Whether each property has at least the version that it has in `record`.
+    fileprivate func includes(_ record: BucketRecord) -> Bool {
+        guard let own = self[record.name] else { return false }
+        return own.merged(with: record) == own
     }
 }

@@ -77,7 +77,7 @@ final class SimWorld {
     /// Keys that some client has tried to delete.
     var keysDeleted: Set<Int> = []
     /// By bucket: the latest version that a client was told of.
-    var acknowledgedBuckets: [BucketName: BucketVersion] = [:]
+    var acknowledgedBuckets: [BucketName: BucketRecord] = [:]
     /// What happened.
     var hash = TraceHash()
     /// How many events were taken.

@@ -32,6 +32,10 @@ extension PeerMessage {
         case .region(.mergedWithGaps(let tag, let unmerged, _)) where format < .regionReplay:
             return .region(.merged(tag: tag, but: unmerged))
         case .region(.fills) where format < .regionReplay: return nil
+        case .buckets(.records(let records, let wantsRest)) where format < .regionReplay:
+            return .buckets(.records(records.map(\.withoutPropertyVersions), wantsRest: wantsRest))
+        case .region(.flush(let tag, let table, let homes)) where format < .regionReplay:
+            return .region(.flush(tag: tag, table: table, homes: homes.map(\.withoutPropertyVersions)))
         case .forwarded(let tag, .failed(.readOnly(let home, _))) where format < .regionReplay:
             return .forwarded(tag: tag, .failed(.readOnly(home)))
         case .region(.check) where format < .clusterIdentity,

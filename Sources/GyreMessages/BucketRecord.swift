@@ -1,0 +1,136 @@
+package import GyreBase
+import NIOCore
+
+/// Orders the changes of one bucket: by their counters, and then by their nodes. Pure value.
+package struct BucketVersion: Hashable, Comparable, Sendable {
+    /// One more than the counter of the record that the node knew; 0 if nothing was ever set.
+    package let counter: UInt64
+    /// The node that accepted the change.
+    package let node: NodeID
+
+    /// Joins the two.
+    package init(counter: UInt64, node: NodeID) {
+        self.counter = counter
+        self.node = node
+    }
+
+    /// Later versions are greater.
+    package static func < (a: Self, b: Self) -> Bool { (a.counter, a.node) < (b.counter, b.node) }
+}
+
+/// The properties of one bucket, each with the version of its last change. Pure value.
+///
+/// Records are never removed, because an older one could then come back. A bucket without properties keeps an empty record.
+package struct BucketRecord: Hashable, Sendable {
+    /// The bucket.
+    package let name: BucketName
+    /// What is set.
+    package private(set) var properties: BucketProperties
+    /// One version for each `BucketProperties.Key`, in the order of the keys.
+    private(set) var versions: [BucketVersion]
+
+    /// The most records in a table and in a message; merges may pass the limit of what can be set, never this.
+    package static let countMax = 4_096
+
+    /// A record in which all properties, whether set or not, have the same version.
+    package init(name: BucketName, properties: BucketProperties, version: BucketVersion) {
+        let versions = BucketProperties.Key.allCases.map { _ in version }
+        self.init(name: name, properties: properties, versions: versions)
+    }
+
+    init(name: BucketName, properties: BucketProperties, versions: [BucketVersion]) {
+        precondition(versions.count == BucketProperties.Key.allCases.count, "each property has one version")
+        self.name = name
+        self.properties = properties
+        self.versions = versions
+    }
+
+    /// The version of the latest change.
+    package var version: BucketVersion { self.versions.reduce(self.versions[0]) { max($0, $1) } }
+
+    /// Whether the properties have different versions. Only such a record needs `FormatVersion.regionReplay`.
+    package var hasPropertyVersions: Bool { self.versions.contains { $0 != self.versions[0] } }
+
+    /// The record for clients and older nodes, in which all properties have the version of the latest change.
+    package var withoutPropertyVersions: BucketRecord {
+        BucketRecord(name: self.name, properties: self.properties, version: self.version)
+    }
+
+    /// The record for backups, and for clients that do not support regions.
+    package var withoutHome: BucketRecord {
+        var record = self
+        record.properties.home = nil
+        return record
+    }
+
+    /// The record after a change. A property whose value stays the same keeps its version, so repeating a setting cannot undo a
+    /// concurrent change of it.
+    package func changed(to properties: BucketProperties, version: BucketVersion) -> BucketRecord {
+        var record = self
+        record.properties = properties
+        for key in BucketProperties.Key.allCases where properties.only(key) != self.properties.only(key) {
+            record.versions[key.rawValue] = version
+        }
+        return record
+    }
+
+    /// Takes each property from the record that has its later version. Commutative, associative and idempotent.
+    package func merged(with other: BucketRecord) -> BucketRecord {
+        if self == other { return self }
+        var record = self
+        for key in BucketProperties.Key.allCases where self.loses(key, to: other) {
+            record.properties.copy(key, from: other.properties)
+            record.versions[key.rawValue] = other.versions[key.rawValue]
+        }
+        return record
+    }
+
+    /// One version can have two values if a disk has lost synced data. The greater encoding then wins, so that all nodes agree.
+    private func loses(_ key: BucketProperties.Key, to other: BucketRecord) -> Bool {
+        let version = self.versions[key.rawValue]
+        let otherVersion = other.versions[key.rawValue]
+        if version != otherVersion { return version < otherVersion }
+        let bytes = self.properties.only(key).encoded.readableBytesView
+        return bytes.lexicographicallyPrecedes(other.properties.only(key).encoded.readableBytesView)
+    }
+}
+
+extension BucketProperties {
+    /// Identifies one property. The order of the cases is part of the encoding of a record.
+    enum Key: Int, CaseIterable {
+        case reads
+        case writes
+        case primaryReads
+        case primaryWrites
+        case siblings
+        case timeToLive
+        case sloppy
+        case home
+    }
+
+    fileprivate mutating func copy(_ key: Key, from other: BucketProperties) {
+        switch key {
+        case .reads: self.reads = other.reads
+        case .writes: self.writes = other.writes
+        case .primaryReads: self.primaryReads = other.primaryReads
+        case .primaryWrites: self.primaryWrites = other.primaryWrites
+        case .siblings: self.siblings = other.siblings
+        case .timeToLive: self.timeToLiveMilliseconds = other.timeToLiveMilliseconds
+        case .sloppy: self.sloppy = other.sloppy
+        case .home: self.home = other.home
+        }
+    }
+
+    /// One property, with all others unset.
+    fileprivate func only(_ key: Key) -> BucketProperties {
+        var properties = BucketProperties()
+        properties.copy(key, from: self)
+        return properties
+    }
+
+    fileprivate var encoded: ByteBuffer {
+        var writer = ByteWriter()
+        self.encode(into: &writer)
+        return writer.finish()
+    }
+}
