@@ -209,6 +209,26 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
 }
 
 @Suite struct BucketEffectTests {
+    /// Node 0 has not heard of the home yet, so it forwards the puts of the keys that it does not own.
+    @Test func aForwardedWriteIsRefusedWithTheBucketAndItsHome() throws {
+        let cluster = try TestCluster(count: 5)
+        var properties = BucketProperties()
+        properties.home = BucketHome("eu")
+        let record = BucketRecord(
+            name: try bucketName("default"), properties: properties,
+            version: BucketVersion(counter: 1, node: cluster.ids[1]))
+        for index in 1..<5 {
+            cluster.deliver(index, .peer(NodeID(rawValue: 99), .buckets(.records([record], wantsRest: false))))
+        }
+        var failures: Set<Failure> = []
+        for key in 0..<20 {
+            let response = cluster.ask(0, try cluster.put("v", "k\(key)", seen: .blind))
+            if case .failed(let failure)? = response { failures.insert(failure) }
+        }
+        #expect(cluster.nodes[0].node.bucketTable.records.isEmpty)
+        #expect(failures == [.readOnly(BucketHome("eu"), bucket: "default")])
+    }
+
     @Test func lastWriteWinsShowsTheLatestUnderTheContextOfAllAndStoresAll() throws {
         let cluster = try TestCluster(count: 3)
         let get = ClientRequest.get(GetRequest(name: try cluster.name("k"), reads: .all))

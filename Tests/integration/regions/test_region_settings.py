@@ -1,10 +1,7 @@
 """Bucket properties, refused writes and the audit log of linked regions."""
 
 import json
-import urllib.error
-import urllib.request
 
-import pytest
 from harness import is_error, served, until
 
 
@@ -51,11 +48,8 @@ def test_a_forced_home_survives_another_change_in_the_old_home(cluster):
     reply = eu.client()("SET", "lock", "eu")
     assert is_error(reply, "READONLY") and refusal in str(reply)
     assert refusal in admin(eu, "put", "--bucket=redis", "lock", "eu", code=64)
-    request = urllib.request.Request(f"http://127.0.0.1:{eu.ports['http']}/buckets/redis/keys/lock", b"eu", method="PUT")
-    with pytest.raises(urllib.error.HTTPError) as failure:
-        urllib.request.urlopen(request, timeout=10)
-    with failure.value as response:
-        assert response.code == 400 and refusal in response.read().decode()
+    response = eu.http("PUT", "/buckets/redis/keys/lock", "eu")
+    assert response.status == 400 and refusal in response.text
 
 
 def test_both_regions_audit_each_step_of_a_link_once(cluster, tmp_path):
