@@ -19,6 +19,9 @@ package struct JournalMark: Hashable, Sendable {
     /// With this mark a get asks for all entries, even of a large journal. No journal has it.
     package static let whole = JournalMark(checksum: 1)
 
+    /// With this mark a head-only get asks that values are not even read from disk. No journal has it.
+    package static let head = JournalMark(checksum: 2)
+
     /// The size of an encoded mark whose length is below 4 GiB.
     static let encodedBytesMin = 20
 

@@ -115,6 +115,26 @@ extension Siblings {
         return try VersionVector(decoding: &reader)
     }
 
+    /// A record of `recordBytes` bytes without its value, given only its beginning. Nil unless it has exactly one
+    /// version, which is not a journal, and `beginning` has everything that precedes the value.
+    package static func head(ofRecordBeginningWith beginning: ByteBuffer, recordBytes: Int) -> ByteBuffer? {
+        var reader = ByteReader(beginning)
+        guard let summary = try? self.readSummary(from: &reader), summary.versionCount == 1, !summary.hasJournal,
+            let context = try? VersionVector(decoding: &reader),
+            (try? self.readDot(from: &reader, within: context)) != nil,
+            (try? reader.readFixed(as: UInt64.self)) != nil, let flags = try? reader.readFixed(as: UInt8.self)
+        else { return nil }
+        if flags & Format.expiry != 0, (try? reader.readVarint()) == nil { return nil }
+        if flags & Format.metadata != 0, (try? VersionMetadata(decoding: &reader)) == nil { return nil }
+        let headBytes = beginning.readableBytes - reader.readableBytes
+        guard let valueBytes = try? reader.readVarint(),
+            Int(exactly: valueBytes) == recordBytes - (beginning.readableBytes - reader.readableBytes)
+        else { return nil }
+        var head = ByteBuffer(bytes: beginning.readableBytesView.prefix(headBytes))
+        head.writeInteger(UInt8(0))
+        return (try? Siblings(encoded: head)) == nil ? nil : head
+    }
+
     /// The usual put, without a look at the value that it replaces: what is left of `record`, and its context. Nil unless that has one version,
     /// which is earlier and was seen, and neither has metadata.
     ///

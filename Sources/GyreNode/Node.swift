@@ -309,7 +309,8 @@ package struct Node: ~Copyable {
             self.onReplicated(from: node, tag, outcome)
         case .fetch(let tag, let name, let whole):
             self.onFetch(from: node, tag, name, whole ? .record : .digest)
-        case .fetchTail(let tag, let name, let mark): self.onFetch(from: node, tag, name, .tail(after: mark))
+        case .fetchTail(let tag, let name, let mark):
+            self.onFetch(from: node, tag, name, mark == .head ? .headDigest : .tail(after: mark))
         case .behind(let tag, let mark): self.onBehind(node, tag, mark)
         case .fetched(let tag, let outcome):
             if case .record(let record) = outcome { self.observe(record) }

@@ -60,7 +60,10 @@ extension ObjectRecord {
 
     /// From where on a read wants entries that lie before this tail; nil when it has all that is wanted.
     package func startMissing(for depth: ReadDepth) -> Int? {
-        if case .digest = depth { return nil }
+        switch depth {
+        case .digest, .head, .headDigest: return nil
+        case .record, .tail: break
+        }
         guard let version = Siblings(journal: self.body)?.versions.first, let end = version.journal?.length else {
             return nil
         }

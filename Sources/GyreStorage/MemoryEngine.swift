@@ -25,6 +25,7 @@ package struct MemoryEngine: Sendable {
     private var regions: ByteBuffer?
     private var missedWrites: ByteBuffer?
     private var ballots: ByteBuffer?
+    private var logRuns: ByteBuffer?
     private var log = ChangeLog(LogExtent())
     private var logEntries: [UInt64: ByteBuffer] = [:]
     private var totals = StoreTotals()
@@ -60,6 +61,7 @@ package struct MemoryEngine: Sendable {
         var regions: ByteBuffer?
         var missedWrites: ByteBuffer?
         var ballots: ByteBuffer?
+        var logRuns: ByteBuffer?
         var logEntries: [(position: UInt64, value: ByteBuffer?)] = []
         var writes: UInt64 = 0
     }
@@ -164,6 +166,7 @@ package struct MemoryEngine: Sendable {
         state.usage = self.usage
         state.missedWrites = self.missedWrites
         state.ballots = self.ballots
+        state.logRuns = self.logRuns
         (state.regions, state.changes) = (self.regions, self.totals.log)
         state.transactions = self.transactions.sorted {
             $0.key.readableBytesView.lexicographicallyPrecedes($1.key.readableBytesView)
@@ -279,6 +282,7 @@ package struct MemoryEngine: Sendable {
             case .regions: changes.regions = body
             case .missedWrites: changes.missedWrites = body
             case .ballots: changes.ballots = body
+            case .logRuns: changes.logRuns = body
             }
             changes.writes += 1
             return .kept
@@ -467,6 +471,7 @@ package struct MemoryEngine: Sendable {
             if let regions = batch.regions { self.regions = regions }
             if let missedWrites = batch.missedWrites { self.missedWrites = missedWrites }
             if let ballots = batch.ballots { self.ballots = ballots }
+            if let logRuns = batch.logRuns { self.logRuns = logRuns }
             for (position, value) in batch.logEntries { self.logEntries[position] = value }
             self.totals = batch.totalsAfter
             self.figures.committedWrites += batch.writes

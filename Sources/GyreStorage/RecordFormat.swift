@@ -146,6 +146,8 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case ballots = 0x1D
     /// The document `strictness`.
     case strictness = 0x1E
+    /// The document `logRuns`.
+    case logRuns = 0x1F
 
     /// Where a document is kept.
     package init(_ document: StorageRequest.Document) {
@@ -164,6 +166,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
         case .regions: self = .regions
         case .missedWrites: self = .missedWrites
         case .ballots: self = .ballots
+        case .logRuns: self = .logRuns
         }
     }
 

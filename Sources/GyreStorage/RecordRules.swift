@@ -29,7 +29,11 @@ package enum RecordRules {
         switch (held, depth) {
         case (.absent, _): .absent
         case (.corrupt, _): .refused(.corrupt)
-        case (.held(let record), .digest): .digest(record.digest)
+        case (.held(let record), .digest), (.held(let record), .headDigest): .digest(record.digest)
+        case (.held(let record), .head):
+            .record(
+                Siblings.head(ofRecordBeginningWith: record.body, recordBytes: record.body.readableBytes)
+                    ?? record.tail(after: .start), record.digest)
         case (.held(let record), .record): .record(record.body, record.digest)
         case (.held(let record), .tail(let mark)): .record(record.tail(after: mark), record.digest)
         }

@@ -57,6 +57,11 @@ package enum ReadDepth: Hashable, Sendable {
     case record
     /// The record; of a journal only the entries behind the mark, and none where that is of another one.
     case tail(after: JournalMark)
+    /// As `tail(after: .start)`, but a single plain value may be left out, and the digest is then not verified. Such a
+    /// record must never be merged, stored or sent to another replica.
+    case head
+    /// As `digest`, but the digest need not be verified.
+    case headDigest
 }
 
 /// How urgent a merge is, and whether its reply waits for a sync.
@@ -145,6 +150,8 @@ package enum StorageRequest: Sendable {
         case ballots = 13
         /// The `strict-redis` setting and the buckets that are strict, as the node encodes them.
         case strictness = 14
+        /// The runs of the change log, as the node encodes them.
+        case logRuns = 15
     }
 
     /// The request's number.
@@ -393,6 +400,8 @@ package struct RecoveredState: Sendable {
     package var missedWrites: ByteBuffer?
     /// The document `ballots`, if there is one.
     package var ballots: ByteBuffer?
+    /// The document `logRuns`, if there is one.
+    package var logRuns: ByteBuffer?
     /// The change log.
     package var changes = LogExtent()
     /// Whether the last life may have sent writes to other nodes that this disk does not have.

@@ -43,7 +43,7 @@ struct FormatTests {
         #expect(
             NodeRecord.allCases.map { self.hex($0.key) } == [
                 "0001", "0002", "0003", "0004", "0005", "0006", "0007", "0008", "0009", "0011", "0012", "0013", "0014",
-                "0015", "0016", "0017", "0018", "0019", "001a", "001b", "001c", "001d", "001e",
+                "0015", "0016", "0017", "0018", "0019", "001a", "001b", "001c", "001d", "001e", "001f",
             ])
         #expect(self.hex(NodeRecord.lease.value(ByteBuffer(integer: UInt64(500)))) == Golden.lease)
         #expect(self.hex(NodeRecord(.ballots).value(ByteBuffer(integer: UInt64(500)))) == Golden.ballots)

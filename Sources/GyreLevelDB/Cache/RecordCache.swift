@@ -71,10 +71,10 @@ final class RecordCache: Sendable {
 
         private mutating func outcomeFromRecord(_ name: ObjectName, _ depth: ReadDepth) -> StorageOutcome? {
             switch depth {
-            case .digest:
+            case .digest, .headDigest:
                 return (self.slab.committedDigest(name) ?? self.large.record(name)?.digest).map(
                     StorageOutcome.digest)
-            case .record, .tail:
+            case .record, .tail, .head:
                 guard let record = self.slab.record(name, isCommitted: true) ?? self.large.record(name),
                     record.startMissing(for: depth) == nil
                 else { return nil }

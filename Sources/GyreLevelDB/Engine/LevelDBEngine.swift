@@ -136,6 +136,9 @@ package final class LevelDBEngine: Sendable {
         switch self.cache.look(name, depth) {
         case .found(let outcome): return outcome
         case .missed(let ticket):
+            if depth == .head || depth == .headDigest, let head = try self.head(of: name, depth, scratch: &scratch) {
+                return head
+            }
             let most = isOneOfMany ? min(Lookups.recordBytesMax, bytesMax) : bytesMax
             guard let held = try self.held(RecordPlace(name), scratch: &scratch, bytesMax: most) else { return nil }
             if case .absent = held, let ticket { self.cache.addAbsent(name, ticket) }
@@ -309,6 +312,7 @@ package final class LevelDBEngine: Sendable {
         state.regions = try self.body(.regions, database, "the regions")
         state.missedWrites = try self.body(.missedWrites, database, "the missed writes")
         state.ballots = try self.body(.ballots, database, "the ballot lease")
+        state.logRuns = try self.body(.logRuns, database, "the runs of the change log")
         if let body = try self.body(.changes, database, "the change log") {
             state.changes = try LogExtent(decoding: body)
         }

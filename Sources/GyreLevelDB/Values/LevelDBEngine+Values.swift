@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreStorage
 import NIOCore
 
@@ -46,6 +47,21 @@ extension LevelDBEngine {
             }
         }
         return RecordFormat.read(value, name: name)
+    }
+
+    /// Answers a read of the depth `head` or `headDigest` from the first block of a record in a value file. Returns nil
+    /// if the record has to be read in the ordinary way.
+    func head(of name: ObjectName, _ depth: ReadDepth, scratch: inout ByteBuffer) throws(StorageFailure)
+        -> StorageOutcome?
+    {
+        guard let place = try self.valuePlace(of: RecordPlace(name), &scratch),
+            var bytes = try self.values.readBeginning(place, count: Int(ValueFile.blockBytes)),
+            bytes.readInteger(as: UInt8.self) == RecordFormat.version, let hash = bytes.readInteger(as: UInt64.self),
+            let head = Siblings.head(
+                ofRecordBeginningWith: bytes, recordBytes: Int(place.length) - RecordFormat.headBytes)
+        else { return nil }
+        let digest = RecordDigest(rawValue: hash)
+        return depth == .head ? .record(head, digest) : .digest(digest)
     }
 
     /// Where the record at `place` lies, if it has a place in a file of its own there; `scratch` is reused for the storage key.

@@ -187,6 +187,11 @@ final class ValueFiles: Sendable {
         return self.read(descriptor, at: place.offset, count: Int(place.length), into: &buffer) ? buffer : nil
     }
 
+    /// Reads at most the first `count` bytes at `place`. Returns nil if they cannot be read.
+    func readBeginning(_ place: ValuePlace, count: Int) throws(StorageFailure) -> ByteBuffer? {
+        try self.read(ValuePlace(file: place.file, offset: place.offset, length: min(place.length, UInt32(count))))
+    }
+
     /// Appends a part of the run at `place` to `buffer`. Returns false and appends nothing if the run cannot be read.
     func readRun(_ place: ValuePlace, part: Range<Int>, into buffer: inout ByteBuffer) throws(StorageFailure) -> Bool {
         guard let descriptor = try self.openFile(of: place) else { return false }

@@ -4,6 +4,7 @@ package import NIOCore
 /// How far a reader has come in the change log of one node.
 package struct FeedPlace: Field, Hashable, Sendable {
     package var node: NodeID
+    /// The ID of the run of the log that issued the position. The first run of an epoch has the epoch as its ID.
     package var epoch: UInt64
     package var position: UInt64
     /// Whether the node leaves, and logs nothing more.
@@ -106,6 +107,26 @@ package struct FeedPage: Field, Hashable, Sendable {
 }
 
 extension FeedCursor {
+    /// The cursor of a reader that has received a part of the page that ends at `end`.
+    ///
+    /// The reader resumes at the first place of each node. The second place lets a node that was restored from a copy
+    /// detect that the reader has seen changes which it no longer has.
+    package func withinPage(endingAt end: FeedCursor) -> FeedCursor {
+        var starts: [NodeID: FeedPlace] = [:]
+        var places: [FeedPlace] = []
+        for place in self.places where starts[place.node] == nil {
+            starts[place.node] = place
+            places.append(place)
+        }
+        for var place in end.places {
+            guard let start = starts[place.node], start.epoch != place.epoch || start.position != place.position
+            else { continue }
+            place.isFinal = false
+            places.append(place)
+        }
+        return FeedCursor(places: places, gone: self.gone)
+    }
+
     /// As text that fits a URL and a command line: 1, the cursor, and 4 bytes of their hash.
     package var token: String {
         var writer = ByteWriter()

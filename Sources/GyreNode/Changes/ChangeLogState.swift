@@ -28,6 +28,8 @@ package struct ChangeLogState {
         case onFromFirstWrite
         /// The log starts with a new epoch, because writes may be missing from it.
         case onWithNewEpoch
+        /// The log keeps its epoch, and the disk records a new run. See `LogRuns`.
+        case newRun
     }
 
     /// The epoch of a log that began before its node's first write.
@@ -39,6 +41,10 @@ package struct ChangeLogState {
 
     /// The part of the log that is known to be on the disk.
     package private(set) var extent: LogExtent
+    /// The runs of the present epoch.
+    package private(set) var runs: LogRuns
+    /// Whether the current run is still the one of an earlier start of the node.
+    private var needsRun: Bool
     /// Counts the completed writes that may have added entries.
     package private(set) var updates: UInt64 = 0
     /// When the node, which is leaving, made its last entry.
@@ -55,7 +61,14 @@ package struct ChangeLogState {
     private var waitingQuestions: [FeedQuestion] = []
 
     /// The state at the start of a node.
-    package init(extent: LogExtent, mayLackWrites: Bool, isUntouched: Bool, watchedUntil: Instant?) {
+    package init(
+        extent: LogExtent, runs stored: LogRuns? = nil, mayLackWrites: Bool, isUntouched: Bool, watchedUntil: Instant?
+    ) {
+        var runs = LogRuns(epoch: extent.epoch, end: 0)
+        if let stored, stored.epoch == extent.epoch { runs = stored }
+        runs.extend(to: extent.end)
+        self.runs = runs
+        self.needsRun = extent.epoch != 0
         self.extent = extent
         self.isBroken = mayLackWrites && extent.epoch != 0
         self.isUntouched = isUntouched
@@ -104,6 +117,23 @@ package struct ChangeLogState {
     /// The time for readers has run out, and the disk has recorded that.
     package mutating func endWatch() { self.watchedUntil = nil }
 
+    /// The position from which a reader continues; nil if the log lacks changes that the reader needs, or if the reader
+    /// has seen changes that are not in this history.
+    ///
+    /// The first of `places` is the reader's position. A further one marks the end of a page that it has read in part.
+    package func resumePosition(of places: [FeedPlace]) -> UInt64? {
+        // A member that the reader has not met may be new, and then its log has all that it wrote.
+        guard let first = places.first else { return self.extent.epoch == Self.firstEpoch ? 0 : nil }
+        return places.allSatisfy(self.runs.contains) ? first.position : nil
+    }
+
+    /// A reader is told `position` in a page of `epoch`. Returns the ID of the run for its token.
+    package mutating func issue(_ position: UInt64, inEpoch epoch: UInt64) -> UInt64 {
+        guard epoch == self.runs.epoch else { return epoch }
+        self.runs.extend(to: position)
+        return self.runs.currentID
+    }
+
     /// Keeps a question until the log is on. A question beyond `questionsMax` is dropped, and its reader times out.
     package mutating func hold(_ question: FeedQuestion) {
         if self.waitingQuestions.count < Self.questionsMax { self.waitingQuestions.append(question) }
@@ -112,8 +142,13 @@ package struct ChangeLogState {
     // MARK: - Turning on and off
 
     /// Returns the change that the disk has to make, if any. The caller must then call `endTurn` with the disk's reply.
-    package mutating func beginTurn(isWanted: Bool, hasPutsInFlight: Bool) -> Turn? {
-        guard !self.isTurning, self.isBroken || isWanted != (self.extent.epoch != 0) else { return nil }
+    package mutating func beginTurn(isWanted: Bool, hasPutsInFlight: Bool, mayStoreRuns: Bool = false) -> Turn? {
+        guard !self.isTurning else { return nil }
+        guard self.isBroken || isWanted != (self.extent.epoch != 0) else {
+            guard self.needsRun, mayStoreRuns else { return nil }
+            self.isTurning = true
+            return .newRun
+        }
         let isComplete = self.isUntouched && self.updates == 0 && !hasPutsInFlight
         self.isTurning = true
         self.isUntouched = false
@@ -121,10 +156,21 @@ package struct ChangeLogState {
         return isComplete ? .onFromFirstWrite : .onWithNewEpoch
     }
 
-    /// The disk has set the epoch. Returns the questions that waited for it.
+    /// Begins the run for `Turn.newRun`. The caller must store `runs`.
+    package mutating func beginRun(_ id: UInt64) {
+        precondition(self.isTurning && self.needsRun, "no new run of the change log was due")
+        self.runs.begin(id, logStart: self.extent.start)
+        self.needsRun = false
+    }
+
+    /// The disk has set the epoch or stored the runs. Returns the questions that waited for it.
     package mutating func endTurn(epoch: UInt64) -> [FeedQuestion] {
         precondition(self.isTurning, "the change log was not being turned on or off")
         let questions = self.waitingQuestions
+        if epoch != self.runs.epoch {
+            self.runs = LogRuns(epoch: epoch, end: self.extent.end)
+            self.needsRun = false
+        }
         self.extent.epoch = epoch
         self.isTurning = false
         self.isBroken = false

@@ -56,11 +56,7 @@ extension Node {
         self.watch(for: self.options.regions.watchSpan)
         let log = self.changeLog
         guard log.isOn else { return self.changeLog.hold(question) }
-        // A member that the reader has not met may be new, and then its log has all that it wrote.
-        let place = question.request.cursor?.places.first
-        let epoch = place?.epoch ?? ChangeLogState.firstEpoch
-        let position = place?.position ?? 0
-        guard question.request.cursor != nil, epoch == log.extent.epoch else {
+        guard let cursor = question.request.cursor, let position = log.resumePosition(of: cursor.places) else {
             return self.askLog(.read(from: .max, bytes: 0), .feed(question, from: nil))
         }
         var question = question
@@ -69,7 +65,8 @@ extension Node {
     }
 
     mutating func answer(_ question: FeedQuestion, _ page: LogPage, from start: UInt64?) {
-        var place = FeedPlace(node: self.me, epoch: page.extent.epoch, position: page.extent.end, isFinal: false)
+        let run = self.changeLog.issue(page.extent.end, inEpoch: page.extent.epoch)
+        var place = FeedPlace(node: self.me, epoch: run, position: page.extent.end, isFinal: false)
         guard start != nil, let next = page.next else {
             return self.tell(
                 question.asker, .logRead(tag: question.tag, place, names: question.request.cursor == nil ? [] : nil))
@@ -113,7 +110,12 @@ extension Node {
                 feed.page.names.append(
                     FeedName(name: name, reads: UInt64(max(reachable, self.neededToList(name.bucket)))))
             }
+            // The sort is stable, so the reader's position remains the first place of a silent member.
             feed.page.cursor.places.sort { $0.node < $1.node }
+            // An abandoned history may have removed more members, and its count would hide the next removal.
+            if feed.page.hasGap {
+                feed.page.cursor.gone = min(feed.page.cursor.gone, UInt64(self.ringChange.banned.count))
+            }
             feed.page.silent = feed.waiting.compactMap { self.membership.record(of: $0)?.name }
             self.answer(
                 feed.target, feed.page.cursor.places.isEmpty ? .failed(.timeout) : .inquired(feed.page.fieldBytes))

@@ -3,13 +3,16 @@ import GyreCausality
 import GyreMembership
 import GyreMessages
 import GyreStorage
+import NIOCore
 
 extension ChangeLogState {
     /// The state that the disk has recorded.
     init(_ recovered: RecoveredState, _ document: RegionDocument, _ options: RegionOptions, at now: Instant) {
         let watchLeft = options.watchSpan / 24 * Int64(min(24, document.watchedFor))
+        // Without the stored runs, their tokens are treated as a gap, which is safe.
+        let runs = recovered.logRuns.flatMap { try? LogRuns(fieldBytes: $0) }
         self.init(
-            extent: recovered.changes, mayLackWrites: recovered.mayHaveForgotten,
+            extent: recovered.changes, runs: runs, mayLackWrites: recovered.mayHaveForgotten,
             isUntouched: recovered.counterFloor == 1,
             watchedUntil: watchLeft > .zero ? now.advanced(by: watchLeft) : nil)
     }
@@ -44,17 +47,23 @@ extension Node {
 
     mutating func turnLog() {
         let isWanted = self.isLinked || self.watchedFor > .zero
-        guard let turn = self.changeLog.beginTurn(isWanted: isWanted, hasPutsInFlight: self.puts.count > 0) else {
-            return
+        let turn = self.changeLog.beginTurn(
+            isWanted: isWanted, hasPutsInFlight: self.puts.count > 0, mayStoreRuns: self.diskFormat >= .regionReplay)
+        guard let turn else { return }
+        switch turn {
+        case .off: self.askLog(.turn(epoch: 0), .turned)
+        case .onFromFirstWrite: self.askLog(.turn(epoch: ChangeLogState.firstEpoch), .turned)
+        case .onWithNewEpoch: self.askLog(.turn(epoch: self.newLogID()), .turned)
+        case .newRun:
+            let id = self.newLogID()
+            self.changeLog.beginRun(id)
+            let tag = self.diskTag(.region(.turned))
+            self.store(.keep(tag, document: .logRuns, self.changeLog.runs.fieldBytes))
         }
-        let epoch: UInt64 =
-            switch turn {
-            case .off: 0
-            case .onFromFirstWrite: ChangeLogState.firstEpoch
-            case .onWithNewEpoch: self.regions.nextTag() & 0xFFFF_FFFF | 1 << 32
-            }
-        self.askLog(.turn(epoch: epoch), .turned)
     }
+
+    /// An ID for an epoch or a run. It depends on the time at which the node started, so a copy chooses another.
+    private func newLogID() -> UInt64 { self.regions.nextTag() & 0xFFFF_FFFF | 1 << 32 }
 
     mutating func onLogTurned(_ extent: LogExtent) {
         for question in self.changeLog.endTurn(epoch: extent.epoch) { self.readLog(question) }

@@ -102,6 +102,7 @@ extension Node {
         case (.merge(let arrival, let place), _): self.onMerged(arrival, place, outcome)
         case (.inspect(let replay), _): self.onInspected(replay, self.fetchOutcome(outcome, replay.item.record.name))
         case (.turned, .changes(let page)): self.onLogTurned(page.extent)
+        case (.turned, .kept): self.onLogTurned(self.changeLog.extent)
         case (.trimmed, _): self.changeLog.endTrim()
         case (.flush(let flush), .changes(let page)): flush.end = page.extent.end
         case (.feed(let question, let start), .changes(let page)): self.answer(question, page, from: start)

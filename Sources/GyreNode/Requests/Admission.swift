@@ -118,7 +118,8 @@ extension Node {
             let avoided = self.avoidedPlaces(among: reachable.intersection(replicas.primaries), of: replicas) {
                 $0.count >= all.needed
             }
-            let wish = self.readOptions(for: get)
+            var wish = self.readOptions(for: get)
+            wish.skipsValues = wish.checksExistence && self.diskFormat >= .regionReplay
             self.beginGet(
                 GetOperation(
                     target: target, name: name, wish: wish,

@@ -10,8 +10,8 @@ extension Node {
     /// Reads the own disk and asks others.
     mutating func beginGet(_ operation: GetOperation) {
         let index = self.gets.place(operation)
-        // A second replica would send all of a large journal as well.
-        if operation.wish.isLoad { self.gets[index].hedged = true }
+        // A second replica would send all of a large journal as well, or a value that is not wanted.
+        if operation.wish.isLoad || operation.wish.skipsValues { self.gets[index].hedged = true }
         self.traces.keep(self.gets.tag(index))
         self.readOwn(index)
         let step = self.gets[index].machine.start(own: operation.ownPlace)
@@ -92,6 +92,12 @@ extension Node {
             }
             return self.getUnderLock(get, operation.target, deadline: operation.deadline, shown: shown)
         }
+        if step != .wait, self.gets[index].wish.skipsValues, self.gets[index].machine.hasDifferences {
+            // A record without its value must not take part in a merge or a repair.
+            var operation = self.gets.remove(index)
+            operation.wish.skipsValues = false
+            return self.restartGet(operation)
+        }
         switch step {
         case .wait:
             return
@@ -136,6 +142,12 @@ extension Node {
     private mutating func readWhole(_ operation: GetOperation) {
         var again = operation
         again.wish.after = nil
+        again.wish.skipsValues = false
+        self.restartGet(again)
+    }
+
+    private mutating func restartGet(_ operation: GetOperation) {
+        var again = operation
         again.machine = GetMachine(
             reachable: self.reachablePlaces(operation.replicas), needed: operation.machine.needed,
             primaries: operation.machine.primaries, primariesNeeded: operation.machine.primariesNeeded,

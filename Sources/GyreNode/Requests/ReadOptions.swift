@@ -13,25 +13,33 @@ struct ReadOptions {
     let isLoad: Bool
     /// Replicas leave out what a journal has before this mark; nil for nothing.
     var after: JournalMark?
+    /// Whether the reader only wants to know if the key has a value, and will not write it.
+    let checksExistence: Bool
+    /// Whether replicas need not read plain values. It holds only for a get without a lock, and only while they agree.
+    var skipsValues = false
 
-    init(headOnly: Bool, journal: JournalMark? = nil) {
+    init(headOnly: Bool, journal mark: JournalMark? = nil) {
+        let journal = mark == .head ? nil : mark
+        self.checksExistence = headOnly && mark == .head
         self.headOnly = headOnly
         self.knowsJournals = journal != nil
         self.isLoad = journal == .whole
         self.after = headOnly ? .start : journal == .whole ? nil : journal
     }
 
-    var depth: ReadDepth { self.after.map { .tail(after: $0) } ?? .record }
+    var depth: ReadDepth { self.skipsValues ? .head : self.after.map { .tail(after: $0) } ?? .record }
 
     /// The question to a replica for its record, or for no more than the digest.
     func fetch(_ tag: UInt64, _ name: ObjectName, whole: Bool) -> PeerMessage {
+        if self.skipsValues, !whole { return .fetchTail(tag: tag, name: name, after: .head) }
         guard whole, let mark = self.after else { return .fetch(tag: tag, name: name, whole: whole) }
         return .fetchTail(tag: tag, name: name, after: mark)
     }
 
     /// Whether a write after this read would remove numbers that neither the reader nor the node has seen.
     func lacksNumbers(of record: ByteBuffer, at now: WallTime) -> Bool {
-        guard self.after != nil, self.headOnly || Siblings.earliestExpiry(of: record).map({ $0 <= now }) ?? false,
+        guard self.after != nil, !self.checksExistence,
+            self.headOnly || Siblings.earliestExpiry(of: record).map({ $0 <= now }) ?? false,
             let version = Siblings(journal: record)?.versions.first
         else { return false }
         return version.bytesMissing != 0 && version.mayHaveNumbers

@@ -1,0 +1,60 @@
+package import GyreBase
+package import GyreMessages
+
+/// The history of one epoch of a change log (docs/internals/regions.md). Pure value.
+///
+/// Each start of the node begins a new run with a random ID, and a feed token names the run that issued it. A disk that
+/// was restored from a copy does not know the later runs, and its last run ends where the copy was taken.
+package struct LogRuns: Field, Equatable {
+    private struct Run: Equatable {
+        let id: UInt64
+        /// No position after this one was issued under `id` in this history.
+        var end: UInt64
+    }
+
+    /// The most runs that are remembered. The tokens of older ones are treated as a gap.
+    package static let countMax = 1_024
+
+    package let epoch: UInt64
+    /// Oldest first.
+    private var earlier: [Run] = []
+    private var current: Run
+
+    /// The history of an epoch that has had one run, whose ID is the epoch itself.
+    package init(epoch: UInt64, end: UInt64) {
+        self.epoch = epoch
+        self.current = Run(id: epoch, end: end)
+    }
+
+    /// The ID that new tokens carry.
+    package var currentID: UInt64 { self.current.id }
+
+    /// Whether `place` belongs to this history.
+    package func contains(_ place: FeedPlace) -> Bool {
+        func matches(_ run: Run) -> Bool { run.id == place.epoch && place.position <= run.end }
+        return matches(self.current) || self.earlier.contains(where: matches)
+    }
+
+    /// Makes the positions up to `position` a part of the current run.
+    package mutating func extend(to position: UInt64) { self.current.end = max(self.current.end, position) }
+
+    /// Ends the current run, and forgets the runs that end before `logStart`, the first entry that the log still has.
+    package mutating func begin(_ id: UInt64, logStart: UInt64) {
+        self.earlier.append(self.current)
+        self.earlier = Array(self.earlier.filter { $0.end >= logStart }.suffix(Self.countMax))
+        self.current = Run(id: id, end: self.current.end)
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(self.epoch, self.current.id, UInt64(self.earlier.count))
+        for run in self.earlier { writer.write(run.id, run.end) }
+    }
+
+    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+        self.epoch = try reader.readVarint()
+        self.current = Run(id: try reader.readVarint(), end: 0)
+        let count = try reader.readVarint()
+        guard count <= UInt64(Self.countMax) else { throw .tooMany(count: count, countMax: UInt64(Self.countMax)) }
+        for _ in 0..<count { self.earlier.append(Run(id: try reader.readVarint(), end: try reader.readVarint())) }
+    }
+}
