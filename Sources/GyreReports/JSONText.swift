@@ -20,57 +20,17 @@ package enum JSONText: Sendable {
     case list([JSONText])
     /// Names and values, in order.
     case object([(String, JSONText)])
+    /// A value that is already encoded.
+    case encoded(EncodedJSON)
 
     /// The document on one line.
     package var line: String {
-        var out = ""
-        self.write(into: &out)
-        return out
-    }
-
-    private func write(into out: inout String) {
-        switch self {
-        case .null: out += "null"
-        case .bool(let value): out += value ? "true" : "false"
-        case .integer(let value): out += String(value)
-        case .unsigned(let value): out += String(value)
-        case .number(let value): out += value.isFinite ? "\(value)" : "null"
-        case .text(let value): Self.write(value, into: &out)
-        case .list(let values):
-            out += "["
-            for (index, value) in values.enumerated() {
-                if index > 0 { out += "," }
-                value.write(into: &out)
-            }
-            out += "]"
-        case .object(let fields):
-            out += "{"
-            for (index, field) in fields.enumerated() {
-                if index > 0 { out += "," }
-                Self.write(field.0, into: &out)
-                out += ":"
-                field.1.write(into: &out)
-            }
-            out += "}"
-        }
-    }
-
-    private static func write(_ text: String, into out: inout String) {
-        out += "\""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"": out += "\\\""
-            case "\\": out += "\\\\"
-            case "\n": out += "\\n"
-            case "\r": out += "\\r"
-            case "\t": out += "\\t"
-            case "\u{0}"..<"\u{20}":
-                let digits = String(scalar.value, radix: 16)
-                out += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-            default: out.unicodeScalars.append(scalar)
-            }
-        }
-        out += "\""
+        var encoded = EncodedJSON()
+        encoded.append(self)
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(encoded.storedBytes)
+        for index in 0..<encoded.chunkCount { bytes.append(contentsOf: encoded.chunk(at: index)) }
+        return String(decoding: bytes, as: UTF8.self)
     }
 }
 

@@ -114,6 +114,37 @@ struct ClientFeedTests {
         }
     }
 
+    @Test func keysOnlyReportsTheKindOfChangeWithoutValues() async throws {
+        try await TestServer.with(self.unchanged) { server in
+            let client = try await self.client(of: [server])
+            try await self.put("v", "gone", client)
+            var reader = try await Reader(client.changes(bucket: "b", keysOnly: true))
+            try await self.put("v", "small", client)
+            try await self.put(String(repeating: "x", count: 100_000), "large", client)
+            _ = try await client.delete(bucket: "b", key: "gone", options: DeleteOptions())
+            let states = try await reader.states(3)
+            #expect(states == ["b/small": "", "b/large": "", "b/gone": "deleted"])
+            await client.close()
+        }
+    }
+
+    @Test func valuesThatWereDroppedForTheirSizeAreReadAgain() async throws {
+        try await TestServer.with(self.unchanged) { server in
+            let client = try await self.client(of: [server])
+            var reader = try await Reader(client.changes())
+            var wanted: [String: String] = [:]
+            for number in 0..<24 {
+                let value = String(repeating: "x", count: number % 4 == 1 ? 1_100_000 : number)
+                try await self.put(value, "k\(number)", client)
+                wanted["b/k\(number)"] = value
+            }
+            let states = try await reader.states(24)
+            let isComplete = states == wanted
+            #expect(isComplete)
+            await client.close()
+        }
+    }
+
     @Test func endsWhenItsTaskIsCancelled() async throws {
         try await TestServer.with(self.unchanged) { server in
             let client = try await self.client(of: [server])

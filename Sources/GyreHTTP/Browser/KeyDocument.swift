@@ -94,7 +94,7 @@ struct KeyDocument {
     /// A run of members, in the order in which Redis clients get them.
     private func members(of all: Collection, room: Int) -> [(String, JSONText)] {
         var texts = Excerpts(bytesMax: min(room / 2, self.limit(Self.memberBytesMax)))
-        var shown: [JSONText] = []
+        var shown = JSONList()
         let count = all.shownCount(at: self.now)
         let positions = (self.from..<self.from + self.limit(Self.membersMax)).clamped(to: 0..<count)
         if all.kind == .sorted {
@@ -125,7 +125,7 @@ struct KeyDocument {
         }
         let next = self.from + shown.count
         return [
-            ("count", .integer(Int64(count))), ("members", .list(shown)),
+            ("count", .integer(Int64(count))), ("members", shown.json),
             ("next", next < count ? .integer(Int64(next)) : .null),
         ]
     }

@@ -41,7 +41,7 @@ struct HTTPRoutes: Sendable {
             objects: objects, server: server, client: client, own: own, board: board, exporter: exporter, gate: gate)
         self.browser = BrowserRoutes(buckets: self.buckets, panels: PanelRoutes(own), users: server.access)
         self.access = HTTPAccess(server: server, gate: gate)
-        self.feed = FeedRoute(objects: objects, access: self.access)
+        self.feed = FeedRoute(objects: objects, access: self.access, encoder: FeedEncoder(memory: server.memory))
         self.limits = limits
         self.trace = RequestTrace(tracer: server.tracer)
         self.budget = BodyBudget(most: limits.bodiesBytesMax, of: server.memory)

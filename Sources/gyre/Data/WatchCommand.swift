@@ -26,11 +26,15 @@ struct WatchCommand: AsyncParsableCommand {
         String?
     @Option(help: "Show only keys that start with this prefix.") var prefix = ""
     @Option(help: "Feed token of the last event that you processed. Default: start from now.") var from: String?
+    @Flag(help: "Show only the bucket, the key and whether it was changed or deleted. Values are not transferred.")
+    var keysOnly = false
 
     func run() async throws {
         try await self.cluster.withClient { client in
             var position = ""
-            for try await event in try client.changes(bucket: self.bucket, prefix: self.prefix, from: self.from) {
+            let feed = try client.changes(
+                bucket: self.bucket, prefix: self.prefix, from: self.from, keysOnly: self.keysOnly)
+            for try await event in feed {
                 let line = self.cluster.json ? event.json.line : Self.line(event)
                 if case .position = event.kind {
                     if line == position { continue }
@@ -57,6 +61,7 @@ struct WatchCommand: AsyncParsableCommand {
     }
 
     private static func values(_ change: KeyChange) -> [String] {
+        if change.isKeyOnly { return [] }
         if change.isLongList { return ["(a long list)"] }
         if let members = change.collection {
             return ["(\(members.kind.rawValue) of \(members.all.count))"]

@@ -1,0 +1,215 @@
+package import GyreBase
+package import GyreMessages
+package import NIOCore
+
+/// Sends a request of the feed to the cluster, and gives it some seconds.
+package typealias FeedAsk = @Sendable (ClientRequest) async throws(GyreError) -> ClientResponse
+/// Tells the time by which the expiries in the reply to a get are judged.
+package typealias FeedClock = @Sendable (ClientResponse) async throws(GyreError) -> WallTime
+
+/// The result of reading one key of the feed.
+package struct FeedRead<Change: Sendable>: Sendable {
+    /// The most bytes of records that a follower keeps beyond its next event.
+    package static var readAheadBytes: Int { 1 << 20 }
+
+    /// Nil if the record was dropped, and has to be read again later.
+    package let change: Change?
+    /// The size of the record.
+    package let bytes: Int
+
+    /// Joins the parts.
+    package init(change: Change?, bytes: Int) {
+        self.change = change
+        self.bytes = bytes
+    }
+}
+
+/// Follows the pages of the change feed and reads their keys, for the Swift client and for the HTTP listener.
+///
+/// A key is read only after its earlier states were handed out, so its last event has its last state.
+package struct FeedFollower<Change: Sendable>: Sendable {
+    /// Reads a key. The flag is true for a read ahead, and only the result of such a read may be dropped.
+    package typealias Read = @Sendable (FeedName, Bool) async throws(GyreError) -> FeedRead<Change>
+
+    /// See `FeedEvent.Kind`.
+    package enum Kind: Sendable {
+        case changed(Change)
+        case listAnew
+        case position(waitsFor: [String])
+    }
+
+    /// See `FeedEvent`.
+    package struct Event: Sendable {
+        package let kind: Kind
+        package let token: String
+    }
+
+    /// The keys of a page that have not been read yet, and the cursor after the page.
+    private struct OpenPage: Sendable {
+        var names: ArraySlice<FeedName>
+        let end: FeedCursor
+    }
+
+    private struct Outcome: Sendable {
+        let index: Int
+        let result: Result<FeedRead<Change>, GyreError>
+    }
+
+    /// What the reads of some keys have brought.
+    private struct Batch: Sendable {
+        /// By key; nil for one that has to be read again.
+        var changes: [Change?]
+        var aheadBytes = 0
+        var longestBytes = 0
+        var error: GyreError?
+
+        var wantsMore: Bool { self.error == nil && self.aheadBytes <= FeedRead<Change>.readAheadBytes }
+
+        mutating func add(_ outcome: Outcome) {
+            switch outcome.result {
+            case .failure(let error): self.error = self.error ?? error
+            case .success(let read):
+                self.longestBytes = max(self.longestBytes, read.bytes)
+                if outcome.index > 0 { self.aheadBytes += read.bytes }
+                if outcome.index == 0 || self.wantsMore { self.changes[outcome.index] = read.change }
+            }
+        }
+    }
+
+    private static var batchKeysMax: Int { 64 }
+    /// The size of a value is not known before it is read, so this many large values can arrive unexpectedly.
+    private static var readsInFlightMax: Int { 16 }
+
+    private var request: FeedRequest
+    private let ask: FeedAsk
+    private let read: Read
+    private var openPage: OpenPage?
+    /// In reverse order, so that the memory of an event is released when it is handed out.
+    private var events: [Event] = []
+    /// How many keys the next batch has; few while values are large.
+    private var batchKeys = 4
+    private var toldAt: ContinuousClock.Instant?
+
+    /// Starts after `token`, or at the first `next`.
+    package init(
+        bucket: BucketName?, prefix: ByteBuffer, from token: String?, ask: @escaping FeedAsk, read: @escaping Read
+    ) throws(GyreError) {
+        let cursor = token.flatMap(FeedCursor.init(token:))
+        guard token == nil || cursor != nil else {
+            throw GyreError(
+                .badRequest, "invalid feed token", try: "start again without a feed token",
+                command: "start again without --from")
+        }
+        guard prefix.readableBytes <= ObjectName.keyBytesMax else {
+            throw GyreError(.badRequest, "a prefix must be at most \(ObjectName.keyBytesMax) bytes long")
+        }
+        self.request = FeedRequest(bucket: bucket, prefix: prefix, cursor: cursor)
+        self.ask = ask
+        self.read = read
+    }
+
+    /// See `ChangeFeed.Iterator.next`.
+    package mutating func next() async throws(GyreError) -> Event? {
+        var failingSince: ContinuousClock.Instant?
+        while self.events.isEmpty, !Task.isCancelled {
+            do throws(GyreError) {
+                if self.openPage == nil { try await self.readPage() } else { try await self.readKeys() }
+            } catch {
+                let since = failingSince ?? .now
+                let isLasting =
+                    self.toldAt == nil || [.badRequest, .closed].contains(error.code) || .now - since > .seconds(60)
+                if isLasting, !Task.isCancelled { throw error }
+                failingSince = since
+                self.batchKeys = 1
+                try? await Task.sleep(for: .milliseconds(500))
+                await self.renewPage()
+            }
+        }
+        return self.events.popLast()
+    }
+
+    private func page() async throws(GyreError) -> FeedPage {
+        guard case .inquired(let body) = try await self.ask(self.request.request),
+            let page = try? FeedPage(fieldBytes: body)
+        else {
+            throw GyreClient.unexpectedResponse
+        }
+        return page
+    }
+
+    /// After a failure other nodes may be up. The page begins again, with the keys first that were not read.
+    private mutating func renewPage() async {
+        guard let open = self.openPage.take() else { return }
+        // The events that were handed out may belong to a history that has been abandoned since.
+        self.request.cursor = self.request.cursor?.withinPage(endingAt: open.end)
+        guard let page = try? await self.page(), !page.hasGap, !page.names.isEmpty else { return }
+        let unread = Set(open.names.map(\.name))
+        let names = page.names.filter { unread.contains($0.name) } + page.names.filter { !unread.contains($0.name) }
+        self.openPage = OpenPage(names: names[...], end: page.cursor)
+    }
+
+    private mutating func readPage() async throws(GyreError) {
+        let before = self.request.cursor
+        let page = try await self.page()
+        if page.hasGap || page.names.isEmpty {
+            self.request.cursor = page.cursor
+        } else {
+            self.openPage = OpenPage(names: page.names[...], end: page.cursor)
+        }
+        if page.hasGap || self.toldAt.map({ .now - $0 >= .seconds(5) }) ?? true {
+            let kind: Kind = page.hasGap ? .listAnew : .position(waitsFor: page.silent)
+            self.events = [Event(kind: kind, token: (self.request.cursor ?? page.cursor).token)]
+            self.toldAt = .now
+        } else if page.names.isEmpty, page.cursor.distance(from: before) < 8 << 10 {
+            try? await Task.sleep(for: .milliseconds(50))
+        }
+    }
+
+    private mutating func readKeys() async throws(GyreError) {
+        guard var page = self.openPage else { return }
+        let names = Array(page.names.prefix(self.batchKeys))
+        let batch = await Self.readBatch(names, with: self.read)
+        if let error = batch.error { throw error }
+        let unread = names.indices.filter { batch.changes[$0] == nil }.map { names[$0] }
+        page.names = page.names.dropFirst(names.count)
+        if !unread.isEmpty { page.names.insert(contentsOf: unread, at: page.names.startIndex) }
+        let token = (self.request.cursor ?? page.end).withinPage(endingAt: page.end).token
+        for case let change? in batch.changes.reversed() {
+            let endsPage = page.names.isEmpty && self.events.isEmpty
+            self.events.append(Event(kind: .changed(change), token: endsPage ? page.end.token : token))
+        }
+        self.openPage = page.names.isEmpty ? nil : page
+        if page.names.isEmpty { self.request.cursor = page.end }
+        let fitting = max(1, FeedRead<Change>.readAheadBytes / (batch.longestBytes + 1))
+        self.batchKeys = min(Self.batchKeysMax, 2 * self.batchKeys, fitting)
+    }
+
+    /// Reads the first key, and as many of the others as fit into `readAheadBytes`.
+    private static func readBatch(_ names: [FeedName], with read: @escaping Read) async -> Batch {
+        await withTaskGroup(of: Outcome.self, returning: Batch.self) { group in
+            var batch = Batch(changes: [Change?](repeating: nil, count: names.count))
+            for (index, name) in names.enumerated() {
+                if index >= Self.readsInFlightMax, let outcome = await group.next() { batch.add(outcome) }
+                guard batch.wantsMore else { break }
+                group.addTask { await Self.outcome(of: name, at: index, with: read) }
+            }
+            while let outcome = await group.next() { batch.add(outcome) }
+            return batch
+        }
+    }
+
+    private static func outcome(of name: FeedName, at index: Int, with read: Read) async -> Outcome {
+        do throws(GyreError) {
+            return Outcome(index: index, result: .success(try await read(name, index > 0)))
+        } catch {
+            return Outcome(index: index, result: .failure(error))
+        }
+    }
+}
+
+extension FeedCursor {
+    /// How many bytes of logs lie between the two.
+    fileprivate func distance(from earlier: FeedCursor?) -> UInt64 {
+        self.places.reduce(0) { $0 &+ $1.position } &- (earlier?.places ?? []).reduce(0) { $0 &+ $1.position }
+    }
+}

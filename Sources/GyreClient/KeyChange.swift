@@ -1,0 +1,71 @@
+package import GyreBase
+package import GyreCausality
+package import GyreMessages
+public import NIOCore
+
+/// The present state of a key that has changed. Pure value; safe from any thread.
+public struct KeyChange: Sendable {
+    package let name: ObjectName
+    /// Whether the feed reports only keys. `state` is then empty, and `collection` is nil.
+    public let isKeyOnly: Bool
+    /// What a get has shown, both encoded and decoded. They share their storage.
+    package private(set) var record = ByteBuffer()
+    package private(set) var shown = Siblings()
+    /// The time by which the expiries are judged, in milliseconds since 1970.
+    package private(set) var readAt: UInt64 = 0
+    /// Whether it is a list or another collection of more than 32 MiB, which comes without its elements.
+    public private(set) var isLongList = false
+    /// Whether it has no value.
+    public private(set) var isDeleted = false
+
+    /// Its bucket.
+    public var bucket: String { String(buffer: self.name.bucket) }
+    /// The key, which need not be text.
+    public var key: ByteBuffer { self.name.key }
+    /// What `GyreClient.get` returns for it.
+    public var state: GetResult { GetResult(shown: self.shown, of: self.name) }
+    /// Its members, if it is a collection.
+    public var collection: StoredCollection? {
+        self.isKeyOnly ? nil : StoredCollection(shown: self.shown, at: self.readAt)
+    }
+
+    /// Reads the key from all owners that can be reached, because its change may be on only one of them.
+    package init(
+        reading key: FeedName, isKeyOnly: Bool, ask: FeedAsk, clock: FeedClock
+    ) async throws(GyreError) {
+        self.name = key.name
+        self.isKeyOnly = isKeyOnly
+        guard let response = try await Self.get(key, isKeyOnly: isKeyOnly, ask: ask) else {
+            self.isLongList = true
+            return
+        }
+        switch response {
+        case .found(let record):
+            guard !isKeyOnly else { return }
+            guard let shown = try? Siblings(encoded: record) else { throw GyreClient.unexpectedResponse }
+            self.record = record
+            self.shown = shown
+            self.isDeleted = shown.versions.isEmpty
+            self.readAt = try await clock(response).milliseconds
+        case .notFound(let context):
+            self.isDeleted = true
+            if !isKeyOnly { self.shown = Siblings(context: context, sorted: []) }
+        default: throw GyreClient.unexpectedResponse
+        }
+    }
+
+    /// Returns nil for a collection that is too large for a get.
+    private static func get(
+        _ key: FeedName, isKeyOnly: Bool, ask: FeedAsk, reads: QuorumSize = .all
+    ) async throws(GyreError) -> ClientResponse? {
+        var request = GetRequest(name: key.name, reads: reads, primaryReads: .matching, headOnly: isKeyOnly)
+        if isKeyOnly { request.journal = .head }
+        do throws(GyreError) {
+            return try await ask(.get(request))
+        } catch {
+            if error.isLongList { return nil }
+            guard reads == .all, error.code == .unavailable else { throw error }
+            return try await self.get(key, isKeyOnly: isKeyOnly, ask: ask, reads: .count(UInt8(clamping: key.reads)))
+        }
+    }
+}

@@ -1,0 +1,107 @@
+import Dispatch
+import GyreBase
+import GyreCausality
+import GyreClient
+import GyreMessages
+import GyreServer
+import NIOCore
+import Synchronization
+
+/// Reads and encodes the changes for all HTTP readers of a node, within a share of `--memory`. Sendable.
+///
+/// A record for which there is no room is dropped at once and read again later, so a waiting reader holds no memory.
+final class FeedEncoder: Sendable {
+    /// Equal for changes that have the same JSON.
+    private struct Identity: Hashable {
+        let name: ObjectName
+        let recordHash: UInt64
+        /// When the record was read, if it can have TTLs. They are encoded as the time that remains.
+        let second: UInt64?
+
+        init(_ change: KeyChange) {
+            let canExpire = change.shown.versions.contains { $0.expiry != nil || $0.collectionKind == .hash }
+            self.name = change.name
+            self.recordHash = StableHash.xxh3(change.record)
+            self.second = canExpire ? change.readAt / 1_000 : nil
+        }
+    }
+
+    private struct Shared {
+        weak var change: EncodedChange?
+    }
+
+    /// A larger record is encoded on `queue`, and only once for all readers that have it at the same time.
+    private static let inlineBytesMax = 4 << 10
+    /// One read may be in flight for each such part of `--memory`, which is half of the largest value.
+    private static let bytesPerRead = 16 << 20
+    /// How long a read waits for room before it fails as overloaded.
+    private static let waitMax = Duration.seconds(30)
+
+    private let nodeMemory: MemoryBudget
+    /// The events that readers have not received yet.
+    private let events: MemoryBudget
+    private let reads: AsyncSemaphore
+    /// It has a thread of its own, so that a long encoding delays no other request.
+    private let queue = DispatchQueue(label: "gyre-feed")
+    private let shared = Mutex<[Identity: Shared]>([:])
+
+    init(memory: MemoryBudget) {
+        self.nodeMemory = memory
+        self.events = MemoryBudget(most: memory.most / 4)
+        self.reads = AsyncSemaphore(count: min(256, max(4, memory.most / Self.bytesPerRead)))
+    }
+
+    /// Encodes what `fetch` returns. If there is no room, a read ahead is dropped, and any other read waits.
+    func read(
+        isAhead: Bool, _ fetch: () async throws(GyreError) -> KeyChange
+    ) async throws(GyreError) -> FeedRead<EncodedChange> {
+        let deadline = ContinuousClock.now + Self.waitMax
+        while true {
+            let read = try await self.readOnce(isAhead: isAhead, fetch)
+            if isAhead || read.change != nil { return read }
+            repeat {
+                guard ContinuousClock.now < deadline, !Task.isCancelled else {
+                    throw GyreError(Failure.overloaded, isRead: true)
+                }
+                // The loop notices a cancellation.
+                try? await Task.sleep(for: .milliseconds(20))
+            } while !self.hasRoom(for: read.bytes, isAhead: false)
+        }
+    }
+
+    private func readOnce(
+        isAhead: Bool, _ fetch: () async throws(GyreError) -> KeyChange
+    ) async throws(GyreError) -> FeedRead<EncodedChange> {
+        await self.reads.wait()
+        defer { self.reads.signal() }
+        let change = try await fetch()
+        return FeedRead(change: self.encode(change, isAhead: isAhead), bytes: change.record.readableBytes)
+    }
+
+    private func encode(_ change: KeyChange, isAhead: Bool) -> EncodedChange? {
+        let bytes = change.record.readableBytes
+        let budgets = [self.events, self.nodeMemory]
+        guard bytes > Self.inlineBytesMax else {
+            return self.hasRoom(for: bytes, isAhead: isAhead)
+                ? EncodedChange(change, on: nil, countingIn: budgets) : nil
+        }
+        if isAhead, bytes > FeedRead<EncodedChange>.readAheadBytes { return nil }
+        let identity = Identity(change)
+        return self.shared.withLock { shared -> EncodedChange? in
+            if let known = shared[identity]?.change { return known }
+            guard self.hasRoom(for: bytes, isAhead: isAhead) else { return nil }
+            let encoded = EncodedChange(change, on: self.queue, countingIn: budgets)
+            // Removing the dropped events only when the table is full takes constant time for each event.
+            if shared.count == shared.capacity { shared = shared.filter { $0.value.change != nil } }
+            shared[identity] = Shared(change: encoded)
+            return encoded
+        }
+    }
+
+    /// Reads ahead use only half of the share. While no more is in use, an event of any size is admitted.
+    private func hasRoom(for bytes: Int, isAhead: Bool) -> Bool {
+        let held = self.events.held
+        if isAhead { return held + bytes <= self.events.most / 2 }
+        return bytes <= MemoryBudget.shortAnswerBytes || held <= self.events.most / 2 || bytes <= self.events.left
+    }
+}

@@ -1,0 +1,160 @@
+/// JSON in UTF-8, in chunks of bounded size. Pure value; safe from any thread.
+///
+/// Escaping can make a text six times as long, so a long text is kept as it is and escaped one chunk at a time.
+package struct EncodedJSON: Sendable {
+    private enum Chunk: Sendable {
+        case encoded([UInt8])
+        /// These UTF-8 bytes of a text, which are not escaped yet.
+        case text(String, Range<Int>)
+    }
+
+    private static let chunkBytes = 64 << 10
+    private static let longTextBytes = 16 << 10
+    private static let hexDigits = Array("0123456789abcdef".utf8)
+
+    private var closed: [Chunk] = []
+    private var closedBytes = 0
+    private var open: [UInt8] = []
+
+    /// An empty one.
+    package init() {}
+
+    /// About how much memory it takes.
+    package var storedBytes: Int { self.closedBytes + self.open.count }
+
+    /// The number of chunks, which is at least one. The last may be empty.
+    package var chunkCount: Int { self.closed.count + 1 }
+
+    /// The bytes of a chunk. It may end in the middle of a character.
+    package func chunk(at index: Int) -> [UInt8] {
+        guard index < self.closed.count else { return self.open }
+        switch self.closed[index] {
+        case .encoded(let bytes): return bytes
+        case .text(let text, let range):
+            var bytes: [UInt8] = []
+            bytes.reserveCapacity(range.count)
+            Self.escape(text, range, into: &bytes)
+            return bytes
+        }
+    }
+
+    /// Appends punctuation or a literal, which is not escaped.
+    package mutating func append(raw text: String) { self.open.append(contentsOf: text.utf8) }
+
+    /// Appends a value.
+    package mutating func append(_ json: JSONText) {
+        switch json {
+        case .null: self.append(raw: "null")
+        case .bool(let value): self.append(raw: value ? "true" : "false")
+        case .integer(let value): self.append(raw: String(value))
+        case .unsigned(let value): self.append(raw: String(value))
+        case .number(let value): self.append(raw: value.isFinite ? "\(value)" : "null")
+        case .text(let value): self.append(text: value)
+        case .list(let values):
+            self.append(raw: "[")
+            for (index, value) in values.enumerated() {
+                if index > 0 { self.append(raw: ",") }
+                self.append(value)
+            }
+            self.append(raw: "]")
+        case .object(let fields):
+            self.append(raw: "{")
+            self.append(fields: fields)
+            self.append(raw: "}")
+        case .encoded(let other):
+            if !other.closed.isEmpty { self.closeChunk() }
+            self.closed += other.closed
+            self.closedBytes += other.closedBytes
+            self.open += other.open
+        }
+        if self.open.count >= Self.chunkBytes { self.closeChunk() }
+    }
+
+    /// Appends the fields of an object, without the braces.
+    package mutating func append(fields: [(String, JSONText)]) {
+        for (index, field) in fields.enumerated() {
+            if index > 0 { self.append(raw: ",") }
+            self.append(text: field.0)
+            self.append(raw: ":")
+            self.append(field.1)
+        }
+    }
+
+    private mutating func append(text: String) {
+        let count = text.utf8.count
+        self.append(raw: "\"")
+        if count < Self.longTextBytes {
+            Self.escape(text, 0..<count, into: &self.open)
+        } else {
+            self.closeChunk()
+            for start in stride(from: 0, to: count, by: Self.chunkBytes) {
+                self.closed.append(.text(text, start..<min(count, start + Self.chunkBytes)))
+            }
+            self.closedBytes += count
+        }
+        self.append(raw: "\"")
+    }
+
+    private mutating func closeChunk() {
+        guard !self.open.isEmpty else { return }
+        // The copy has none of the spare capacity.
+        self.closed.append(.encoded(self.open.withUnsafeBufferPointer { Array($0) }))
+        self.closedBytes += self.open.count
+        self.open.removeAll(keepingCapacity: true)
+    }
+
+    private static func escape(_ text: String, _ range: Range<Int>, into out: inout [UInt8]) {
+        var text = text
+        text.withUTF8 { bytes in
+            var start = range.lowerBound
+            for index in range {
+                let byte = bytes[index]
+                guard byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") else { continue }
+                if start < index { out.append(contentsOf: UnsafeBufferPointer(rebasing: bytes[start..<index])) }
+                Self.escape(byte, into: &out)
+                start = index + 1
+            }
+            out.append(contentsOf: UnsafeBufferPointer(rebasing: bytes[start..<range.upperBound]))
+        }
+    }
+
+    private static func escape(_ byte: UInt8, into out: inout [UInt8]) {
+        out.append(UInt8(ascii: "\\"))
+        switch byte {
+        case UInt8(ascii: "\n"): out.append(UInt8(ascii: "n"))
+        case UInt8(ascii: "\r"): out.append(UInt8(ascii: "r"))
+        case UInt8(ascii: "\t"): out.append(UInt8(ascii: "t"))
+        case 0..<0x20:
+            out.append(UInt8(ascii: "u"))
+            out.append(UInt8(ascii: "0"))
+            out.append(UInt8(ascii: "0"))
+            out.append(Self.hexDigits[Int(byte >> 4)])
+            out.append(Self.hexDigits[Int(byte & 0xF)])
+        default: out.append(byte)
+        }
+    }
+}
+
+/// A list whose elements are encoded as they are appended. A tree of many small elements takes far more memory.
+package struct JSONList {
+    private var encoded = EncodedJSON()
+    /// The number of elements.
+    package private(set) var count = 0
+
+    /// An empty list.
+    package init() { self.encoded.append(raw: "[") }
+
+    /// Appends an element.
+    package mutating func append(_ element: JSONText) {
+        if self.count > 0 { self.encoded.append(raw: ",") }
+        self.encoded.append(element)
+        self.count += 1
+    }
+
+    /// The list so far.
+    package var json: JSONText {
+        var whole = self.encoded
+        whole.append(raw: "]")
+        return .encoded(whole)
+    }
+}
