@@ -53,7 +53,7 @@ extension Node {
     private mutating func listTombstones(
         _ round: UInt64, _ view: UInt64, from: Token, countMax: Int, for leader: NodeID
     ) {
-        self.tombstones.part = TombstonePart(number: round, leader: leader, view: view)
+        self.tombstones.part = TombstonePart(number: round, leader: leader, view: view, from: from)
         guard view == self.collectionView, self.mayCollect, self.collectors.first == leader else {
             return self.leaveTombstones()
         }
@@ -69,6 +69,7 @@ extension Node {
         self.tombstones.part?.listed = listed
         let marks = listed.map(\.mark)
         let last = page.next.map { Token(rawValue: max(1, $0.token.rawValue) - 1) } ?? Token(rawValue: .max)
+        self.sendLingering(among: listed, from: part.from, through: last)
         self.tellLeader(part, .listed(round: round, marks: marks.sorted(), last: last))
     }
 

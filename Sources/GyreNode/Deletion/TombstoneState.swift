@@ -13,6 +13,8 @@ package struct DeletionOptions: Sendable {
     package var retryInterval = TimeSpan.seconds(1)
     /// When a round is given up. What is under way ends by the longest deadline of a client.
     package var roundTimeout = TimeSpan.seconds(120)
+    /// A tombstone that rounds have left in place for so long is sent to the other regions. Nil leaves it to the periodic comparison.
+    package var lingerDelay: TimeSpan? = .seconds(10)
     /// The tombstones that one owner names in a round: so many while there are no more, and up to the latter when they grow.
     package var countLeast = 4_096
     package var countMax = 32_768
@@ -80,6 +82,8 @@ struct TombstonePart {
     let number: UInt64
     let leader: NodeID
     let view: UInt64
+    /// Where the lists of the round begin.
+    let from: Token
     var phase = Phase.listing
     /// The own tombstones of the round, in storage order.
     var listed: [RoundEntry] = []
@@ -100,6 +104,7 @@ struct TombstoneState {
     /// How many tombstones an owner is asked for: a little more after each round in which one had more, and else a little less.
     var count = 0
     var part: TombstonePart?
+    var lingering = LingeringTombstones()
     /// Counts the hints that were kept here or read from others: each may hold what was deleted since.
     var hintsMet: UInt64 = 0
     /// Gets that have read a hint of another node, and may still send what it said.

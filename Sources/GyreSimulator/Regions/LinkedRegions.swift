@@ -52,7 +52,8 @@ package final class LinkedRegions {
     /// Regions with so many nodes each, not linked yet, and without faults but those that are asked for.
     package convenience init(
         nodes: [Int], seed: UInt64 = 1, logBytes: UInt64 = 1 << 20, names: [String] = LinkedRegions.names,
-        format: FormatVersion = .newest, limits: CollectionLimits = .large, postponedMax: Int? = nil
+        format: FormatVersion = .newest, limits: CollectionLimits = .large, postponedMax: Int? = nil,
+        hasDefaultIntervals: Bool = false, resendsTombstones: Bool = true
     ) throws {
         try self.init(
             nodes.enumerated().map { region, count in
@@ -62,6 +63,11 @@ package final class LinkedRegions {
                 plan.format = format
                 plan.collectionLimits = limits
                 if let postponedMax { plan.regions.postponedMax = postponedMax }
+                if hasDefaultIntervals {
+                    plan.deletion = DeletionOptions()
+                    plan.exchangeInterval = ExchangeOptions().interval
+                }
+                if !resendsTombstones { plan.deletion.lingerDelay = nil }
                 return try RedisCluster.world(plan, seed: seed &* 4 &+ UInt64(region))
             })
         for cluster in self.clusters { cluster.splitWork(false) }

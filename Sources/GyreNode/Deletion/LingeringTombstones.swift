@@ -1,0 +1,49 @@
+import GyreBase
+import GyreMessages
+
+/// The tombstones that this node has offered to rounds without result (docs/internals/regions.md).
+///
+/// A round drops a tombstone only if all owners in all regions have it. If some have dropped it and others have not,
+/// it stays until it is copied back.
+struct LingeringTombstones {
+    private static let countMax = 65_536
+    /// The most that are sent after one listing.
+    private static let batchMax = 1_024
+    /// A tombstone that has been sent is sent again after this multiple of the first delay.
+    private static let repeatFactor: Int64 = 6
+
+    private var dueAt: [TombstoneMark: Instant] = [:]
+
+    /// Notes the complete list of a range of tokens, and returns the tombstones that have been listed for too long.
+    mutating func takeDue(
+        among listed: [RoundEntry], from: Token, through last: Token, at now: Instant, delay: TimeSpan
+    )
+        -> [ObjectName]
+    {
+        var remaining = self.dueAt.filter { $0.key.token < from || $0.key.token > last }
+        var names: [ObjectName] = []
+        for entry in listed where entry.isDropped && remaining.count < Self.countMax {
+            var due = self.dueAt[entry.mark] ?? now.advanced(by: delay)
+            if now >= due, names.count < Self.batchMax {
+                names.append(entry.name)
+                due = now.advanced(by: delay * Self.repeatFactor)
+            }
+            remaining[entry.mark] = due
+        }
+        self.dueAt = remaining
+        return names
+    }
+}
+
+extension Node {
+    /// Sends the lingering tombstones among those just listed to the other regions, which store them on all owners.
+    mutating func sendLingering(among listed: [RoundEntry], from: Token, through last: Token) {
+        guard self.isLinked, let delay = self.options.deletion.lingerDelay,
+            self.regions.remotes.allSatisfy({ $0.outbox.hasRoom })
+        else { return }
+        let now = self.now.instant
+        let names = self.tombstones.lingering.takeDue(among: listed, from: from, through: last, at: now, delay: delay)
+        guard !names.isEmpty else { return }
+        for remote in self.regions.remotes { self.sendDiffering(names, to: remote.record.name) }
+    }
+}
