@@ -103,7 +103,9 @@ final class SegmentSweep {
                 }
             } then: {
                 let hasIdle = family.unnamed.isEmpty && family.busy.count < family.holders.count
-                if hasIdle || !family.due.isEmpty { self.prove(family) } else { self.next() }
+                guard hasIdle || !family.due.isEmpty else { return self.next() }
+                // The local locks do not wait for a transaction that has registered a list in another region.
+                self.awaitRegions { self.prove(family) }
             }
         }
     }
@@ -118,7 +120,16 @@ final class SegmentSweep {
                 }, then: done)
         } then: {
             // Another region may have renamed the list before it knew of that.
-            self.awaitRegions { self.confirm(family) }
+            self.awaitRegions { self.recheck(family) }
+        }
+    }
+
+    /// Another region may have sealed a list in the meantime, which does not register the list again.
+    private func recheck(_ family: Family) {
+        self.each(self.executor.store.isLinked ? family.holders : []) { name, done in
+            self.read(name) { done($0.map { self.note($0, in: family) } ?? false) }
+        } then: {
+            self.confirm(family)
         }
     }
 
