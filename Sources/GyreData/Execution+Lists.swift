@@ -5,6 +5,14 @@ import NIOCore
 
 /// Long lists: their segments are read for commands, and stored before the commit that names them (docs/internals/long-lists.md).
 extension Execution {
+    /// A list that gets new references to segments.
+    private struct ListChange {
+        let name: ObjectName
+        let list: Collection
+        /// The ranks of the members to seal; empty if the list refers only to existing segments.
+        let sealedRanks: [Range<Int>]
+    }
+
     private static let restAfterFailure = TimeSpan.seconds(10)
 
     // MARK: - Reading
@@ -53,20 +61,19 @@ extension Execution {
 
     /// Begins what has to be done for long lists before `commit`; false where nothing has.
     func preparesLists(then commit: @escaping () -> Void) -> Bool {
-        let (store, rule) = (self.executor.store, self.executor.sealingRule)
-        var lists: [(key: KeyState, list: Collection, seals: Bool)] = []
+        let store = self.executor.store
+        var lists: [ListChange] = []
         for place in self.transaction.keys.indices where self.transaction.keys[place].kind == .list {
             let key = self.transaction.keys[place]
             guard let list = key.changedMembers else { continue }
-            let seals =
-                self.maySeal && rule.isDue(list)
-                && (list.bytes > Collection.bytesMax || store.instant >= self.executor.segments.restsUntil)
-            if seals || list.sums.new > 0 { lists.append((key, list, seals)) }
+            let ranks = self.ranksToSeal(in: list, of: key)
+            guard !ranks.isEmpty || list.sums.new > 0 else { continue }
+            lists.append(ListChange(name: key.name, list: list, sealedRanks: ranks))
         }
         guard !lists.isEmpty else { return false }
         if !self.maySeal {
             self.end(.key(.needsOwners))
-        } else if !lists.allSatisfy({ store.mergesByRules($0.key.name) }) || !store.commitsAtomically(self.names) {
+        } else if !lists.allSatisfy({ store.mergesByRules($0.name) }) || !store.commitsAtomically(self.names) {
             self.giveUpSealing()
         } else if case .atomic = self.way {
             self.prepare(lists[...], then: commit)
@@ -77,6 +84,16 @@ extension Execution {
         return true
     }
 
+    private func ranksToSeal(in list: Collection, of key: KeyState) -> [Range<Int>] {
+        let rule = self.executor.sealingRule
+        let isResting = self.executor.store.instant < self.executor.segments.restsUntil
+        guard self.maySeal, !isResting || list.bytes > Collection.bytesMax else { return [] }
+        guard let rights = self.transaction.sealingTable?.rights(in: key.name.bucket), rights.isLinked else {
+            return rule.isDue(list) ? [0..<list.count(at: 0)] : []
+        }
+        return rights.ranksToSeal(in: list, unsealedBefore: key.journal?.all.unsealedBytes ?? 0, rule: rule)
+    }
+
     /// The commands run again, and each fails by itself if the head has no room for it.
     private func giveUpSealing() {
         self.maySeal = false
@@ -84,11 +101,12 @@ extension Execution {
         self.beginAgain()
     }
 
-    private func prepare(
-        _ lists: ArraySlice<(key: KeyState, list: Collection, seals: Bool)>, then: @escaping () -> Void
-    ) {
-        guard let (key, list, seals) = lists.first else { return then() }
-        let (name, named) = (key.name, Set(list.segments.map(\.id.family)))
+    private func prepare(_ lists: ArraySlice<ListChange>, then: @escaping () -> Void) {
+        guard let change = lists.first else { return then() }
+        let name = change.name
+        let list = change.list
+        let seals = !change.sealedRanks.isEmpty
+        let named = Set(list.segments.map(\.id.family))
         // A head stays in the registry of a family for as long as it names one of that.
         var families = list.sums.new > 0 ? named.sorted() : []
         let family = self.executor.family(toSeal: name, referenced: named)
@@ -106,7 +124,7 @@ extension Execution {
             guard areRegistered else { return self.giveUpSealing() }
             guard seals else { return self.prepare(lists.dropFirst(), then: then) }
             self.executor.cache.discard(list)
-            self.seal(name, into: family, Sealing(list, by: self.executor.sealingRule)) {
+            self.seal(name, into: family, Sealing(list, ranks: change.sealedRanks, by: self.executor.sealingRule)) {
                 self.prepare(lists.dropFirst(), then: then)
             }
         }

@@ -319,6 +319,8 @@ package final class Execution {
             wantsEvents: self.executor.wantsEvents)
         (transaction.format, transaction.node) = (self.executor.store.diskFormat, self.executor.store.nodeID)
         transaction.maySeal = self.maySeal
+        transaction.sealingRule = self.executor.sealingRule
+        if self.way != .unlocked { transaction.sealingTable = self.executor.store.sealingTable }
         transaction.allowsUndo = self.allowsUndo
         for key in keys { transaction.add(key) }
         (self.transaction, self.applied, self.appliedAt) = (transaction, 0, self.forwardAt)

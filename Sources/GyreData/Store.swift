@@ -21,6 +21,8 @@ package protocol Store: AnyObject {
     var diskFormat: FormatVersion { get }
     /// Whether there is another region.
     var isLinked: Bool { get }
+    /// The regions that may write lists; nil if the cluster is not a region.
+    var sealingTable: SealingTable? { get }
     /// When a flush last began, through whichever node.
     var lastFlush: Instant? { get }
     /// Whether that event has had the thread for so long that work which can wait should `goOnLater`.

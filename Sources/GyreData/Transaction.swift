@@ -1,5 +1,5 @@
 package import GyreBase
-import GyreCausality
+package import GyreCausality
 import GyreMessages
 package import NIOCore
 
@@ -54,6 +54,9 @@ package struct Transaction: Sendable {
     package var missing: [ObjectName] = []
     /// Whether a list may pass the limit of a collection, since the commit can seal it.
     package internal(set) var maySeal = false
+    /// When lists are sealed, and by which region.
+    package internal(set) var sealingRule = SealingRule()
+    package internal(set) var sealingTable: SealingTable?
     var segments = SegmentsRead()
     /// How many commands have run that a full disk refuses.
     private(set) var additions = 0

@@ -56,6 +56,9 @@ extension Collection {
     /// How many members it has, where a segment counts for its elements.
     package var length: Int { self.count(at: 0) - self.sums.count + self.sums.length }
 
+    /// The size of the elements that are in no segment.
+    package var unsealedBytes: Int { self.bytes - self.sums.headBytes }
+
     /// In their order.
     package var segments: [Segment] {
         var all: [Segment] = []
@@ -123,20 +126,30 @@ extension Collection {
         }
     }
 
-    /// Gives an element another value.
-    package mutating func set(_ value: ByteBuffer, at index: Int, mark: () -> UInt64) {
+    /// Gives an element another value. Returns false, and changes nothing, if the `rights` do not allow it.
+    package mutating func set(_ value: ByteBuffer, at index: Int, rights: SealingRights?, mark: () -> UInt64) -> Bool {
         let rank = self.locate(index).rank
-        if case .element = self.part(at: rank) { return self.replace(at: rank, with: value) }
-        self.remove([index..<index + 1])
-        self.settle()
-        self.insert(value, at: index, mark: mark)
+        if case .element = self.part(at: rank) {
+            self.replace(at: rank, with: value)
+            return true
+        }
+        guard rights?.mayReplace(self.member(at: rank)) ?? true else { return false }
+        var changed = self
+        changed.remove([index..<index + 1])
+        changed.settle()
+        guard changed.insert(value, at: index, rights: rights, mark: mark) else { return false }
+        self = changed
+        return true
     }
 
-    /// Adds an element that gets that index.
-    package mutating func insert(_ value: ByteBuffer, at index: Int, mark: () -> UInt64) {
+    /// Adds an element that gets that index. Returns false, and changes nothing, if the `rights` do not allow it.
+    package mutating func insert(_ value: ByteBuffer, at index: Int, rights: SealingRights?, mark: () -> UInt64) -> Bool
+    {
         var (rank, start) = self.locate(index)
         var new = [ListPart.element(value)]
+        let unsplit = start < index ? self : nil
         if start < index {
+            guard rights?.mayReplace(self.member(at: rank)) ?? true else { return false }
             let behind = [index..<start + self.part(at: rank).length]
             new += self.parts(behind).map(\.part)
             self.remove(behind)
@@ -147,6 +160,11 @@ extension Collection {
         let high = rank < count ? Self.place(self[rank].key) : nil
         var place = low ?? (high ?? 0) &- Self.placeStep * gaps
         var step = high.map { ($0 &- place) / gaps } ?? Self.placeStep
+        if step < 1, let rights, !self.members.forEach(0..<count, rights.mayReplace) {
+            guard let unsplit else { return self.squeeze(value, before: rank, mark: mark()) }
+            self = unsplit
+            return false
+        }
         if step < 1 {
             // No room is left in between, so all get new places.
             new = (0..<rank).map(self.part) + new + (rank..<count).map(self.part)
@@ -161,6 +179,23 @@ extension Collection {
             case .segment(let segment): self.put(segment.key(at: key), segment.value)
             }
         }
+        return true
+    }
+
+    /// Adds an element between two members that have no free place between them, by choosing its mark. Returns false if
+    /// too few marks are left to keep it apart from an element that another region adds there.
+    private mutating func squeeze(_ value: ByteBuffer, before rank: Int, mark: UInt64) -> Bool {
+        guard rank > 0, rank < self.count(at: 0) else { return false }
+        // The low 16 bits are the tag of a region.
+        let low = self.member(at: rank - 1).outline >> 16
+        let gap = (self.member(at: rank).outline >> 16) - low
+        guard gap >= 1 << 32 else { return false }
+        let position = low + gap / 4 + UInt128(mark >> 16) % (gap / 2)
+        var key = ByteBufferAllocator().buffer(capacity: 16)
+        key.writeInteger(UInt64(truncatingIfNeeded: position >> 48))
+        key.writeInteger(UInt64(truncatingIfNeeded: position << 16) | mark & 0xFFFF)
+        self.put(key, value)
+        return true
     }
 }
 

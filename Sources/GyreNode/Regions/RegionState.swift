@@ -193,6 +193,7 @@ final class RegionState {
     /// By the tag of their get.
     var checks: [UInt64: ShipmentCheck] = [:]
     var barriers: [Barrier] = []
+    var sealingTable: CachedSealingTable?
     var flushes: [Flush] = []
     /// Whether records can be read or merged at the end of this step.
     var hasWork = false

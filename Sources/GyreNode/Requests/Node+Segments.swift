@@ -1,7 +1,15 @@
 package import GyreBase
+package import GyreCausality
+import GyreMembership
 package import GyreMessages
 import GyreRing
 package import NIOCore
+
+/// A `SealingTable` with the hash of the members, regions and buckets from which it was made.
+struct CachedSealingTable {
+    let view: UInt64
+    let table: SealingTable
+}
 
 /// What the executor asks for the segments of long lists; `Store` says what each means.
 extension Node {
@@ -11,6 +19,25 @@ extension Node {
             && !self.trees.buckets.runs(
                 of: bucket, from: Token(rawValue: 0), through: Token(rawValue: .max), leavesMax: 1
             ).runs.isEmpty
+    }
+
+    /// Nil if the cluster is not a region. Every write asks for it, so it is cached.
+    package var sealingTable: SealingTable? {
+        let state = self.regions
+        guard !state.name.isEmpty else { return nil }
+        let view = StableHash.xxh3(self.collectionView, seed: self.buckets.table.hash)
+        if let cached = state.sealingTable, cached.view == view { return cached.table }
+        let nodes = self.membership.members.map(\.node) + (state.own?.banned ?? [])
+        let remotes = state.remotes.map { remote in
+            SealingTable.Region(
+                name: remote.record.region, nodes: Set(remote.members.map(\.node) + remote.record.banned))
+        }
+        var homes: [ByteBuffer: String] = [:]
+        for record in self.buckets.table.records { homes[record.name.bytes] = record.properties.home?.region }
+        let table = SealingTable(
+            local: SealingTable.Region(name: state.name, nodes: Set(nodes)), remotes: remotes, homes: homes)
+        state.sealingTable = CachedSealingTable(view: view, table: table)
+        return table
     }
 
     /// Among those that can be reached.

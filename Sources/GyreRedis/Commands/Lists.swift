@@ -46,7 +46,9 @@ enum Lists {
             guard let place = Self.place(index, in: try transaction.key.list()) else {
                 throw ReplyError("ERR index out of range")
             }
-            try Self.add([arguments[3]], "lset", in: &transaction) { $0.set(arguments[3], at: place, mark: $1) }
+            try Self.add([arguments[3]], "lset", in: &transaction) { list, rights, mark in
+                list.set(arguments[3], at: place, rights: rights, mark: mark)
+            }
             return .ok
         },
         Command("lrem", arity: 4, .write) { arguments, transaction in
@@ -77,37 +79,37 @@ enum Lists {
             guard transaction.key.exists || !onlyIfExists else { return .integer(0) }
             let values = arguments.from(2)
             return .count(
-                try Self.add(values, atHead ? "lpush" : "rpush", in: &transaction) {
-                    $0.push(values, isFront: atHead, mark: $1)
+                try Self.add(values, atHead ? "lpush" : "rpush", in: &transaction) { list, _, mark in
+                    list.push(values, isFront: atHead, mark: mark)
+                    return true
                 })
         }
     }
 
-    /// Lets `body` add elements if there is room for them; returns how many there are.
+    /// Lets `body` add elements if there is room for them; returns how many there are. `body` returns false if the
+    /// rights of this region do not allow its change.
     @discardableResult
     private static func add(
         _ values: [ByteBuffer], _ event: String, key: Int = 0, in transaction: inout Transaction,
-        _ body: (inout Collection, () -> UInt64) -> Void
+        _ body: (inout Collection, SealingRights?, () -> UInt64) -> Bool
     ) throws -> Int {
+        let room = Room(for: transaction[key].name, in: transaction)
         var marks = SeededRandom(seed: transaction.random.next())
         defer { transaction.notify(.list, event, key: key) }
         return try transaction[key].change(.list) { list in
             Result {
-                try Self.requireRoom(for: values, in: list)
-                body(&list) { marks.next() }
+                try room.require(for: values, in: list)
+                let tag = room.rights?.tag(forAdditionsTo: list, rule: room.rule)
+                let isDone = body(&list, room.rights) {
+                    let mark = marks.next()
+                    return tag.map { mark & ~0xFFFF | UInt64($0) } ?? mark
+                }
+                guard isDone else {
+                    throw room.refusal("ERR the command would move list elements that belong to another region")
+                }
                 return list.length
             }
         }.get()
-    }
-
-    private static func requireRoom(for values: [ByteBuffer], in list: Collection) throws {
-        guard list.isLong, !values.isEmpty else { return }
-        guard values.allSatisfy({ $0.readableBytes <= Segment.elementBytesMax }) else {
-            throw Failure.tooLarge(limit: UInt64(Segment.elementBytesMax))
-        }
-        guard list.bytes + list.sums.bytes < Collection.listBytesMax, list.sums.count < Collection.segmentsMax else {
-            throw KeyError.listTooLarge
-        }
     }
 
     /// The indices of so many elements at an end, and these elements.
@@ -160,14 +162,16 @@ enum Lists {
             let fromHead = try namesEnds && arguments.isFirst(of: Self.ends, at: 3)
             let toHead = try !namesEnds || arguments.isFirst(of: Self.ends, at: 4)
             guard transaction.key.exists else { return .null }
-            if try transaction[1].list().isLong, transaction[0].name != transaction[1].name {
+            let room = Room(for: transaction[1].name, in: transaction)
+            if try transaction[1].list().isLong || room.rights != nil, transaction[0].name != transaction[1].name {
                 let values = try Self.peek(1, atHead: fromHead, key: 0, in: &transaction).values
-                try Self.requireRoom(for: values, in: transaction[1].list())
+                try room.require(for: values, in: transaction[1].list())
             }
             let expiry = transaction[1].expiry
             let moved = try Self.pop(1, atHead: fromHead, key: 0, in: &transaction)
-            try Self.add([], toHead ? "lpush" : "rpush", key: 1, in: &transaction) {
-                $0.push(moved, isFront: toHead, mark: $1)
+            try Self.add([], toHead ? "lpush" : "rpush", key: 1, in: &transaction) { list, _, mark in
+                list.push(moved, isFront: toHead, mark: mark)
+                return true
             }
             // A list of one element that is rotated was empty for a moment.
             if transaction[1].expiry != expiry { transaction[1].expire(at: expiry) }
@@ -191,8 +195,8 @@ enum Lists {
             return .integer(-1)
         }
         return .count(
-            try Self.add([arguments[4]], "linsert", in: &transaction) {
-                $0.insert(arguments[4], at: isBefore ? pivot : pivot + 1, mark: $1)
+            try Self.add([arguments[4]], "linsert", in: &transaction) { list, rights, mark in
+                list.insert(arguments[4], at: isBefore ? pivot : pivot + 1, rights: rights, mark: mark)
             })
     }
 
@@ -223,5 +227,47 @@ enum Lists {
             looks: most == 0 ? .max : Int(most)
         ).dropFirst(Int(rank.magnitude - 1)).map { Reply.count($0) }
         return count == nil ? found.first ?? .null : .array(found)
+    }
+}
+
+/// The limits on adding elements to one list.
+private struct Room {
+    /// What an element counts for in addition to its value.
+    private static let overheadBytes = 32
+
+    let bucket: ByteBuffer
+    let rule: SealingRule
+    /// Nil if the cluster is not a region.
+    let rights: SealingRights?
+
+    init(for name: ObjectName, in transaction: Transaction) {
+        self.bucket = name.bucket
+        self.rule = transaction.sealingRule
+        self.rights = transaction.sealingTable?.rights(in: name.bucket)
+    }
+
+    func require(for values: [ByteBuffer], in list: Collection) throws {
+        guard !values.isEmpty else { return }
+        let bytes = values.reduce(0) { $0 + $1.readableBytes + Self.overheadBytes }
+        guard self.rights?.canAdd(bytes: bytes, to: list, rule: self.rule) ?? true else {
+            throw self.refusal(
+                "TOOLARGE the list cannot grow further in this region, because another region has added to it")
+        }
+        guard list.isLong else { return }
+        guard values.allSatisfy({ $0.readableBytes <= Segment.elementBytesMax }) else {
+            throw Failure.tooLarge(limit: UInt64(Segment.elementBytesMax))
+        }
+        guard list.bytes + list.sums.bytes < Collection.listBytesMax, list.sums.count < Collection.segmentsMax else {
+            throw KeyError.listTooLarge
+        }
+    }
+
+    /// An error that a home region for the bucket would avoid.
+    func refusal(_ cause: String) -> ReplyError {
+        let bucket = bucketArgument(self.bucket.readableBytesView)
+        let region = self.rights?.region ?? "REGION"
+        return ReplyError(
+            "\(cause); to make this region the only one that writes to the database, run: "
+                + "gyre bucket set \(bucket) home=\(region)")
     }
 }

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreData
 import GyreMembership
 import GyreMessages
@@ -49,6 +50,7 @@ extension NodeShell: RedisHost {
 
     func mayHaveKeys(in bucket: ByteBuffer) -> Bool { self.withNode { $0.mayHaveKeys(in: bucket) } }
     func isFirstOwner(of name: ObjectName) -> Bool { self.withNode { $0.isFirstOwner(of: name) } }
+    var sealingTable: SealingTable? { self.node.sealingTable }
     func safeWrites(like name: ObjectName) -> QuorumSize { self.withNode { $0.safeWrites(like: name) } }
     func hasSlowOwner(_ name: ObjectName) -> Bool { self.withNode { $0.hasSlowOwner(name) } }
 

@@ -151,6 +151,7 @@ final class SimRedisHost: RedisHost {
 
     func mayHaveKeys(in bucket: ByteBuffer) -> Bool { self.machine.life?.node.mayHaveKeys(in: bucket) ?? false }
     func isFirstOwner(of name: ObjectName) -> Bool { self.machine.life?.node.isFirstOwner(of: name) ?? false }
+    var sealingTable: SealingTable? { self.machine.life?.node.sealingTable }
     func safeWrites(like name: ObjectName) -> QuorumSize { self.machine.life?.node.safeWrites(like: name) ?? .all }
     func hasSlowOwner(_ name: ObjectName) -> Bool { self.machine.life?.node.hasSlowOwner(name) ?? false }
 

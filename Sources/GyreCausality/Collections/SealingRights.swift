@@ -1,0 +1,193 @@
+package import GyreBase
+package import NIOCore
+
+/// What a node knows of the regions that write lists. Pure value.
+package struct SealingTable: Sendable {
+    /// One of the linked regions.
+    package struct Region: Sendable {
+        let name: String
+        /// The low 16 bits of the key of each member that belongs to the region. Imported elements may have 0 there.
+        let tag: UInt16
+        /// Its present and former members.
+        let nodes: Set<NodeID>
+
+        /// The tag follows from the name, so that elements keep their region when the cluster is linked later.
+        package init(name: String, nodes: Set<NodeID>) {
+            self.name = name
+            self.tag = max(1, UInt16(truncatingIfNeeded: StableHash.xxh3(name)))
+            self.nodes = nodes
+        }
+    }
+
+    /// Sorted by name.
+    fileprivate let regions: [Region]
+    fileprivate let localIndex: Int
+    private let homes: [ByteBuffer: String]
+
+    /// `homes` has the name of the home region for each bucket that has one.
+    package init(local: Region, remotes: [Region], homes: [ByteBuffer: String]) {
+        self.regions = (remotes + [local]).sorted { $0.name < $1.name }
+        self.localIndex = remotes.count { $0.name < local.name }
+        self.homes = homes
+    }
+
+    /// What the local region may do with the lists of a bucket.
+    package func rights(in bucket: ByteBuffer) -> SealingRights {
+        SealingRights(table: self, home: self.homes[bucket])
+    }
+}
+
+/// Which members of a list the local region may replace with new ones (docs/internals/long-lists.md). Pure value.
+///
+/// A seal, a split and a renumbering each replace members. If two regions replaced the same member, the merge would keep
+/// both results. Each member therefore belongs to one region, and every region can tell which from the member alone.
+package struct SealingRights: Sendable {
+    /// So many members are examined to find the region that seals a list.
+    private static let samples = 16
+
+    fileprivate let table: SealingTable
+    fileprivate let home: String?
+
+    /// The name of the local region.
+    package var region: String { self.table.regions[self.table.localIndex].name }
+
+    /// Whether there is another region. If not, nothing is restricted.
+    package var isLinked: Bool { self.table.regions.count > 1 }
+
+    private var isHome: Bool { self.home == self.region }
+
+    // MARK: - Members
+
+    /// The index of the region to which a member belongs. A member without a tag belongs to the region that wrote it,
+    /// or to the first region if its author ID is not the ID of a node.
+    private func owner(of member: Collection.Member) -> Int {
+        let tag = UInt16(truncatingIfNeeded: member.outline)
+        if let tagged = self.table.regions.firstIndex(where: { $0.tag == tag }) { return tagged }
+        guard let author = member.origin?.dot.node else { return self.table.localIndex }
+        return self.table.regions.firstIndex { $0.nodes.contains(author) } ?? 0
+    }
+
+    private func owns(_ member: Collection.Member) -> Bool { self.owner(of: member) == self.table.localIndex }
+
+    /// Whether a member may be split or given a new position. In a bucket with a home, only one region writes.
+    func mayReplace(_ member: Collection.Member) -> Bool { self.home != nil || self.owns(member) }
+
+    // MARK: - Lists
+
+    /// The index of the region that seals a list in a bucket without a home.
+    ///
+    /// The regions may disagree about it, which is safe. Each of them sees its own pushes first, so with a plain
+    /// majority, two equally busy regions would each choose themselves forever.
+    private func sealer(of list: Collection, rule: SealingRule) -> Int {
+        guard self.isLinked, !list.isEmpty, list.isLong || list.bytes >= rule.claimedBytes else {
+            return self.table.localIndex
+        }
+        let members = list.members
+        var shares = [Int](repeating: 0, count: self.table.regions.count)
+        for sample in 0..<Self.samples {
+            shares[self.owner(of: members[members.count * (2 * sample + 1) / (2 * Self.samples)])] += 1
+        }
+        let enough = min(Self.samples / 4, shares.max() ?? 0)
+        return shares.firstIndex { $0 >= enough } ?? self.table.localIndex
+    }
+
+    /// The tag for the members that are added to a list now.
+    package func tag(forAdditionsTo list: Collection, rule: SealingRule) -> UInt16 {
+        self.table.regions[self.home == nil ? self.sealer(of: list, rule: rule) : self.table.localIndex].tag
+    }
+
+    /// Whether so many bytes fit into the head of a list, or the local region can make room by sealing.
+    package func canAdd(bytes: Int, to list: Collection, rule: SealingRule) -> Bool {
+        !self.isLinked || self.home != nil || list.bytes + bytes <= rule.longBytes
+            || self.selection(in: list, rule: rule) != nil
+    }
+
+    /// The ranks of the members that a write must seal in linked regions; empty for none. Before the write, the head
+    /// had `unsealedBefore` bytes of elements.
+    package func ranksToSeal(in list: Collection, unsealedBefore: Int, rule: SealingRule) -> [Range<Int>] {
+        // Some elements stay in the head, so its size alone would make every write examine all of them.
+        let steps = list.unsealedBytes / rule.segmentBytes
+        let isDue = list.isLong ? steps > unsealedBefore / rule.segmentBytes || steps >= 8 : rule.isDue(list)
+        guard isDue, let selection = self.selection(in: list, rule: rule) else { return [] }
+        return 2 * selection.sealedBytes >= rule.segmentBytes ? selection.ranks : []
+    }
+
+    /// What a seal would take; nil if the local region must not seal the list, or would leave too much in its head.
+    private func selection(in list: Collection, rule: SealingRule) -> Selection? {
+        let members = list.members
+        if self.isHome {
+            // A region that has not yet heard of the home may be sealing its own elements, so a few of them are left.
+            return self.selectOwn(members, in: 0..<members.count, keptBytesMax: 4 * rule.segmentBytes, rule: rule)
+                ?? Selection(ranks: [0..<members.count], sealedBytes: list.unsealedBytes)
+        }
+        guard self.home == nil, self.sealer(of: list, rule: rule) == self.table.localIndex else { return nil }
+        // Another region may be popping the elements at either end, which would reappear if they were sealed.
+        let start = Self.countElements(of: members, at: 0..<members.count, within: rule.segmentBytes)
+        let last = Self.countElements(of: members, at: (start..<members.count).reversed(), within: rule.segmentBytes)
+        return self.selectOwn(members, in: start..<members.count - last, keptBytesMax: rule.longBytes / 2, rule: rule)
+    }
+
+    /// How many of the members at these ranks are elements that come before any segment and fit into `bytes`.
+    private static func countElements(
+        of members: RankedTree<Collection.Member>, at ranks: some Sequence<Int>, within bytes: Int
+    ) -> Int {
+        var room = bytes
+        var count = 0
+        for rank in ranks {
+            let member = members[rank]
+            room -= member.bytes
+            guard room >= 0, member.segment == nil else { break }
+            count += 1
+        }
+        return count
+    }
+
+    private func selectOwn(
+        _ members: RankedTree<Collection.Member>, in ranks: Range<Int>, keptBytesMax: Int, rule: SealingRule
+    ) -> Selection? {
+        var selection = Selection()
+        var run = Run(start: ranks.lowerBound)
+        members.forEach(ranks) { member in
+            let isElement = member.segment == nil
+            if isElement, self.owns(member) {
+                run.count += 1
+                run.bytes += member.bytes
+                return true
+            }
+            if isElement {
+                run.bordersOnOtherRegion = true
+                selection.keptBytes += member.bytes
+            }
+            selection.add(run, rule: rule)
+            run = Run(start: run.start + run.count + 1, bordersOnOtherRegion: isElement)
+            return selection.keptBytes <= keptBytesMax
+        }
+        selection.add(run, rule: rule)
+        return selection.keptBytes <= keptBytesMax ? selection : nil
+    }
+}
+
+/// Consecutive elements of the local region.
+private struct Run {
+    let start: Int
+    var count = 0
+    var bytes = 0
+    var bordersOnOtherRegion = false
+}
+
+/// The elements that a seal takes, and the size of those that it has to leave.
+private struct Selection {
+    var ranks: [Range<Int>] = []
+    var sealedBytes = 0
+    var keptBytes = 0
+
+    /// A short run next to an element of another region is left, because tiny segments would soon reach their limit.
+    mutating func add(_ run: Run, rule: SealingRule) {
+        if run.bordersOnOtherRegion, run.bytes < rule.segmentBytes / 64 {
+            self.keptBytes += run.bytes
+        } else if run.count > 0 {
+            self.ranks.append(run.start..<run.start + run.count)
+            self.sealedBytes += run.bytes
+        }
+    }
+}
