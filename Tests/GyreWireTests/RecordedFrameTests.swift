@@ -6,8 +6,9 @@ import GyreWire
 import NIOCore
 import Testing
 
-/// What nodes and clients of commit 8569ea5 said and heard: `Tests/upgrade/record_frames.py` has recorded it.
-@Suite("Frames of 8569ea5") struct RecordedFrameTests {
+/// The frames of nodes and clients of commit 8569ea5, and of linked regions of 0.19.1. `Tests/upgrade/record_frames.py`
+/// has recorded them.
+@Suite("Frames of earlier versions") struct RecordedFrameTests {
     private struct Recorded {
         let speaker: FormatVersion
         let listener: FormatVersion
@@ -34,8 +35,8 @@ import Testing
         }
     }
 
-    private static func recorded() throws -> [Recorded] {
-        let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../upgrade/frames.txt")
+    private static func recorded(_ name: String = "frames.txt") throws -> [Recorded] {
+        let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../upgrade/\(name)")
         return try String(contentsOf: file, encoding: .utf8).split(separator: "\n").map { line in
             let words = line.split(separator: " ")
             try #require(words.count == 3)
@@ -46,10 +47,12 @@ import Testing
         }
     }
 
-    @Test("are read, and are written with the same bytes")
-    func areReadAndWritten() throws {
-        let recorded = try Self.recorded()
-        #expect(recorded.count > 300)
+    @Test(
+        "are read, and are written with the same bytes",
+        arguments: zip(["frames.txt", "region_frames22.txt"], [300, 30]))
+    func areReadAndWritten(file: String, countMin: Int) throws {
+        let recorded = try Self.recorded(file)
+        #expect(recorded.count > countMin)
         for frame in recorded {
             let isHandshake = Shape(frame.bytes).kind.flatMap(FrameKind.init)?.isHandshake ?? false
             var decoder = FrameDecoder(handshakeDone: !isHandshake)
@@ -59,8 +62,8 @@ import Testing
             var again = ByteBuffer()
             try FrameEncoder.encode(read, into: &again)
             #expect(again == frame.bytes)
-            if case .peer(let message) = read, frame.listener == .unversioned {
-                #expect(message.downgraded(to: .unversioned) == message)
+            if case .peer(let message) = read, frame.listener == .unversioned || frame.listener == .largeValues {
+                #expect(message.downgraded(to: frame.listener) == message)
             }
         }
     }

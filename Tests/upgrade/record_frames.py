@@ -1,6 +1,7 @@
-"""Records what the program of 8569ea5 says and hears, as Tests/upgrade/frames.txt holds it.
+"""Records what the program of 8569ea5 says and hears, or what two linked regions of 0.19.1 send each other.
 
 usage, in Tests: python3 -m upgrade.record_frames OLD_BINARY NEW_BINARY >upgrade/frames.txt
+                 python3 -m upgrade.record_frames BINARY_OF_0.19.1 >upgrade/region_frames22.txt
 
 Each node is reached through a relay that keeps a few frames of each kind of
 message; the examples that 8569ea5 tested itself with add what does not happen in a short run. A line is the versions of the one
@@ -15,11 +16,14 @@ import subprocess
 import sys
 import threading
 import time
+from functools import partial
 
-from harness import Launcher, gyre, until
+from harness import Launcher, gyre, together, until
 
-OLD, NEW = (os.path.abspath(path) for path in sys.argv[1:3])
-VERSIONS = {OLD: 2, NEW: 3}
+OLD = os.path.abspath(sys.argv[1])
+NEW = os.path.abspath(sys.argv[2]) if len(sys.argv) > 2 else None
+REGIONS_VERSION = 22
+VERSIONS = {OLD: 2, NEW: 3} if NEW else {OLD: REGIONS_VERSION}
 HEADER_BYTES = 16
 FRAME_BYTES_MAX = 1_500
 FRAMES_MAX = 3
@@ -39,10 +43,14 @@ NUMBER_AT = {
     0x31: 0,
     0x35: 8,
     0x36: 25,
+    0x3F: 0,
 }
 
 kept = collections.defaultdict(dict)
 lock = threading.Lock()
+# The nodes of `record_cluster`, and the addresses of their relays.
+nodes = []
+addresses = []
 
 
 def keep(speaker, listener, frame):
@@ -151,9 +159,17 @@ def examples():
             yield bytes.fromhex("".join(words))
 
 
-with Launcher(OLD) as cluster:
-    nodes = cluster(4, start=False, partitions=8, anti_entropy="1s", resp=None)
-    addresses = [Relay(node).address for node in nodes]
+def print_frames(version):
+    with lock:
+        for (speaker, listener, _, _), frames in sorted(kept.items(), key=str):
+            if version in (speaker, listener):
+                for _, frame in sorted(frames.items()):
+                    print(speaker, listener, frame.hex())
+
+
+def record_cluster(cluster):
+    nodes[:] = cluster(4, start=False, partitions=8, anti_entropy="1s", resp=None)
+    addresses[:] = [Relay(node).address for node in nodes]
     for node, address in zip(nodes, addresses, strict=True):
         node.start(advertise=address, seed=addresses)
     wait_until_healthy()
@@ -178,9 +194,36 @@ with Launcher(OLD) as cluster:
     status = json.loads(run(OLD, "status", "--json"))
     for node in status["nodes"]:
         assert node["counters"]["frames_rejected"] == 0, f"{node['name']} could not read a frame"
-    for (speaker, listener, _, _), frames in sorted(kept.items(), key=str):
-        if 2 in (speaker, listener):
-            for _, frame in sorted(frames.items()):
-                print(speaker, listener, frame.hex())
+    print_frames(2)
     for frame in examples():
         print(2, 2, frame.hex())
+
+
+def record_regions(cluster):
+    (eu,) = cluster(1, prefix="eu", region="eu", partitions=8, anti_entropy="1s", start=False)
+    (us,) = cluster(1, prefix="us", region="us", partitions=8, anti_entropy="1s", start=False)
+    for node in eu, us:
+        node.start(advertise_region=Relay(node).address)
+        node.gyre("put", node.name, "value", "--timeout=10s")
+    eu.gyre("bucket", "set", "jobs", "w=1", "ttl=7d")
+    eu.gyre("region", "add", "us", us.settings["advertise_region"])
+    eu.gyre("region", "wait")
+    for home in "eu", "us":
+        eu.gyre("bucket", "set", "jobs", f"home={home}")
+    eu.gyre("user", "add", "app", "--grant=read:jobs", admin=True)
+    eu.client()("PUBLISH", "news", "hello")
+    eu.client()("ZADD", "board", *(word for number in range(500) for word in (number, f"m{number}")))
+    for command in ["ZINCRBY", "board", 1, "m1"], ["ZREM", "board", "m1"], ["DEL", "board"]:
+        eu.gyre("region", "wait")
+        together(*(partial(node.client(), *command) for node in (eu, us)))
+    eu.gyre("delete", eu.name)
+    until(lambda: eu.json("status")["deleted"]["tombstones"] == 0, "the tombstones have been collected", 120)
+    eu.gyre("region", "remove", "us")
+    print_frames(REGIONS_VERSION)
+
+
+with Launcher(OLD) as launcher:
+    if NEW:
+        record_cluster(launcher)
+    else:
+        record_regions(launcher)

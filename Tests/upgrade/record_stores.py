@@ -14,11 +14,13 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import Launcher, is_error, until
+from harness import Launcher, is_error, served, until
 from integration.upgrade.stores import (
+    BOARD_MEMBERS,
     RECORDINGS,
     YEAR_2100,
     add_to_ledger,
+    add_to_member,
     change_large_values,
     cluster_id,
     describe,
@@ -152,6 +154,46 @@ def format21(cluster):
         nodes.start()
 
 
+def format22(cluster):
+    """0.19.1: two linked regions of one node, each with unsent changes to the same journals, and with hidden numbers.
+
+    This needs root, for the same reason as `three_nodes`.
+    """
+
+    def region(name, host):
+        nodes = cluster(0, prefix=name, region=name, partitions=8, replicas=1)
+        node = nodes.add(host=host, data=cluster.directory / name, start=False)
+        node.ports["listen"] = 9
+        node.start()
+        wait_for_ballots(node)
+        return node
+
+    eu = region("eu", "127.0.0.11")
+    us = region("us", "127.0.0.12")
+    eu.gyre("region", "add", "us", us.address, "--merge")
+    eu.gyre("bucket", "set", "jobs", "ttl=7d")
+    eu.gyre("region", "wait")
+    eu.gyre("bucket", "set", "jobs", "home=eu")
+    write_every_type(eu.client())
+    change_large_values(eu.client(), range(100))
+    eu.gyre("region", "wait")
+    assert us.client()("ZADD", "board", *(word for number in range(BOARD_MEMBERS) for word in (number, f"m{number}"))) == BOARD_MEMBERS
+    assert us.client()("HSET", "totals", *(word for number in range(BOARD_MEMBERS) for word in (f"m{number}", number))) == BOARD_MEMBERS
+    add_to_member(us.client(), "removed", 10)
+    us.gyre("region", "wait")
+
+    us.kill()
+    assert eu.client().pipeline([["ZREM", "board", "removed"], ["HDEL", "totals", "removed"]]) == [1, 1]
+    add_to_member(eu.client(), "m1", 5)
+    eu.kill()
+    us.start()
+    served(lambda: us.client()("ZCARD", "board"))
+    add_to_member(us.client(), "removed", 1)
+    add_to_member(us.client(), "m1", 7)
+    us.kill()
+    pack([eu, us], "format22")
+
+
 def store(cluster):
     """8569ea5: one of three nodes, killed in the middle of a write. Also replaces store.json, which has that version's answers."""
     nodes = three_nodes(cluster)
@@ -231,7 +273,7 @@ def pack(nodes, name):
 def main():
     writers = (format6, format11, format13, format14, format15, format16, format18, format19, format20)
     single_nodes = {write.__name__: write for write in writers}
-    clusters = {write.__name__: write for write in (store, format21)}
+    clusters = {write.__name__: write for write in (store, format21, format22)}
     if len(sys.argv) != 3 or sys.argv[1] not in single_nodes | clusters:
         sys.exit(__doc__)
     name, binary = sys.argv[1:]

@@ -18,6 +18,7 @@ TEXT = "0123456789" * 10
 YEAR_2100 = 4_102_444_800
 BITMAP_BYTES = 100_000
 TABLE_FIELDS = 200
+BOARD_MEMBERS = 500
 
 
 def extract(recording, directory):
@@ -113,6 +114,12 @@ def check_large_values(client, count):
 def add_to_ledger(client):
     """Changes two counters and a journal in one transaction, and returns the three results."""
     return client.pipeline([["MULTI"], ["INCR", "debit"], ["INCR", "credit"], ["RPUSH", "ledger", TEXT], ["EXEC"]])[-1]
+
+
+def add_to_member(client, member, amount):
+    """Increments a member of the sorted set `board`, and the same field of the hash `totals`."""
+    score = client("ZINCRBY", "board", amount, member)
+    assert score == str(client("HINCRBY", "totals", member, amount))
 
 
 def serve_without_peers(cluster, data):

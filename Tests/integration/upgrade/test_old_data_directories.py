@@ -5,11 +5,13 @@ import signal
 
 from harness import is_error, until
 from stores import (
+    BOARD_MEMBERS,
     DISK_FORMAT,
     RECORDINGS,
     TEXT,
     YEAR_2100,
     add_to_ledger,
+    add_to_member,
     ballots,
     change_large_values,
     check_every_type,
@@ -215,3 +217,36 @@ def test_format_21_open_transaction_is_finished_and_large_values_are_changed(clu
     for number, node in enumerate(nodes, 1):
         check_large_values(node.client(), 600)
         assert add_to_ledger(node.client()) == [length + number] * 3
+
+
+def test_format_22_regions_exchange_their_unsent_changes_and_keep_removed_increments_out(cluster):
+    extract("format22", cluster.directory)
+    eu, us = (serve(cluster, cluster.directory / name, prefix=name, region=name) for name in ("eu", "us"))
+
+    def check_both_regions(changed):
+        eu.gyre("region", "wait", "--for=1m")
+        expected = {f"m{number}": str(number) for number in range(BOARD_MEMBERS)} | changed
+        for node in eu, us:
+            for command in ["ZRANGE", "board", 0, -1, "WITHSCORES"], ["HGETALL", "totals"]:
+                words = node.client()(*command)
+                assert dict(zip(words[::2], words[1::2], strict=True)) == expected
+
+    # The nodes have other addresses than in the recording.
+    eu.gyre("region", "add", "us", us.address)
+    # One region has removed a member of 10 while the other added 1 to it.
+    check_both_regions({"removed": "1", "m1": "13"})
+    until(lambda: {disk_format(eu.data), disk_format(us.data)} == {DISK_FORMAT}, "both regions have raised their format")
+    check_every_type(us.client())
+    check_large_values(us.client(), 100)
+    assert us.json("bucket", "show", "jobs")["home"] == "eu"
+
+    # The same conflict again, on journals that are replayed.
+    add_to_member(us.client(), "removed", 20)
+    check_both_regions({"removed": "21", "m1": "13"})
+    us.kill()
+    assert eu.client().pipeline([["ZREM", "board", "removed"], ["HDEL", "totals", "removed"]]) == [1, 1]
+    eu.kill()
+    us.start()
+    add_to_member(us.client(), "removed", 2)
+    eu.start()
+    check_both_regions({"removed": "2", "m1": "13"})
