@@ -267,7 +267,7 @@ private struct Room {
         let bucket = bucketArgument(self.bucket.readableBytesView)
         let region = self.rights?.region ?? "REGION"
         return ReplyError(
-            "\(cause); to make this region the only one that writes to the database, run: "
+            limit: "\(cause); to make this region the only one that writes to the database, run: "
                 + "gyre bucket set \(bucket) home=\(region)")
     }
 }
