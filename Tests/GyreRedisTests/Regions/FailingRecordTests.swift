@@ -23,13 +23,19 @@ struct FailingRecordTests {
         for key in keys { try regions.ask(["SELECT \(database)", "SET \(key) v"], in: 0) }
     }
 
+    /// Ends a node of the receiving region, and waits until the sender has closed its connection.
+    private func kill(_ node: Int, in regions: LinkedRegions) throws {
+        try regions.clusters[1].kill(node)
+        try regions.wait(.seconds(7))
+    }
+
     @Test(arguments: [BucketChange.writes(.all), BucketChange.primaryWrites(.all)])
     func aBucketThatNeedsAllOwnersDoesNotHoldUpTheLink(change: BucketChange) throws {
         let regions = try self.link([1, 3])
         let bucket = ByteBuffer(string: "redis:1")
         _ = try regions.ask(.admin(.bucketSet(BucketName(bucket), [change])), in: 0)
         try regions.settle()
-        try regions.clusters[1].kill(2)
+        try self.kill(2, in: regions)
         try self.write(self.keys, database: 1, in: regions)
         try self.write(["other"], in: regions)
         try regions.wait(.seconds(2))
@@ -48,7 +54,7 @@ struct FailingRecordTests {
     /// Each key has one owner in the receiving region.
     @Test func keysWhoseOwnerIsDownDoNotHoldUpOtherKeys() throws {
         let regions = try self.link([1, 2])
-        try regions.clusters[1].kill(1)
+        try self.kill(1, in: regions)
         try self.write(self.keys, in: regions)
         let later = (0..<16).map { "later\($0)" }
         try self.write(later, in: regions)
@@ -66,7 +72,7 @@ struct FailingRecordTests {
 
     @Test func comparisonsAreRepeatedWhileSomeOwnersAreDown() throws {
         let regions = try self.link([1, 2])
-        try regions.clusters[1].kill(1)
+        try self.kill(1, in: regions)
         try regions.clusters[1].setDiskRoom(DiskRoom(freeBytes: 0, sizeBytes: 1 << 30), of: 0)
         try self.write(self.keys, in: regions)
         // The first comparison gives up the records of the running node too.
@@ -78,7 +84,7 @@ struct FailingRecordTests {
 
         try regions.clusters[1].start(1)
         #expect(try regions.ask(.regionBarrier, in: 0) == self.passed)
-        try regions.clusters[1].kill(1)
+        try self.kill(1, in: regions)
         var readable: Set<ObjectName> = []
         for key in self.keys where try regions.ask(["GET \(key)"], in: 1) == "$1 v" { readable.insert(try name(key)) }
         #expect(!readable.isEmpty)
