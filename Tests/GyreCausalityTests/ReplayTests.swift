@@ -130,7 +130,10 @@ struct ReplayTests {
             Issue.record("the removal cannot be replayed")
             return
         }
-        #expect(entries.readableBytesView.map { hexadecimal(UInt64($0)).suffix(2) }.joined() == "GOLDEN")
+        #expect(
+            entries.readableBytesView.map { hexadecimal(UInt64($0)).suffix(2) }.joined()
+                == "000000000000000b0300000000000000032a0201016e00000000000000020f010001000000000000000a020a020a0101000000000000000a0200016e"
+        )
         all = left.journal.all
         let isRead = all.join(entries: entries)
         #expect(isRead)

@@ -9,7 +9,10 @@ struct SharedCollectionTests {
     private static func diverged(_ nodes: [Int]) throws -> LinkedRegions {
         let regions = try LinkedRegions.linked(nodes)
         let padding = String(repeating: "x", count: 1_000)
-        try regions.ask(["ZADD z 0 hot " + (0..<100).map { "1 \($0)\(padding)" }.joined(separator: " ")], in: 0)
+        for first in [0, 50] {
+            let members = (first..<first + 50).map { "1 \($0)\(padding)" }
+            try regions.ask(["ZADD z 0 hot " + members.joined(separator: " ")], in: 0)
+        }
         try regions.settle()
         for region in nodes.indices { try regions.ask(["ZINCRBY z 1 hot"], in: region) }
         try regions.settle()
