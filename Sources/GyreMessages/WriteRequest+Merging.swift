@@ -18,6 +18,8 @@ extension WriteRequest {
     /// must then find every other version intact.
     package func asPut(limitedTo record: ByteBuffer) -> PutRequest {
         var put = self.asPut
+        // No ballot drops a replay, and its context must cover the writes of the other region that it contains.
+        if put.metadata.intent?.has(.replays) == true { return put }
         let read = (try? Siblings.context(of: record)) ?? VersionVector()
         switch put.seen {
         case .overwrite: put.seen = .given(read)
