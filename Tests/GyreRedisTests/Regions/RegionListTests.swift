@@ -32,7 +32,7 @@ private final class Queue {
                     self.acknowledged += jobs
                 } else {
                     #expect(reply.hasPrefix("-TOOLARGE"), "\(reply)")
-                    #expect(reply.hasSuffix("gyre bucket set redis:0 home=\(name)"), "\(reply)")
+                    #expect(reply.hasSuffix("gyre bucket set redis home=\(name)"), "\(reply)")
                     refusing.insert(region)
                 }
             }
@@ -74,7 +74,7 @@ struct RegionListTests {
         short: [[1, 1], [1, 1, 1]], long: [[1, 1], [3, 3], [1, 1, 1], [3, 1, 4]])
 
     private func setHome(_ region: Int, in regions: LinkedRegions) throws {
-        let bucket = try BucketName(ByteBuffer(string: "redis:0"))
+        let bucket = try BucketName(ByteBuffer(string: "redis"))
         let change = BucketChange.home(BucketHome(LinkedRegions.names[region]))
         #expect(try regions.ask(.admin(.bucketSet(bucket, [change])), in: region).refusal == nil)
     }

@@ -24,7 +24,7 @@ def push(node, labels):
         if isinstance(reply, int):
             acknowledged.append(label)
         else:
-            assert is_error(reply, "TOOLARGE") and "gyre bucket set redis:0 home=" in str(reply), reply
+            assert is_error(reply, "TOOLARGE") and "gyre bucket set redis home=" in str(reply), reply
     return acknowledged
 
 
