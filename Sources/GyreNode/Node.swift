@@ -145,8 +145,7 @@ package struct Node: ~Copyable {
             author: recovered.author ?? me.node, floor: recovered.counterFloor, block: options.leaseBlock)
         // Every life has leased dots further on than the one before, or else started at another time.
         let life = StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds)
-        self.regions = RegionState(
-            regionDocument, life: NodeLife(number: life, floor: recovered.counterFloor), options: options.regions)
+        self.regions = RegionState(regionDocument, life: life, floor: recovered.counterFloor, options: options.regions)
         self.changeLog = ChangeLogState(recovered, regionDocument, options.regions, at: now.instant)
         self.puts = SlotTable(kind: .put, life: life)
         self.gets = SlotTable(kind: .get, life: life)

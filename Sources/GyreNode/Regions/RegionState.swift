@@ -199,12 +199,12 @@ final class RegionState {
     var hasWork = false
     private var lastTag: UInt64
 
-    init(_ document: RegionDocument, life: NodeLife, options: RegionOptions) {
+    init(_ document: RegionDocument, life: UInt64, floor: UInt64, options: RegionOptions) {
         self.name = document.name
         self.losses = document.losses
         self.fills = FirstFills(document.fills)
-        self.lastTag = life.number
-        self.lives = document.lives.suffix(RegionDocument.livesMax - 1) + [life]
+        self.lastTag = life
+        self.lives = document.lives.suffix(RegionDocument.livesMax - 1) + [NodeLife(number: life, floor: floor)]
         self.standing = LinkStanding(isSettled: document.table.count { !$0.isRemoved } < 2)
         self.table = RecordTable()
         _ = self.table.merge(sorted: document.table)

@@ -24,24 +24,11 @@ extension PeerMessage {
         case .ring(let message) where format < message.format: return nil
         case .forward(_, _, .admin(.ring(.replicas))) where format < .replicas: return nil
         case .strictness where format < .ballots, .region where format < .regions: return nil
-        case .region(.copyRefused(let reason, _, _)) where format < .clusterIdentity:
-            // An older node links before it has met its region, so it must not unlink the region because of its own disk.
-            return .region(.refused(reason: reason, by: nil))
-        case .region(.changes(let tag, let records, _)) where format < .regionReplay:
-            return .region(.records(tag: tag, records))
-        case .region(.mergedWithGaps(let tag, let unmerged, _)) where format < .regionReplay:
-            return .region(.merged(tag: tag, but: unmerged))
-        case .region(.fills) where format < .regionReplay: return nil
+        case .region(let message): return message.downgraded(to: format).map(Self.region)
         case .buckets(.records(let records, let wantsRest)) where format < .regionReplay:
             return .buckets(.records(records.map(\.withoutPropertyVersions), wantsRest: wantsRest))
-        case .region(.flush(let tag, let table, let homes)) where format < .regionReplay:
-            return .region(.flush(tag: tag, table: table, homes: homes.map(\.withoutPropertyVersions)))
         case .forwarded(let tag, .failed(.readOnly(let home, _))) where format < .regionReplay:
             return .forwarded(tag: tag, .failed(.readOnly(home)))
-        case .region(.check) where format < .clusterIdentity,
-            .region(.askBacklog) where format < .clusterIdentity,
-            .region(.backlog) where format < .clusterIdentity:
-            return nil
         case .transaction(let id, let message): return message.downgraded(to: format).map { .transaction(id, $0) }
         case .replicate(let tag, let name, let record, _, _) where format < .safeguards:
             return .replicate(tag: tag, name: name, record: record)
@@ -78,6 +65,24 @@ extension PeerMessage {
         case .forward(let tag, let milliseconds, .get(var get)) where format < .journals:
             get.journal = nil
             return .forward(tag: tag, timeoutMilliseconds: milliseconds, .get(get))
+        default: return self
+        }
+    }
+}
+
+extension RegionMessage {
+    fileprivate func downgraded(to format: FormatVersion) -> RegionMessage? {
+        switch self {
+        case .copyRefused(let reason, _, _) where format < .clusterIdentity:
+            // An older node links before it has met its region, so it must not unlink the region because of its own disk.
+            return .refused(reason: reason, by: nil)
+        case .check, .askBacklog, .backlog: return format < .clusterIdentity ? nil : self
+        case .changes(let tag, let records, _) where format < .regionReplay: return .records(tag: tag, records)
+        case .mergedWithGaps(let tag, let unmerged, _) where format < .regionReplay:
+            return .merged(tag: tag, but: unmerged)
+        case .flush(let tag, let table, let homes) where format < .regionReplay:
+            return .flush(tag: tag, table: table, homes: homes.map(\.withoutPropertyVersions))
+        case .fills where format < .regionReplay: return nil
         default: return self
         }
     }

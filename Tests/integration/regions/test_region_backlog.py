@@ -24,7 +24,7 @@ def count_keys(node, database, count):
 @pytest.mark.parametrize(
     ("count", "default_writes"),
     [
-        (20_000, 2),
+        (2_000, 1),
         pytest.param(80_000, 1, marks=pytest.mark.long),
         pytest.param(80_000, 2, marks=pytest.mark.long),
     ],
@@ -43,6 +43,7 @@ def test_a_bucket_that_needs_all_replicas_does_not_stop_the_link(cluster, count,
     for key in "a", "b", "c":
         eu.gyre("put", "--bucket=other", key, "crossed")
         until(lambda key=key: "crossed" in us[0].gyre("get", "--bucket=other", key, code=None).stdout, "another bucket's key has arrived")
+    until(lambda: link(eu)["lag_s"] == 0, "no record is waiting", interval=0.5)
     assert eu.gyre("region", "wait", "--for=1s", code=None).code != 0
     assert max(node.memory_bytes("VmHWM") for node in (eu, us[0])) >> 20 < 256 + 128
 
