@@ -39,9 +39,10 @@ struct FeedRoute: Sendable {
             let first = try await follower.next()
             answer.stream = { [follower] out in
                 var follower = follower
+                var writer = FeedEventWriter(channel)
                 do {
-                    if let first { try await Self.write(first, to: &out, channel) }
-                    while let event = try await follower.next() { try await Self.write(event, to: &out, channel) }
+                    if let first { try await writer.write(first, to: &out) }
+                    while let event = try await follower.next() { try await writer.write(event, to: &out) }
                 } catch let error as GyreError {
                     try await out.write(ByteBuffer(string: "event: failed\ndata: \(error.json.line)\n\n"))
                 }
@@ -49,39 +50,6 @@ struct FeedRoute: Sendable {
             }
         } catch { throw Refusal(error) }
         return answer
-    }
-
-    /// Writes the same document as `FeedEvent.json`, whose fields other readers may share.
-    private static func write(
-        _ event: Follower.Event, to out: inout any ResponseBodyWriter, _ channel: any Channel
-    ) async throws {
-        // The event holds the memory that is counted for its fields.
-        defer { withExtendedLifetime(event) {} }
-        let word: String
-        var fields = EncodedJSON()
-        switch event.kind {
-        case .changed(let change):
-            word = change.word
-            fields = await change.fields()
-        case .listAnew: word = FeedEvent.Kind.listAnew.word
-        case .position(let nodes):
-            word = FeedEvent.Kind.position(waitsFor: nodes).word
-            fields.append(fields: FeedEvent.Kind.position(waitsFor: nodes).fields)
-        }
-        var buffer = ByteBuffer(string: "event: \(word)\nid: \(event.token)\ndata: {\"event\":\"\(word)\"")
-        if fields.storedBytes > 0 { buffer.writeString(",") }
-        for index in 0..<fields.chunkCount {
-            if buffer.readableBytes >= MemoryBudget.shortAnswerBytes {
-                try await out.write(buffer)
-                buffer = ByteBuffer()
-                // The next write waits for a slow client only if the channel has seen this one. Waiting for the
-                // channel's loop also lets other requests use this thread.
-                try await channel.eventLoop.submit {}.get()
-            }
-            buffer.writeBytes(fields.chunk(at: index))
-        }
-        buffer.writeString(",\"token\":\"\(event.token)\"}\n\n")
-        try await out.write(buffer)
     }
 
     private func ask(

@@ -33,8 +33,9 @@ final class FeedMirror {
             var left = page.names.count
             if left == 0 { (self.cursor, self.busyUntil) = (page.cursor, .start) }
             for one in page.names {
-                let get = GetRequest(
+                var get = GetRequest(
                     name: one.name, reads: .count(UInt8(one.reads)), primaryReads: .matching, headOnly: true)
+                get.journal = .head
                 host.ask(.get(get), timeout: .seconds(2)) { response in
                     guard attempt == self.attempt, self.note(response, of: one.name) else { return }
                     left -= 1

@@ -61,6 +61,11 @@ struct FeedTokenTests {
         try regions.expect(["EXISTS " + (10..<18).map { "c\($0)" }.joined(separator: " "), "EXISTS b10"], ":8 :0")
     }
 
+    @Test func theMarkOfAHeadHasItsGoldenBytes() {
+        let bytes = [UInt8](repeating: 0, count: 15) + [2, 0, 0, 0, 0]
+        #expect(JournalMark.head.fieldBytes == ByteBuffer(bytes: bytes))
+    }
+
     @Test func aCheckForExistenceRepairsAStaleOwnerWithTheValue() throws {
         let regions = try LinkedRegions(nodes: [3])
         let cluster = regions.clusters[0]
