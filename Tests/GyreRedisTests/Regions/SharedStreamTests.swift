@@ -37,7 +37,8 @@ struct SharedStreamTests {
         try regions.settle()
         let all = (0..<Self.entryCount).map { Substring("us-\($0)") }
         #expect(read.count < Self.entryCount / 2)
-        #expect(delivered.sorted() == all.sorted())
+        // Both regions mark the same entries as late, so the group receives some of them more than once.
+        #expect(Set(delivered) == Set(all))
         for region in 0..<2 { #expect(Self.remoteValues(in: try regions.ask(["XRANGE s - +"], in: region)) == all) }
         if firstEntryBytes > 2_048 { #expect(regions.replayCount > 0) }
     }
