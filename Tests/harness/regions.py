@@ -89,7 +89,7 @@ class Leaderboard:
         # Seconds from the reply to a write until the other region showed it.
         self.lags: list[float] = []
         self._size = size
-        self._scores = {f"m{number}": number for number in range(size)}
+        self._scores = {f"player:{number}": number for number in range(size)}
         # By member, the sum of the increments that may or may not have taken effect.
         self._uncertain_increments: dict[str, int] = {}
         # The members of one region for which a command has failed. Only the agreement of the regions is checked for them.
@@ -154,7 +154,7 @@ class Leaderboard:
         with self.regions[0][0].client() as client:
             for first in range(0, self._size, 5_000):
                 numbers = range(first, min(self._size, first + 5_000))
-                reply = client("ZADD", self.key, *(word for number in numbers for word in (number, f"m{number}")))
+                reply = client("ZADD", self.key, *(word for number in numbers for word in (number, f"player:{number}")))
                 assert reply == len(numbers), reply
         wait_for_regions(self.regions[0][0])
         for nodes in self.regions:
@@ -181,7 +181,7 @@ class Leaderboard:
         return generator.choice(["ZINCRBY", "ZADD", "ZREM"]), group + 1 + 2 * region
 
     def _change(self, node: Node, command: str, number: int) -> None:
-        member = f"m{number}"
+        member = f"player:{number}"
         amount = 1 + self.command_count % 9
         try:
             client = node.client()

@@ -1,0 +1,71 @@
+"""Two regions, 100 ms apart, that write the same large sorted set."""
+
+import time
+
+import pytest
+from harness.regions import Leaderboard, Network, wait_for_regions
+
+LINK_BYTES_PER_COMMAND_MAX = 2_000
+# The setting --memory, and what a node may use beyond it.
+MEMORY_BYTES_MAX = (256 + 128) << 20
+
+
+def check_memory(nodes):
+    peak = max(node.memory_bytes("VmHWM") for node in nodes)
+    print(f"  {peak >> 20} MiB at most")
+    assert peak < MEMORY_BYTES_MAX
+
+
+def check_deletion(board):
+    eu, us = board.regions
+    assert us[1].client()("DEL", board.key) == 1
+    wait_for_regions(us[0])
+    for node in eu + us:
+        assert node.client()("EXISTS", board.key) == 0
+        assert node.client()("KEYS", "*") == []
+
+
+@pytest.mark.parametrize(
+    ("size", "seconds", "is_timed"), [(5_000, 3, False), pytest.param(100_000, 30, True, marks=pytest.mark.long)], ids=["small", "large"]
+)
+def test_the_cost_of_a_command_does_not_depend_on_the_size_of_the_set(cluster, size, seconds, is_timed):
+    eu, us = Network(cluster).linked_regions()
+    board = Leaderboard("board", [eu, us], size)
+    bytes_before = board.sent_bytes()
+    began = time.monotonic()
+    with board.writing(measures_lag=is_timed):
+        board.wait_for_commands(2 * board.COMMANDS_PER_SECOND * seconds)
+    rate = board.command_count / (time.monotonic() - began)
+    bytes_per_command = (board.sent_bytes() - bytes_before) / board.command_count
+    print(f"  {rate:.0f} commands per second, {bytes_per_command:.0f} bytes each")
+    assert board.failures == []
+    assert 0 < bytes_per_command <= LINK_BYTES_PER_COMMAND_MAX
+    if is_timed:
+        print(f"  lag of at most {max(board.lags):.2f} s")
+        assert max(board.lags) < 1
+        assert rate >= 2 * board.COMMANDS_PER_SECOND
+    board.check_scores()
+    check_deletion(board)
+    check_memory(eu + us)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("strict_redis", ["off", "on"])
+def test_five_nodes_per_region_lose_no_acknowledged_change_when_an_owner_is_killed(cluster, strict_redis):
+    eu, us = Network(cluster).linked_regions(5, strict_redis=strict_redis)
+    board = Leaderboard("board", [eu, us], 100_000)
+    with board.writing():
+        board.wait_for_commands(200)
+        assert board.failures == []
+        for nodes in eu, us:
+            first_owner = nodes[0].json("ring", "--bucket=redis", board.key)["owners"][0]["name"]
+            next(node for node in nodes if node.name == first_owner).kill()
+            board.wait_for_commands(200)
+            nodes.start()
+        failure_count = len(board.failures)
+        board.wait_for_commands(200)
+    print(f"  {failure_count} of {board.command_count} commands failed: {board.failures[:5]}")
+    assert len(board.failures) == failure_count < board.command_count / 10
+    board.check_scores()
+    check_deletion(board)
+    check_memory(eu + us)
