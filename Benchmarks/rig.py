@@ -14,6 +14,7 @@ from harness import Client, Cluster, Launcher, Node, encoded, is_error, until
 from harness.faults import Faults
 from harness.open_loop import OpenLoop, Request
 from harness.process import Process
+from harness.regions import Leaderboard, Network
 from harness.resp import Command
 
 __all__ = [
@@ -23,6 +24,8 @@ __all__ = [
     "Command",
     "Faults",
     "Launcher",
+    "Leaderboard",
+    "Network",
     "Node",
     "OpenLoop",
     "Process",

@@ -9,6 +9,7 @@ from statistics import median
 from paired import KEY_COUNT, Cost, Figures, Schedule, System, Workload, alternate, fill, medians
 from regions import lag_under_load, linked_regions
 from rig import Rig, Table, until
+from shared_set import shared_set_table
 from sick import latency_table
 from twin import ROWS, WAIT_FOR_REPLICA, twin
 
@@ -249,4 +250,5 @@ SECTIONS: dict[str, Callable[[Setup], Table]] = {
     "collections": collections,
     "maintenance": maintenance,
     "regions": regions,
+    "shared-set": lambda setup: shared_set_table(setup.gyre),
 }
