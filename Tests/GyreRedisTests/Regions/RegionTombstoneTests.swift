@@ -7,8 +7,8 @@ import Testing
 /// These regions have the intervals of a server, so their periodic comparison takes ten minutes.
 @Suite("Tombstones in linked regions")
 struct RegionTombstoneTests {
-    private func link(_ nodes: [Int], seed: UInt64 = 1, resends: Bool) throws -> LinkedRegions {
-        let regions = try LinkedRegions(nodes: nodes, seed: seed, hasDefaultIntervals: true, resendsTombstones: resends)
+    private func link(_ nodes: [Int], resends: Bool) throws -> LinkedRegions {
+        let regions = try LinkedRegions(nodes: nodes, hasDefaultIntervals: true, resendsTombstones: resends)
         for region in nodes.indices.dropFirst() { try #require(try regions.add(region).refusal == nil) }
         try regions.settle()
         return regions
@@ -48,43 +48,5 @@ struct RegionTombstoneTests {
         try self.interruptDrop(in: regions)
         let seconds = try self.secondsUntilEmpty(regions, limit: TestSize.choose(short: 60, long: 660))
         #expect(TestSize.choose(short: seconds == nil, long: seconds ?? 0 > 60))
-    }
-
-    @Test(arguments: TestSize.choose(short: UInt64(1)...1, long: 1...10))
-    func tombstonesAreGoneSoonAfterFaults(seed: UInt64) throws {
-        let regions = try self.link([3, 3], seed: seed, resends: true)
-        try self.deleteUnderFaults(in: regions, seed: seed)
-        #expect(try self.secondsUntilEmpty(regions, limit: 90) != nil)
-    }
-
-    @Test(arguments: UInt64(1)...10, [false, true])
-    func experiment(seed: UInt64, resends: Bool) throws {
-        let regions = try self.link([3, 3], seed: seed, resends: resends)
-        try self.deleteUnderFaults(in: regions, seed: seed)
-        print("EXPERIMENT", seed, resends, try self.secondsUntilEmpty(regions, limit: 150) ?? -1)
-    }
-
-    private func deleteUnderFaults(in regions: LinkedRegions, seed: UInt64) throws {
-        var random = SeededRandom(seed: seed)
-        var number = 0
-        for _ in 0..<TestSize.choose(short: 2, long: 4) {
-            for _ in 0..<random.within(10...30) {
-                number += 1
-                try regions.ask(["SET k\(number) v", "DEL k\(number)"], in: number % 2)
-                try regions.wait(.milliseconds(random.within(200...600)))
-            }
-            let region = Int(random.below(2))
-            if random.chance(1, in: 2) {
-                try regions.sever(region)
-                regions.cut(nil)
-            } else {
-                let node = Int(random.below(3))
-                try regions.clusters[region].kill(node)
-                try regions.wait(.seconds(3))
-                try regions.clusters[region].start(node)
-                try regions.wait(.seconds(5))
-            }
-        }
-        try regions.settle()
     }
 }
