@@ -38,7 +38,7 @@ private final class ReplayWork: Work {
         guard self.outcome == nil else { return .done }
         transaction.bind([self.request.name])
         self.outcome = .notPossible
-        switch self.request.task {
+        switch self.request.action {
         case .merge(let remote): return self.merge(remote, into: &transaction.key)
         case .joinSiblings: self.joinSiblings(of: &transaction.key)
         case .joinSiblingsAfterDelete where transaction.key.exists: self.joinSiblings(of: &transaction.key)

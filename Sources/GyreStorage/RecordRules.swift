@@ -83,14 +83,7 @@ package enum RecordRules {
 
     /// The same without the short way for the usual put.
     package static func updateDecoded(_ held: HeldRecord, _ update: Update, name: ObjectName) -> RecordDecision {
-        var siblings: Siblings
-        switch held {
-        case .absent: siblings = Siblings()
-        case .corrupt: return RecordDecision(.refused(.corrupt))
-        case .held(let record):
-            guard let decoded = self.decoded(record.body) else { return RecordDecision(.refused(.corrupt)) }
-            siblings = decoded
-        }
+        guard var siblings = self.siblings(of: held) else { return RecordDecision(.refused(.corrupt)) }
         let shown: VersionVector
         var entry: ByteBuffer?
         switch update {
@@ -99,8 +92,7 @@ package enum RecordRules {
             let proposal):
             if let proposal, !self.admits(proposal, over: siblings) { return RecordDecision(.refused(.outbid)) }
             if !isDated { self.date(&version, after: siblings) }
-            // A higher ballot must not drop a replayed write. The context would still cover the other region's writes.
-            let marked = proposal == nil || version.metadata.intent?.has(.replays) == true ? nil : version.dot
+            let marked = proposal == nil ? nil : self.dotToMark(of: version)
             if byRules {
                 // Expired siblings wait for a round, which a key that never rests does not get. A `SET` ends them all anyway.
                 if siblings.versions.count >= Siblings.siblingsMax, version.isSet { seen = .overwrite }
@@ -153,6 +145,20 @@ package enum RecordRules {
             }
         }
         return self.decision(for: siblings, after: held, update, shown: shown, entry: entry, name: name)
+    }
+
+    /// Nil for a corrupt record.
+    private static func siblings(of held: HeldRecord) -> Siblings? {
+        switch held {
+        case .absent: Siblings()
+        case .corrupt: nil
+        case .held(let record): self.decoded(record.body)
+        }
+    }
+
+    /// A higher ballot must not drop a replayed write, because the context would still cover the other region's writes.
+    private static func dotToMark(of version: Version) -> Dot? {
+        version.metadata.intent?.has(.replays) == true ? nil : version.dot
     }
 
     /// Stores the result of an update if it is within the limits. `entry` is what a put has appended to a journal.

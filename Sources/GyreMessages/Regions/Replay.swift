@@ -4,7 +4,7 @@ package import GyreCausality
 /// What a node asks of its executor for a collection that several regions write (docs/internals/region-replay.md).
 package struct ReplayRequest: Sendable {
     /// What is done under the key's lock.
-    package enum Task: Sendable {
+    package enum Action: Sendable {
         /// Merge another region's journal, or its tail, into the local journal.
         case merge(Siblings)
         /// Replace the siblings of the key by one version, if it still exists.
@@ -15,13 +15,13 @@ package struct ReplayRequest: Sendable {
 
     /// The key.
     package let name: ObjectName
-    /// The task.
-    package let task: Task
+    /// What to do with it.
+    package let action: Action
 
     /// Joins the two.
-    package init(_ name: ObjectName, _ task: Task) {
+    package init(_ name: ObjectName, _ action: Action) {
         self.name = name
-        self.task = task
+        self.action = action
     }
 }
 

@@ -56,15 +56,15 @@ extension Node {
 
     mutating func onInspected(_ replay: PendingReplay, _ outcome: FetchOutcome) {
         guard case .record(let record) = outcome, let local = try? Siblings(encoded: record),
-            let task = self.task(for: replay, local: local)
+            let action = self.action(for: replay, local: local)
         else { return self.continueWithoutReplay(replay) }
         let tag = self.regions.nextTag()
         self.regions.replays[tag] = replay
         self.observe(replay.item.record.record)
-        self.effects.append(.link(.replay(tag, ReplayRequest(replay.item.record.name, task))))
+        self.effects.append(.link(.replay(tag, ReplayRequest(replay.item.record.name, action))))
     }
 
-    private mutating func task(for replay: PendingReplay, local: Siblings) -> ReplayRequest.Task? {
+    private mutating func action(for replay: PendingReplay, local: Siblings) -> ReplayRequest.Action? {
         // Without the connection, a round of garbage collection may no longer be waiting for this batch.
         guard let region = self.regions.connections[replay.item.arrival.connection]?.hello?.region,
             let sender = self.regions[region], self.hasOtherWriter(local, than: sender), !self.draining

@@ -1,6 +1,7 @@
 import GyreBase
 import GyreMessages
 import GyreSimulator
+import GyreStorage
 import Testing
 
 /// Collections that several regions write (docs/internals/region-replay.md).
@@ -75,6 +76,30 @@ struct SharedCollectionTests {
         try regions.settle()
         try regions.expect(["TYPE z"], type)
         if type == "+zset" { try regions.expect(["ZCARD z"], ":1") }
+    }
+
+    /// If the other region built on the failed write, each region would regard the other's score as removed.
+    @Test func aWriteThatABallotDropsDoesNotRemoveAMember() throws {
+        let regions = try Self.diverged([3, 1])
+        let cluster = regions.clusters[0]
+        try regions.ask(["ZADD z 1 kept"], in: 0)
+        try regions.settle()
+        cluster.onStaged { [unowned cluster] request, _ in
+            if case .update = request { cluster.isolate([0]) }
+        }
+        try #require(try regions.ask(["ZADD z 2 kept"], in: 0).hasPrefix("-"))
+        cluster.onStaged { _, _ in }
+        try regions.wait(.seconds(2))
+        try regions.ask(["ZADD z 1 remote"], in: 1)
+
+        let client = cluster.connect(1)
+        client.send(["ZADD z 1 local"])
+        try regions.wait(.seconds(10)) { client.isAnswered }
+        try #require(client.take() == ":1")
+        cluster.isolate([])
+        try regions.settle()
+        try regions.expectEqual()
+        try regions.expect(["ZMSCORE z kept remote local"], "*3 $1 1 $1 1 $1 1")
     }
 
     @Test func aRewriteIsSentWholeOnlyOnce() throws {
