@@ -179,22 +179,23 @@ struct LongRequestTests {
         #expect(requests.count == 1)
     }
 
-    @Test(arguments: [false, true])
-    func aBackgroundMergeOvertakesAListingButNoRemoval(isBehindRemoval: Bool) throws {
-        let scrub = StorageRequest.list(StorageTag(rawValue: 1), self.scrub)
-        let removal = StorageRequest.remove(StorageTag(rawValue: 2), [])
-        let name = try ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "other"))
-        let merge = StorageRequest.merge(StorageTag(rawValue: 3), name, record: ByteBuffer(), kind: .background)
+    /// A node that gives up a partition lists it and then removes its objects, while comparisons go on.
+    @Test(arguments: ["removed", "other"])
+    func aBackgroundMergeWaitsOnlyForTheRemovalOfItsObject(key: String) throws {
+        let removal = StorageRequest.remove(StorageTag(rawValue: 2), [(try Sample.name("removed"), nil)])
+        let merge = StorageRequest.merge(
+            StorageTag(rawValue: 3), try Sample.name(key), record: ByteBuffer(), kind: .background)
         var postponed = PostponedWrites()
-        postponed.append(scrub)
+        postponed.append(.list(StorageTag(rawValue: 1), self.scrub))
         let mailbox = Mailbox()
-        _ = mailbox.append([isBehindRemoval ? removal : scrub, merge], reads: false)
+        _ = mailbox.append([removal, merge], reads: false)
         var requests: [StorageRequest] = []
-        _ = mailbox.take(into: &requests, until: 0, postponed: postponed)
-        #expect(requests.map(\.isMerge) == (isBehindRemoval ? [] : [true]))
+        #expect(mailbox.take(into: &requests, until: 0, postponed: postponed) == .requests)
+        #expect(requests.map(\.tag.rawValue) == [2, 3])
 
-        if isBehindRemoval { postponed.append(removal) }
-        #expect(postponed.blocks(merge) == isBehindRemoval)
+        #expect(postponed.blocks(removal))
+        postponed.append(removal)
+        #expect(postponed.blocks(merge) == (key == "removed"))
     }
 
     /// The first long answer is not consumed until the test says so, which stops only the thread for long reads.

@@ -14,22 +14,9 @@ struct Lane {
     /// Whether one may be taken when `passed` have left the other lane.
     func hasPiece(passed: Int) -> Bool { self.waiting.first.map { $0.after <= passed } ?? false }
 
-    /// The position of the first merge that may overtake the requests before it. None may overtake a removal.
-    func firstMerge(passed: Int) -> Int? {
-        for (position, entry) in self.waiting.enumerated() {
-            guard entry.after <= passed, !entry.request.isRemoval else { return nil }
-            if entry.request.isMerge { return position }
-        }
-        return nil
-    }
-
-    /// Moves the consecutive merges that begin with `firstMerge` into `requests`, up to `countMax` of them.
-    mutating func moveMerges(into requests: inout [StorageRequest], countMax: Int, passed: Int) {
-        guard let position = self.firstMerge(passed: passed) else { return }
-        let overtaken = Array(self.waiting.prefix(position))
-        self.waiting.removeFirst(position)
-        self.movePiece(into: &requests, weightMax: countMax, passed: passed) { $0.isMerge ? 1 : nil }
-        for entry in overtaken.reversed() { self.waiting.prepend(entry) }
+    /// Whether a merge is among those that may be taken.
+    func hasMerge(passed: Int) -> Bool {
+        self.waiting.first { $0.request.isMerge }.map { $0.after <= passed } ?? false
     }
 
     /// Appends a request; it is not taken before another lane has let `after` go.

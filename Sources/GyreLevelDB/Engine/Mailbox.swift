@@ -43,10 +43,9 @@ final class Mailbox: @unchecked Sendable {
     private static let sharedFor: Int64 = 100_000_000
     /// What was prepared for the first request that the taker has postponed.
     private var longWrite: LongWrite?
-    /// Whether the taker has postponed a piece of background requests, and wants no further one yet.
+    /// Whether the taker has postponed a background request. It then takes further pieces only to reach a merge, because a
+    /// locked read may be waiting for that.
     private var holdsBackground = false
-    /// Whether it nevertheless takes background merges.
-    private var takesMerges = false
     private var isAbandoned = false
     private var isClosed = false
     /// How many requests must be there before the taker is woken; nil while it is awake.
@@ -111,7 +110,6 @@ final class Mailbox: @unchecked Sendable {
             pthread_cond_signal(self.largeCondition)
         }
         self.holdsBackground = postponed.hasBackground
-        self.takesMerges = postponed.hasBackground && !postponed.hasRemoval
         var isLate = false
         while self.count == 0 {
             let isDrained = self.largeNames.isEmpty && postponed.requests.isEmpty
@@ -134,23 +132,23 @@ final class Mailbox: @unchecked Sendable {
             onPrepared(Dictionary(uniqueKeysWithValues: self.prepared.map { (first + $0, $1) }))
             self.movePiece(into: &requests)
         }
-        if !self.background.isEmpty, !self.holdsBackground {
+        if self.hasBackgroundPiece {
             self.background.movePiece(into: &requests, weightMax: StorageRequest.pieceMax, passed: self.largePassed) {
                 $0.weight
             }
-        } else if self.takesMerges {
-            self.background.moveMerges(into: &requests, countMax: StorageRequest.pieceMax, passed: self.largePassed)
         }
         return .requests
     }
 
     /// What can be taken; background requests count as one, of which the next `take` takes a piece. With the mutex held.
     private var count: Int {
-        let hasBackground =
-            self.holdsBackground
-            ? self.takesMerges && self.background.firstMerge(passed: self.largePassed) != nil
-            : self.background.hasPiece(passed: self.largePassed)
-        return self.waiting.count + self.piece.count + (hasBackground ? 1 : 0) + (self.longWrite == nil ? 0 : 1)
+        self.waiting.count + self.piece.count + (self.hasBackgroundPiece ? 1 : 0) + (self.longWrite == nil ? 0 : 1)
+    }
+
+    /// Whether a piece of background requests can be taken. With the mutex held.
+    private var hasBackgroundPiece: Bool {
+        self.holdsBackground
+            ? self.background.hasMerge(passed: self.largePassed) : self.background.hasPiece(passed: self.largePassed)
     }
 
     // MARK: - Long writes

@@ -9,25 +9,29 @@ struct PostponedWrites {
     private(set) var requests: [StorageRequest] = []
     /// Whether one of them is a background request.
     private(set) var hasBackground = false
-    /// Whether one of them removes objects.
-    private(set) var hasRemoval = false
     /// The objects whose later writes must wait.
     private var names: Set<ObjectName> = []
+    /// The objects that only background merges must wait for.
+    private var backgroundNames: Set<ObjectName> = []
 
     /// Whether `request` must wait. A background request runs after all requests that were queued before it.
     ///
-    /// A background merge waits only for its own object and for removals, because locked reads of a strict key wait for it.
+    /// A background merge waits only for its own object, because locked reads of a strict key wait for it.
     func blocks(_ request: StorageRequest) -> Bool {
         guard !self.requests.isEmpty else { return false }
-        if request.isBackground, self.hasRemoval || !request.isMerge { return true }
-        return request.written.map(self.names.contains) ?? false
+        if request.isBackground, !request.isMerge { return true }
+        guard let name = request.written else { return false }
+        return self.names.contains(name) || request.isBackground && self.backgroundNames.contains(name)
     }
 
     mutating func append(_ request: StorageRequest) {
         // Clients may overtake a background request until its preparation begins.
-        if self.requests.isEmpty || !request.isBackground { self.names.formUnion(Self.names(changedBy: request)) }
+        if self.requests.isEmpty || !request.isBackground {
+            self.names.formUnion(Self.names(changedBy: request))
+        } else {
+            self.backgroundNames.formUnion(Self.names(changedBy: request))
+        }
         if request.isBackground { self.hasBackground = true }
-        if request.isRemoval { self.hasRemoval = true }
         self.requests.append(request)
     }
 
@@ -42,11 +46,4 @@ struct PostponedWrites {
 
 extension StorageRequest {
     var isMerge: Bool { if case .merge = self { true } else { false } }
-
-    var isRemoval: Bool {
-        switch self {
-        case .remove, .collect: true
-        default: false
-        }
-    }
 }
