@@ -90,6 +90,7 @@ struct SharedCollectionTests {
         try #require(try regions.ask(["ZADD z 2 kept"], in: 0).hasPrefix("-"))
         cluster.onStaged { _, _ in }
         try regions.wait(.seconds(2))
+        regions.cut(1)
         try regions.ask(["ZADD z 1 remote"], in: 1)
 
         let client = cluster.connect(1)
@@ -97,6 +98,7 @@ struct SharedCollectionTests {
         try regions.wait(.seconds(10)) { client.isAnswered }
         try #require(client.take() == ":1")
         cluster.isolate([])
+        try regions.wait(.seconds(10))
         try regions.settle()
         try regions.expectEqual()
         try regions.expect(["ZMSCORE z kept remote local"], "*3 $1 1 $1 1 $1 1")
