@@ -33,6 +33,11 @@ package struct Ballots: Hashable, Sendable {
     /// Whether a higher ballot can drop the version.
     package func marks(_ dot: Dot) -> Bool { self.pins(dot) && !self.unmarked.contains(dot) }
 
+    /// Whether a higher ballot of `cluster` can drop the version.
+    package func marks(_ dot: Dot, in cluster: ClusterID) -> Bool {
+        self.marks(dot) && self.entries.contains { $0.cluster == cluster && $0.pinned.contains(dot) }
+    }
+
     func pins(_ dot: Dot) -> Bool { self.entries.contains { $0.pinned.contains(dot) } }
 
     /// Forgets the versions that are no longer among `versions`.

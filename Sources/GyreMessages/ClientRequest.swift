@@ -125,6 +125,8 @@ package struct GetRequest: Hashable, Sendable {
     package var waitsForLock = true
     /// How much of a journal the reader knows: it is shown what follows, or all of it. Nil for one that knows no journals.
     package var journal: JournalMark?
+    /// Whether the answer is the record as it is stored, with its ballots and expired versions. Never on the wire.
+    package var isRaw = false
 
     /// A get with the cluster's default quorum.
     package init(

@@ -116,11 +116,7 @@ extension Node {
         switch outcome {
         case .record(let record):
             remote.outbox.noteRecord(bytes: record.readableBytes)
-            let version = self.versionToCheck(in: record, of: shipment.name)
-            guard let version, shipment.failures < Self.checkAttemptsMax else {
-                return self.ship(record, shipment, to: remote, mayReplay: version == nil)
-            }
-            self.begin(ShipmentCheck(shipment: shipment, remote: remote, record: record, version: version))
+            if !self.beginCheck(of: record, shipment, for: remote) { self.ship(record, shipment, to: remote) }
         // A round has dropped it in all regions, or its new owners have it and compare.
         case .absent: remote.outbox.finish(shipment)
         case .corrupt:
@@ -130,14 +126,13 @@ extension Node {
         }
     }
 
-    mutating func ship(_ stored: ByteBuffer, _ shipment: Shipment, to remote: RemoteRegion, mayReplay: Bool) {
+    mutating func ship(_ stored: ByteBuffer, _ shipment: Shipment, to remote: RemoteRegion) {
         let token = shipment.name.token
         guard let connection = remote.route(token, rank: shipment.failures) else {
             return self.retry(shipment, for: remote)
         }
         let journal = Siblings(journal: stored)?.versions.first
-        shipment.isExact =
-            !mayReplay || shipment.failures >= Self.replayAttemptsMax || self.isIdleDifference(journal, shipment)
+        shipment.isExact = shipment.failures >= Self.replayAttemptsMax || self.isIdleDifference(journal, shipment)
         guard let record = self.part(of: stored, journal, for: shipment, to: remote) else { return }
         if let mark = journal?.journal { remote.outbox.noteSent(mark, of: token) }
         remote.outbox.send(NamedRecord(name: shipment.name, record: record), for: shipment, in: &connection.batch)
@@ -165,6 +160,13 @@ extension Node {
             case .earlierWrites where shipment.failures < Self.gapAttemptsMax:
                 // They come from a third region, and are probably on their way.
                 self.retry(shipment, for: remote)
+                return nil
+            case .everything
+            where record.readableBytes >= self.options.regions.pacedBytes && !shipment.hasYielded
+                && !self.isFirstOwner(of: shipment.name):
+                // After a rewrite, all owners that have coordinated a write find this gap at the same time.
+                shipment.hasYielded = true
+                self.postpone(shipment, for: remote, by: WholeTransferPace.arrival, isPaced: true)
                 return nil
             default: return self.maySendWhole(record.readableBytes, shipment, to: remote) ? record : nil
             }

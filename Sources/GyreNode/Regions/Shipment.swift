@@ -17,6 +17,8 @@ package final class Shipment {
     var remoteContext: VersionVector?
     /// Whether the other region has to merge the record as it is, so that both end up with the same bytes.
     var isExact = false
+    /// Whether it has waited for the first owner to send the whole journal.
+    var hasYielded = false
     /// The number of failed attempts, which selects the remote owner and the delay of the next one.
     var failures = 0
 

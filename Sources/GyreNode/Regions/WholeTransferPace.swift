@@ -5,13 +5,20 @@ package import GyreBase
 /// The first transfer of a key is free, so that the first fill of a region is not slowed down. All repeated transfers
 /// share one budget, however many keys they are for.
 package struct WholeTransferPace {
+    /// About how long the other region needs to receive and store a collection. It is not sent again during this time.
+    static let arrival = TimeSpan.milliseconds(400)
     /// The rate of all nodes of a region together.
     private static let bytesPerSecond = 4 << 20
     /// A transfer counts as repeated for this long after it could have been repeated at the earliest.
     private static let memory = TimeSpan.seconds(10)
 
-    /// By token, until when another transfer counts as repeated.
-    private var recent: [Token: Instant] = [:]
+    private struct Transfer {
+        let arrivesAt: Instant
+        /// Until then another transfer counts as repeated.
+        let forgetAt: Instant
+    }
+
+    private var recent: [Token: Transfer] = [:]
     private var nextTransferAt = Instant.start
     private var nextCleanupAt = Instant.start
 
@@ -20,7 +27,9 @@ package struct WholeTransferPace {
 
     /// How long the key must wait before it is sent whole; nil if it need not wait.
     package func delay(of token: Token, at now: Instant) -> TimeSpan? {
-        now < self.nextTransferAt && self.recent[token] != nil ? self.nextTransferAt.since(now) : nil
+        guard let last = self.recent[token] else { return nil }
+        let earliest = max(last.arrivesAt, self.nextTransferAt)
+        return now < earliest ? earliest.since(now) : nil
     }
 
     /// The key is sent whole by one of `senders` nodes that share the link.
@@ -29,7 +38,9 @@ package struct WholeTransferPace {
             let milliseconds = bytes * senders * 1_000 / Self.bytesPerSecond
             self.nextTransferAt = max(now, self.nextTransferAt).advanced(by: .milliseconds(Int64(milliseconds)))
         }
-        self.recent[token] = max(now, self.nextTransferAt).advanced(by: Self.memory)
+        self.recent[token] = Transfer(
+            arrivesAt: now.advanced(by: Self.arrival), forgetAt: max(now, self.nextTransferAt).advanced(by: Self.memory)
+        )
     }
 
     /// Keys that are still waiting for their turn are not forgotten.
@@ -38,6 +49,6 @@ package struct WholeTransferPace {
             now >= self.nextTransferAt.advanced(by: .seconds(1)) || self.recent.count > 65_536
         else { return }
         self.nextCleanupAt = now.advanced(by: .seconds(1))
-        self.recent = self.recent.filter { now < $0.value }
+        self.recent = self.recent.filter { now < $0.value.forgetAt }
     }
 }

@@ -102,6 +102,8 @@ extension Node {
         guard route.mayCoordinate,
             let ownPlace = self.ownPlace(in: replicas, for: name.token, lacksRoom: self.disk.refuses(request))
         else {
+            // Another node would answer as it answers a client.
+            if case .get(let get) = request, get.isRaw { return self.getUnderLock(get, target, deadline: deadline) }
             return self.forward(
                 request, target, replicas: replicas, needed: UInt8(route.needed.most), deadline: deadline)
         }

@@ -202,6 +202,7 @@ extension Node {
     mutating func found(
         _ record: ByteBuffer, _ name: ObjectName, _ wish: ReadOptions, _ wall: WallTime
     ) -> ClientResponse {
+        if wish.isRaw, record.readableBytes > 0 { return .found(record: record) }
         let record = Siblings.withoutBallots(record)
         guard record.readableBytes > 0 else { return .notFound(context: VersionVector()) }
         guard let summary = try? Siblings.peek(record) else { return .failed(.corrupt) }

@@ -16,6 +16,7 @@ extension Node {
     /// the mark suffices for that. If the key turns out to be an ordinary journal, the get reads it again.
     mutating func readOptions(for get: GetRequest) -> ReadOptions {
         var options = ReadOptions(headOnly: get.headOnly, journal: get.journal)
+        options.isRaw = get.isRaw
         if !options.knowsJournals, self.storesLargeCollection(get.name) { options.after = .start }
         return options
     }

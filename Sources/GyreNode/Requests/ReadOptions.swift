@@ -17,6 +17,8 @@ struct ReadOptions {
     let checksExistence: Bool
     /// Whether replicas need not read plain values. It holds only for a get without a lock, and only while they agree.
     var skipsValues = false
+    /// See `GetRequest.isRaw`. The tail of a journal need not reach back to `after`.
+    var isRaw = false
 
     init(headOnly: Bool, journal mark: JournalMark? = nil) {
         let journal = mark == .head ? nil : mark
@@ -38,7 +40,7 @@ struct ReadOptions {
 
     /// Whether a write after this read would remove numbers that neither the reader nor the node has seen.
     func lacksNumbers(of record: ByteBuffer, at now: WallTime) -> Bool {
-        guard self.after != nil, !self.checksExistence,
+        guard self.after != nil, !self.checksExistence, !self.isRaw,
             self.headOnly || Siblings.earliestExpiry(of: record).map({ $0 <= now }) ?? false,
             let version = Siblings(journal: record)?.versions.first
         else { return false }
@@ -56,6 +58,7 @@ struct ReadOptions {
         guard let mark = self.after, (try? Siblings.peek(record))?.hasJournal ?? false,
             let siblings = try? Siblings(encoded: record), siblings.hasTail
         else { return true }
-        return siblings.versions.count == 1 && (self.headOnly || siblings.versions[0].entries(after: mark) != nil)
+        guard siblings.versions.count == 1 else { return false }
+        return self.headOnly || self.isRaw || siblings.versions[0].entries(after: mark) != nil
     }
 }

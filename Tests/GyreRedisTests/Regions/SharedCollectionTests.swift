@@ -79,8 +79,9 @@ struct SharedCollectionTests {
     }
 
     /// If the other region built on the failed write, each region would regard the other's score as removed.
-    @Test func aWriteThatABallotDropsDoesNotRemoveAMember() throws {
-        let regions = try Self.diverged([3, 1])
+    @Test(arguments: [true, false])
+    func aWriteThatABallotDropsDoesNotRemoveAMember(isSharedJournal: Bool) throws {
+        let regions = try isSharedJournal ? Self.diverged([3, 1]) : LinkedRegions.linked([3, 1])
         let cluster = regions.clusters[0]
         try regions.ask(["ZADD z 1 kept"], in: 0)
         try regions.settle()
@@ -102,6 +103,21 @@ struct SharedCollectionTests {
         try regions.settle()
         try regions.expectEqual()
         try regions.expect(["ZMSCORE z kept remote local"], "*3 $1 1 $1 1 $1 1")
+    }
+
+    @Test func aCollectionCrossesWhenItsRegionHasAMajorityAgain() throws {
+        let regions = try LinkedRegions.linked([3, 1])
+        try regions.sever(1)
+        try regions.ask(["HSET h f v", "SET s v", "HSET expired f v", "PEXPIRE expired 100"], in: 0)
+        for node in [1, 2] { try regions.clusters[0].kill(node) }
+        regions.cut(nil)
+        try regions.wait(.seconds(30))
+        #expect(try regions.ask(["EXISTS h", "GET s"], in: 1) == ":0 $1 v")
+        #expect(regions.links(of: 0).first?.lagMilliseconds ?? 0 > 29_000)
+
+        for node in [1, 2] { try regions.clusters[0].start(node) }
+        try regions.settle()
+        try regions.expect(["HGET h f", "EXISTS expired"], "$1 v :0")
     }
 
     @Test func aRewriteIsSentWholeOnlyOnce() throws {
