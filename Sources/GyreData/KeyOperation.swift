@@ -22,7 +22,10 @@ extension KeyOperation {
 
     /// Changes `key`, judging expiries by the time at which it was read. After a failure the key is unchanged.
     /// - Returns: the outcome, with the context that was read. See `KeyOutcome.written`.
-    package func apply(to key: inout KeyState, random: inout SeededRandom) throws(Failure) -> KeyOutcome {
+    package func apply(
+        to key: inout KeyState, random: inout SeededRandom, rights: SealingRights? = nil,
+        rule: SealingRule = SealingRule()
+    ) throws(Failure) -> KeyOutcome {
         if let objection = self.objection { throw objection }
         switch self {
         case .increment(let amount):
@@ -30,7 +33,8 @@ extension KeyOperation {
         case .change(let change):
             var members = try change.target(in: &key)
             if members.kind == .list {
-                change.apply(toList: &members, random: &random)
+                var marks = ListMarks(for: members, rights: rights, rule: rule, seed: random.next())
+                change.apply(toList: &members, marks: &marks)
             } else {
                 try change.apply(to: &members, at: key.now)
             }
@@ -89,7 +93,7 @@ extension CollectionChange {
     }
 
     /// Applies the edits to a list in one pass over it, however many of them are removals.
-    fileprivate func apply(toList list: inout Collection, random: inout SeededRandom) {
+    fileprivate func apply(toList list: inout Collection, marks: inout ListMarks) {
         var lastRemoval: [ByteBuffer: Int] = [:]
         for case (let index, .remove(let element)) in self.edits.enumerated() { lastRemoval[element] = index }
         if !lastRemoval.isEmpty {
@@ -103,7 +107,7 @@ extension CollectionChange {
         for case (let index, .push(let element, let isFront)) in self.edits.enumerated()
         where index > lastRemoval[element] ?? -1 {
             list.settle()
-            list.push([element], isFront: isFront) { random.next() }
+            list.push([element], isFront: isFront) { marks.next() }
         }
     }
 }

@@ -99,8 +99,11 @@ private final class KeyOperationWork: Work, RequestSender {
         // A full disk then accepts the write only if it does nothing but remove members.
         transaction.noteAddition()
         var random = transaction.random
+        let rights = transaction.sealingTable?.rights(in: transaction.key.name.bucket)
+        let rule = transaction.sealingRule
         do throws(Failure) {
-            self.result = .success(try self.request.operation.apply(to: &transaction.key, random: &random))
+            self.result = .success(
+                try self.request.operation.apply(to: &transaction.key, random: &random, rights: rights, rule: rule))
         } catch { self.result = .failure(error) }
         transaction.random = random
         guard transaction.isChangedByCommand else { return .done }

@@ -385,7 +385,15 @@ package struct KeyState: Sendable {
         else {
             return false
         }
-        return self.bytes > bytes ?? self.stored.flatMap { $0.journal?.all ?? Collection($0.version) }?.bytes ?? 0
+        if let bytes { return self.bytes > bytes }
+        guard let before = self.stored.flatMap({ $0.journal?.all ?? Collection($0.version) }) else { return true }
+        // A pop can add a byte to the reference of a segment.
+        if kind == .list, let list = self.members, list.length < before.length,
+            list.unsealedBytes <= before.unsealedBytes
+        {
+            return false
+        }
+        return self.bytes > before.bytes
     }
 }
 

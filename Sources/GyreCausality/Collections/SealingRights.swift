@@ -23,17 +23,20 @@ package struct SealingTable: Sendable {
     fileprivate let regions: [Region]
     fileprivate let localIndex: Int
     private let homes: [ByteBuffer: String]
+    private let exclusive: Set<ByteBuffer>
 
-    /// `homes` has the name of the home region for each bucket that has one.
-    package init(local: Region, remotes: [Region], homes: [ByteBuffer: String]) {
+    /// `homes` has the name of the home region for each bucket that has one. The other regions are known to have stopped
+    /// writing to the `exclusive` buckets.
+    package init(local: Region, remotes: [Region], homes: [ByteBuffer: String], exclusive: Set<ByteBuffer>) {
         self.regions = (remotes + [local]).sorted { $0.name < $1.name }
         self.localIndex = remotes.count { $0.name < local.name }
         self.homes = homes
+        self.exclusive = exclusive
     }
 
     /// What the local region may do with the lists of a bucket.
     package func rights(in bucket: ByteBuffer) -> SealingRights {
-        SealingRights(table: self, home: self.homes[bucket])
+        SealingRights(table: self, home: self.homes[bucket], isExclusive: self.exclusive.contains(bucket))
     }
 }
 
@@ -47,6 +50,8 @@ package struct SealingRights: Sendable {
 
     fileprivate let table: SealingTable
     fileprivate let home: String?
+    /// Whether the local region is the home, and has all writes that other regions made before they knew that.
+    fileprivate let isExclusive: Bool
 
     /// The name of the local region.
     package var region: String { self.table.regions[self.table.localIndex].name }
@@ -54,7 +59,11 @@ package struct SealingRights: Sendable {
     /// Whether there is another region. If not, nothing is restricted.
     package var isLinked: Bool { self.table.regions.count > 1 }
 
-    private var isHome: Bool { self.home == self.region }
+    /// Whether the local region is the home of the bucket.
+    package var isHome: Bool { self.home == self.region }
+
+    /// A region that is not the home cannot write at all, and its commands fail for that reason.
+    private var isUnrestricted: Bool { !self.isLinked || self.isExclusive || self.home != nil && !self.isHome }
 
     // MARK: - Members
 
@@ -69,8 +78,8 @@ package struct SealingRights: Sendable {
 
     private func owns(_ member: Collection.Member) -> Bool { self.owner(of: member) == self.table.localIndex }
 
-    /// Whether a member may be split or given a new position. In a bucket with a home, only one region writes.
-    func mayReplace(_ member: Collection.Member) -> Bool { self.home != nil || self.owns(member) }
+    /// Whether a member may be split or given a new position.
+    func mayReplace(_ member: Collection.Member) -> Bool { self.isUnrestricted || self.owns(member) }
 
     // MARK: - Lists
 
@@ -92,13 +101,13 @@ package struct SealingRights: Sendable {
     }
 
     /// The tag for the members that are added to a list now.
-    package func tag(forAdditionsTo list: Collection, rule: SealingRule) -> UInt16 {
+    fileprivate func tag(forAdditionsTo list: Collection, rule: SealingRule) -> UInt16 {
         self.table.regions[self.home == nil ? self.sealer(of: list, rule: rule) : self.table.localIndex].tag
     }
 
     /// Whether so many bytes fit into the head of a list, or the local region can make room by sealing.
     package func canAdd(bytes: Int, to list: Collection, rule: SealingRule) -> Bool {
-        !self.isLinked || self.home != nil || list.bytes + bytes <= rule.longBytes
+        self.isUnrestricted || list.bytes + bytes <= rule.longBytes
             || self.selection(in: list, rule: rule) != nil
     }
 
@@ -115,10 +124,10 @@ package struct SealingRights: Sendable {
     /// What a seal would take; nil if the local region must not seal the list, or would leave too much in its head.
     private func selection(in list: Collection, rule: SealingRule) -> Selection? {
         let members = list.members
+        if self.isExclusive { return Selection(ranks: [0..<members.count], sealedBytes: list.unsealedBytes) }
+        // A region that has not yet heard of the home may be sealing its own elements.
         if self.isHome {
-            // A region that has not yet heard of the home may be sealing its own elements, so a few of them are left.
-            return self.selectOwn(members, in: 0..<members.count, keptBytesMax: 4 * rule.segmentBytes, rule: rule)
-                ?? Selection(ranks: [0..<members.count], sealedBytes: list.unsealedBytes)
+            return self.selectOwn(members, in: 0..<members.count, keptBytesMax: rule.longBytes / 2, rule: rule)
         }
         guard self.home == nil, self.sealer(of: list, rule: rule) == self.table.localIndex else { return nil }
         // Another region may be popping the elements at either end, which would reappear if they were sealed.
@@ -164,6 +173,24 @@ package struct SealingRights: Sendable {
         }
         selection.add(run, rule: rule)
         return selection.keptBytes <= keptBytesMax ? selection : nil
+    }
+}
+
+/// Draws the marks for the elements that one command adds to a list. Pure value.
+package struct ListMarks {
+    private var random: SeededRandom
+    private let tag: UInt16?
+
+    /// `rights` is nil if the cluster is not a region.
+    package init(for list: Collection, rights: SealingRights?, rule: SealingRule, seed: UInt64) {
+        self.random = SeededRandom(seed: seed)
+        self.tag = rights?.tag(forAdditionsTo: list, rule: rule)
+    }
+
+    /// A random mark that has the tag of the region to which the element belongs.
+    package mutating func next() -> UInt64 {
+        let mark = self.random.next()
+        return self.tag.map { mark & ~0xFFFF | UInt64($0) } ?? mark
     }
 }
 

@@ -8,7 +8,7 @@ package import NIOCore
 final class Barrier {
     let target: ReplyTarget
     let deadline: Instant
-    /// The buckets that get their new home by it.
+    /// The buckets whose home it moves or confirms.
     let homes: [BucketRecord]
     var tag: UInt64 = 0
     var view: UInt64 = 0
@@ -58,6 +58,7 @@ extension Node {
         let now = self.now.instant
         if now >= state.secondAt || state.toldTables != self.buckets.table.hash ^ self.access.spread.table.hash {
             self.moveHomes()
+            self.confirmHomes()
         }
         if state.mayOweCopies, self.puts.count + self.diskWork.count == 0, !self.hasUndeliveredCopies {
             state.mayOweCopies = false
@@ -95,7 +96,12 @@ extension Node {
         self.regions.barriers.removeAll { $0 === barrier }
         self.answer(barrier.target, isPassed ? .inquired(ByteBuffer()) : .failed(.timeout))
         for record in barrier.homes where isPassed && self.buckets.staged[record.name] == record {
-            self.changeBucket(record.name, [.home(BucketHome(self.regions.name))], .nobody)
+            if record.properties.home?.isMoving == true {
+                self.changeBucket(record.name, [.home(BucketHome(self.regions.name))], .nobody)
+            } else {
+                self.regions.confirmedHomes.insert(record)
+                self.regions.sealingTable = nil
+            }
         }
     }
 
@@ -143,6 +149,18 @@ extension Node {
         guard self.peers.reachable.first == self.me, self.regions.barriers.allSatisfy(\.homes.isEmpty) else { return }
         let homes = self.buckets.table.records.filter { $0.properties.home == moving }
         if !homes.isEmpty { self.beginBarrier(.nobody, homes: homes, until: .distantFuture) }
+    }
+
+    /// A first or forced home takes effect at once, while other regions may still be writing. Only a barrier shows that
+    /// they have stopped, and that this region may seal their list elements.
+    private mutating func confirmHomes() {
+        let state = self.regions
+        guard self.isLinked, state.barriers.allSatisfy(\.homes.isEmpty) else { return }
+        let local = BucketHome(state.name)
+        let homes = self.buckets.table.records.filter { $0.properties.home == local }
+        state.confirmedHomes.formIntersection(homes)
+        guard state.confirmedHomes.count < homes.count, self.collectorsMissing == 0 else { return }
+        self.beginBarrier(.nobody, homes: homes, until: self.now.instant.advanced(by: .seconds(60)))
     }
 
     /// Why that bucket cannot be written here, if so.

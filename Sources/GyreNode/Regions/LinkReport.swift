@@ -39,10 +39,12 @@ extension Node {
         let left =
             remote.comparison.pass == nil
             ? self.ring.share(of: self.me).owned : remote.comparison.rest.count + remote.comparison.active
+        // A comparison cannot find the writes that exist only as hints.
+        let isCompared = remote.note.compared == self.comparisonEpoch && !self.regions.comparesAfterHints
         return LinkShare(
             region: remote.record.name, lag: now - min(now, remote.oldest ?? now),
             bytes: remote.oldest == nil ? 0 : end - min(end, remote.outbox.acknowledged),
-            uncompared: remote.note.compared == self.comparisonEpoch ? 0 : UInt64(max(1, left)),
+            uncompared: isCompared ? 0 : UInt64(max(1, left)),
             paced: UInt64(remote.outbox.pacedKeyCount),
             fault: self.fault(of: remote) ?? "")
     }

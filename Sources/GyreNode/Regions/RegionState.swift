@@ -193,6 +193,8 @@ final class RegionState {
     /// By the tag of their get.
     var checks: [UInt64: ShipmentCheck] = [:]
     var barriers: [Barrier] = []
+    /// The buckets with a local home, as they were when a barrier of this node showed that all regions know them.
+    var confirmedHomes: Set<BucketRecord> = []
     var sealingTable: CachedSealingTable?
     var flushes: [Flush] = []
     /// Whether records can be read or merged at the end of this step.

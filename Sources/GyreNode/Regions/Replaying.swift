@@ -95,6 +95,8 @@ extension Node {
         guard let replay = self.regions.replays.removeValue(forKey: tag) else { return }
         let arrival = replay.item.arrival
         let place = replay.item.place
+        // A replay waits only for a majority, whatever the bucket's W is.
+        if outcome != .known { self.regions.mayOweCopies = true }
         // The siblings are on W disks, whether or not they could be joined.
         if case .afterMerge = replay.stage { return self.end(arrival, place, isMerged: true) }
         switch outcome {

@@ -34,8 +34,10 @@ extension Node {
         }
         var homes: [ByteBuffer: String] = [:]
         for record in self.buckets.table.records { homes[record.name.bytes] = record.properties.home?.region }
+        let exclusive = state.confirmedHomes.filter { self.buckets.table[$0.name] == $0 }.map(\.name.bytes)
         let table = SealingTable(
-            local: SealingTable.Region(name: state.name, nodes: Set(nodes)), remotes: remotes, homes: homes)
+            local: SealingTable.Region(name: state.name, nodes: Set(nodes)), remotes: remotes, homes: homes,
+            exclusive: Set(exclusive))
         state.sealingTable = CachedSealingTable(view: view, table: table)
         return table
     }

@@ -94,16 +94,13 @@ enum Lists {
         _ body: (inout Collection, SealingRights?, () -> UInt64) -> Bool
     ) throws -> Int {
         let room = Room(for: transaction[key].name, in: transaction)
-        var marks = SeededRandom(seed: transaction.random.next())
+        let seed = transaction.random.next()
         defer { transaction.notify(.list, event, key: key) }
         return try transaction[key].change(.list) { list in
             Result {
                 try room.require(for: values, in: list)
-                let tag = room.rights?.tag(forAdditionsTo: list, rule: room.rule)
-                let isDone = body(&list, room.rights) {
-                    let mark = marks.next()
-                    return tag.map { mark & ~0xFFFF | UInt64($0) } ?? mark
-                }
+                var marks = ListMarks(for: list, rights: room.rights, rule: room.rule, seed: seed)
+                let isDone = body(&list, room.rights) { marks.next() }
                 guard isDone else {
                     throw room.refusal("ERR the command would move list elements that belong to another region")
                 }
@@ -264,6 +261,12 @@ private struct Room {
 
     /// An error that a home region for the bucket would avoid.
     func refusal(_ cause: String) -> ReplyError {
+        if self.rights?.isHome == true {
+            return ReplyError(
+                limit:
+                    "\(cause); retry when all nodes of all regions are up and have learned the home of the database; "
+                    + "if a region is lost, run: gyre region remove REGION")
+        }
         let bucket = bucketArgument(self.bucket.readableBytesView)
         let region = self.rights?.region ?? "REGION"
         return ReplyError(

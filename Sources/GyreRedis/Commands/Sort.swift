@@ -84,9 +84,11 @@ struct Sort {
                 ? page.map(Optional.some) : self.lookUp(self.gets, page, in: &transaction)
         else { return .null }
         guard self.destination != nil else { return .array(values.map(Reply.value)) }
-        var random = SeededRandom(seed: transaction.random.next())
+        let rights = transaction.sealingTable?.rights(in: transaction[1].name.bucket)
+        var marks = ListMarks(
+            for: Collection(.list), rights: rights, rule: transaction.sealingRule, seed: transaction.random.next())
         try Members.store(.list, "sortstore", key: 1, in: &transaction) { list in
-            list.push(values.map { $0 ?? ByteBuffer() }, isFront: false) { random.next() }
+            list.push(values.map { $0 ?? ByteBuffer() }, isFront: false) { marks.next() }
         }
         return .count(values.count)
     }

@@ -135,12 +135,20 @@ struct RegionListTests {
         try queue.check()
     }
 
-    /// `SORT` stores elements without a tag, as older versions and the other protocols do.
-    @Test(arguments: [0, 1])
-    func elementsWithoutATagBelongToTheirWriter(region: Int) throws {
+    /// A whole list that a client stores has no tags, like one that was imported or written by an older version.
+    @Test(arguments: [0, 1], [true, false])
+    func storedElementsBelongToTheirWriter(region: Int, isTagged: Bool) throws {
         let queue = Queue(try LinkedRegions.linked([1, 1]))
-        let members = (10..<50).map { "m\($0)" }.joined(separator: " ")
-        try queue.regions.ask(["SADD s " + members, "SORT s ALPHA STORE l"], in: region)
+        let members = (10..<50).map { "m\($0)" }
+        if isTagged {
+            try queue.regions.ask(["SADD s " + members.joined(separator: " "), "SORT s ALPHA STORE l"], in: region)
+        } else {
+            var list = Collection(.list)
+            list.push(members.map { ByteBuffer(string: $0) }, isFront: false) { 0 }
+            var put = PutRequest(id: RequestID(client: 1, sequence: 1), name: try name("l"), value: list.encoded)
+            put.metadata = list.kind.metadata
+            #expect(try queue.regions.ask(.put(put), in: region).refusal == nil)
+        }
         try queue.regions.settle()
         try queue.regions.sever(1)
         #expect(try queue.push(15, in: [0, 1]) == [1 - region])
@@ -167,6 +175,23 @@ struct RegionListTests {
         try queue.regions.sever(1)
         try self.setHome(1, in: queue.regions)
         #expect(try queue.push(30, in: [0, 1]) == [])
+        try queue.check()
+    }
+
+    /// The full head consists of elements that the other region may seal until it has heard of the home.
+    @Test func aHomeThatIsSetForAFullListWaitsForTheOtherRegion() throws {
+        let queue = Queue(try LinkedRegions.linked([1, 1]))
+        try queue.push(30, in: [0])
+        try queue.check()
+        try queue.regions.sever(1)
+        #expect(try queue.push(30, in: [1]) == [1])
+        try self.setHome(1, in: queue.regions)
+        let reply = try queue.regions.ask(["RPUSH l us0000 us0001"], in: 1)
+        #expect(reply.hasPrefix("-TOOLARGE") && reply.hasSuffix("gyre region remove REGION"), "\(reply)")
+        try queue.push(6, in: [0])
+        try queue.check()
+        try queue.regions.wait(.seconds(3))
+        #expect(try queue.push(30, in: [1]) == [])
         try queue.check()
     }
 
