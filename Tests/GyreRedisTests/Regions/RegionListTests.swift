@@ -145,7 +145,8 @@ struct RegionListTests {
         } else {
             var list = Collection(.list)
             list.push(members.map { ByteBuffer(string: $0) }, isFront: false) { 0 }
-            var put = PutRequest(id: RequestID(client: 1, sequence: 1), name: try name("l"), value: list.encoded)
+            var put = PutRequest(
+                id: RequestID(client: 1, sequence: 1), name: try name("l"), seen: .overwrite, value: list.encoded)
             put.metadata = list.kind.metadata
             #expect(try queue.regions.ask(.put(put), in: region).refusal == nil)
         }

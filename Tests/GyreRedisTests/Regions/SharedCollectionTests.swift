@@ -69,6 +69,20 @@ struct SharedCollectionTests {
         try regions.expectNoName { _ in true }
     }
 
+    /// A `DEL` of several keys is a transaction, which reads differently.
+    @Test(arguments: [[1, 1], [3, 3]], ["DEL h", "DEL h other"])
+    func aDeleteRemovesTheIncrementsThatWereReplayed(nodes: [Int], delete: String) throws {
+        let regions = try LinkedRegions.linked(nodes)
+        try regions.ask(["SET other v", "HSET h " + (0..<1_000).map { "m\($0) 100" }.joined(separator: " ")], in: 0)
+        for command in ["HSET h new 1", delete] {
+            try regions.settle()
+            try regions.ask([command], in: 0)
+            try regions.ask(["HINCRBY h m0 5"], in: 1)
+        }
+        try regions.settle()
+        try regions.expect(["HGET h m0", "HLEN h"], "$1 5 :1")
+    }
+
     @Test(arguments: [("SET z text", "+string"), ("SADD z a", "+set"), ("ZADD z 1 a", "+zset")])
     func aKeyCanBeReplaced(command: String, type: String) throws {
         let regions = try Self.diverged([3, 3])
