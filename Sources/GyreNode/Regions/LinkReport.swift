@@ -12,9 +12,11 @@ extension Node {
             var figures = remote.figures
             figures.nodes = max(remote.members.count, remote.connections.count)
             figures.connected = remote.connections.count
-            figures.isFilling = self.regions.fills.isRunning(from: remote.record.name)
-            figures.incomingLagMilliseconds = remote.incoming.lagMilliseconds(
-                of: remote.members.map(\.node), at: self.now.instant)
+            let isFilling = self.regions.fills.isRunning(from: remote.record.name)
+            figures.isFilling = isFilling
+            // The keys of a first fill can have any age.
+            figures.incomingLagMilliseconds =
+                isFilling ? nil : remote.incoming.lagMilliseconds(of: remote.members.map(\.node), at: self.now.instant)
             if remote.connections.isEmpty { figures.roundTripMilliseconds = nil }
             for share in [self.share(of: remote)] + others where share.region == remote.record.name {
                 figures.lagMilliseconds = max(figures.lagMilliseconds, share.lag)

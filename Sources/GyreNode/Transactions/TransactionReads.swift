@@ -79,6 +79,13 @@ extension Node {
                 reader: self.locks[index].readers[0], digest: DeferredRead.digest(of: record, name: name),
                 ballot: ballot)
         }
+        // A hash is read a second time for its expiries. A delete still needs the numbers that only the first read has.
+        if Siblings.isTail(record), let earlier = own.keys[place].read?.record,
+            Siblings(journal: earlier)?.versions.first.map({ $0.mayHaveNumbers && $0.bytesMissing == 0 }) ?? false,
+            RecordDigest(of: earlier, name: name) == RecordDigest(of: record, name: name)
+        {
+            record = earlier
+        }
         if record.readableBytes > Self.keptBytesMax, let siblings = try? Siblings(encoded: record),
             !siblings.versions.contains(where: \.mayHaveNumbers)
         {

@@ -101,7 +101,7 @@ struct BucketCommand: AsyncParsableCommand {
                 home: the only region that may write to the bucket, or none. Moving the home waits until the writes \
                 of the old home region have been replicated.
 
-                If the same bucket is changed twice concurrently, one of the changes is lost.
+                If the same property is changed twice concurrently, one of the changes is lost.
                 """
         )
 
@@ -115,10 +115,10 @@ struct BucketCommand: AsyncParsableCommand {
         private var others: [String] { self.assignments.filter { !$0.hasPrefix("home=") } }
 
         func validate() throws {
+            for assignment in self.others { _ = try BucketProperty(assignment: assignment) }
             guard self.others.isEmpty || self.others.count == self.assignments.count else {
                 throw ValidationError("home cannot be combined with other properties; set it in a separate command")
             }
-            for assignment in self.others { _ = try BucketProperty(assignment: assignment) }
         }
 
         func run() async throws {

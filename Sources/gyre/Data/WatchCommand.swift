@@ -50,8 +50,8 @@ struct WatchCommand: AsyncParsableCommand {
         case .position(let nodes):
             return "token    \(event.token)" + (nodes.isEmpty ? "" : "  waits for \(nodes.joined(separator: ", "))")
         case .listAnew:
-            return "list anew: the change log no longer has all changes since this feed token, or the token is from "
-                + "another cluster; list the keys again"
+            return "list anew: the change log no longer has all changes since this feed token, a data directory was "
+                + "restored from a copy, or the token is from another cluster; list the keys again"
         case .changed(let change):
             let words = [
                 event.word, TerminalText.bucket(Array(change.name.bucket.readableBytesView)), KeyText(change.key).word,

@@ -50,6 +50,28 @@ def test_the_cost_of_a_command_does_not_depend_on_the_size_of_the_set(cluster, s
 
 
 @pytest.mark.long
+def test_the_average_cost_includes_the_rewrites_of_the_journal(cluster):
+    eu, us = Network(cluster).linked_regions()
+    board = Leaderboard("board", [eu, us], 100_000)
+    board.COMMANDS_PER_SECOND = 200
+    bytes_before = board.sent_bytes()
+    sizes = [0]
+    with board.writing(measures_lag=True):
+        # A rewrite makes the record smaller.
+        while sizes[-1] >= max(sizes):
+            board.wait_for_commands(1_000)
+            sizes.append(eu[0].json("explain", "--bucket=redis", board.key)["owners"][0]["bytes"])
+        board.wait_for_commands(2_000)
+    bytes_per_command = (board.sent_bytes() - bytes_before) / board.command_count
+    print(f"  {board.command_count} commands, {bytes_per_command:.0f} bytes each, lag of at most {max(board.lags):.2f} s")
+    assert board.failures == []
+    assert bytes_per_command <= LINK_BYTES_PER_COMMAND_MAX
+    assert max(board.lags) < 1
+    board.check_scores()
+    check_memory(eu + us)
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("strict_redis", ["off", "on"])
 def test_five_nodes_per_region_lose_no_acknowledged_change_when_an_owner_is_killed(cluster, strict_redis):
     eu, us = Network(cluster).linked_regions(5, strict_redis=strict_redis)
