@@ -87,7 +87,9 @@ private final class Sites {
         switch (request, outcome) {
         case (.update(_, let name, let update), .updated(let bytes, _, _, _)),
             (.hint(_, .update(_, let name, let update, _)), .updated(let bytes, _, _, _)):
+            // A replay is no edit, and must show what the writes that it contains show.
             guard case .put(let put, let seen, _, let now, _, _, _, _, _) = update,
+                put.metadata.intent?.has(.replays) != true,
                 let record = try? Siblings(encoded: bytes),
                 let version = record.versions.first(where: { $0.dot == put.dot }),
                 var edit = put.metadata.intent?.has(.settles) == true ? .settle : self.edits[name]
