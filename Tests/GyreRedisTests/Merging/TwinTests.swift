@@ -83,16 +83,19 @@ private final class Sites {
 
     private func records(of name: ObjectName) -> [Siblings] { self.clusters.flatMap { $0.records(of: name) } }
 
+    /// A settlement and a replay both supersede versions without changing what they show.
+    private static func isJoin(_ put: Version) -> Bool {
+        put.metadata.intent.map { $0.has(.settles) || $0.has(.replays) } ?? false
+    }
+
     private func note(_ request: StorageRequest, _ outcome: StorageOutcome) {
         switch (request, outcome) {
         case (.update(_, let name, let update), .updated(let bytes, _, _, _)),
             (.hint(_, .update(_, let name, let update, _)), .updated(let bytes, _, _, _)):
-            // A replay is no edit, and must show what the writes that it contains show.
             guard case .put(let put, let seen, _, let now, _, _, _, _, _) = update,
-                put.metadata.intent?.has(.replays) != true,
                 let record = try? Siblings(encoded: bytes),
                 let version = record.versions.first(where: { $0.dot == put.dot }),
-                var edit = put.metadata.intent?.has(.settles) == true ? .settle : self.edits[name]
+                var edit = Self.isJoin(put) ? .settle : self.edits[name]
             else { return }
             // A plain `SET` travels with its TTL, and gets its expiry from the coordinator.
             if case .set(let value, _) = edit { edit = .set(value, end: version.expiry?.milliseconds) }
