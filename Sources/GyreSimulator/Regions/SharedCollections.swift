@@ -51,7 +51,7 @@ final class SharedCollections {
         case 0: "DEL contested"
         case 1 where self.expires: "EXPIRE contested 3"
         case 2, 3: "PERSIST contested"
-        case 4 where self.random.chance(1, in: 3): "SET contested 1 EX 1000"
+        case 4 where self.random.chance(1, in: 3): self.expires ? "SET contested 1 EX 1000" : "SET contested 1"
         case 5...7: "ZREM contested \(member)"
         case 8...10: "ZADD contested 5 \(member)"
         case 11...16: "ZINCRBY contested 1 \(member)"
