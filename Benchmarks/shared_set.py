@@ -10,7 +10,7 @@ import time
 from rig import Launcher, Leaderboard, Network, Table, markdown
 
 
-def shared_set_table(program: str, seconds: float = 30) -> Table:
+def shared_set_table(program: str, seconds: float = 15) -> Table:
     table = [["Members", "Writing regions", "Link bytes per command", "Median lag (ms)", "Longest lag (ms)", "Failed commands"]]
     with Launcher(program) as launcher:
         regions = Network(launcher).linked_regions()
