@@ -44,6 +44,14 @@ extension SimWorld {
         machine.format = .newest
     }
 
+    /// Upgrades the nodes that were rolled back after another region had adopted `format`, as the link's error advises.
+    func upgradeNodes(below format: FormatVersion) throws(Violation) {
+        for machine in self.members where machine.format < format {
+            self.mark(.formatRefused)
+            try self.restart(machine, at: .newest, after: .zero)
+        }
+    }
+
     /// Whether two nodes accept each other's formats in a handshake. If not, an operator upgrades the refused node.
     func acceptFormats(_ a: SimNode, _ b: SimNode) throws(Violation) -> Bool {
         let (older, newer) = a.format < b.format ? (a, b) : (b, a)

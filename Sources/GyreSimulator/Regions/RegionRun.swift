@@ -181,6 +181,8 @@ final class RegionRun {
         if let violation = self.violation { throw violation }
         regions.cut(nil)
         for world in self.worlds { try world.heal() }
+        let adopted = self.worlds.flatMap(\.members).map(\.diskFormat).max() ?? .first
+        for world in self.worlds { try world.upgradeNodes(below: adopted) }
         try regions.wait(.seconds(8))
         try self.expect("INV 8", regions) {
             self.worlds.first { !$0.isAgreed }.map { "the nodes of \($0.plan.regions.name) do not agree on the ring" }
