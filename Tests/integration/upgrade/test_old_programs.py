@@ -84,7 +84,10 @@ def test_old_program_restores_into_a_strict_database(cluster, old):
 def test_old_program_refuses_a_newer_backup_and_does_not_build_on_it(cluster, old):
     node = filled(cluster)
     store = cluster.directory / "backups"
-    current = node.json("backup", store)["backup"]
+    receipt = node.json("backup", store)
+    if node.json("backup", cluster.directory / "old", binary=old)["format"] == receipt["format"]:
+        pytest.skip("the earlier version writes the same backup format")
+    current = receipt["backup"]
     target = cluster(1, prefix="target", partitions=8, binary=old)[0]
     assert "newer version" in target.gyre("restore", store, code=74).stderr
     assert target.client()("DBSIZE") == 0
