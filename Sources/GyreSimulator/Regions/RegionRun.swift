@@ -181,8 +181,7 @@ final class RegionRun {
         if let violation = self.violation { throw violation }
         regions.cut(nil)
         for world in self.worlds { try world.heal() }
-        let adopted = self.worlds.flatMap(\.members).map(\.diskFormat).max() ?? .first
-        for world in self.worlds { try world.upgradeNodes(below: adopted) }
+        try self.upgradeRefusedNodes()
         try regions.wait(.seconds(8))
         try self.expect("INV 8", regions) {
             self.worlds.first { !$0.isAgreed }.map { "the nodes of \($0.plan.regions.name) do not agree on the ring" }
@@ -234,8 +233,15 @@ final class RegionRun {
         try trial.run()
     }
 
+    /// A region may adopt a format at any time after it has seen it on all nodes of the others.
+    private func upgradeRefusedNodes() throws(Violation) {
+        let adopted = self.worlds.flatMap(\.members).map(\.diskFormat).max() ?? .first
+        for world in self.worlds { try world.upgradeNodes(below: adopted) }
+    }
+
     private func expect(_ invariant: String, _ regions: LinkedRegions, _ objection: () -> String?) throws(Violation) {
         for _ in 0..<240 {
+            try self.upgradeRefusedNodes()
             if objection() == nil { return }
             self.readFeeds()
             try regions.wait(.milliseconds(500))
