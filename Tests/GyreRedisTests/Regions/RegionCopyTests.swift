@@ -58,6 +58,20 @@ struct RegionCopyTests {
         #expect(regions.clusters[0].storedNames == [])
     }
 
+    /// The first start leases new dots, after which only its recorded life shows that the disk was behind.
+    @Test(arguments: 1...4)
+    func aRegionThatIsPutBackAndLosesPowerAtOnceUnlinksItself(steps: Int) throws {
+        let regions = try LinkedRegions.linked([1, 1])
+        regions.clusters[1].copyDisks()
+        try regions.ask(["SET a 1"], in: 1)
+        try regions.wait(.seconds(3))
+        try regions.putBack(1)
+        try #require(try regions.clusters[1].cutPower(of: 0, afterSteps: steps, within: .seconds(1)))
+        try regions.clusters[1].start(0)
+        try regions.wait(.seconds(10))
+        #expect(regions.removals(in: 1) == [.putBack])
+    }
+
     @Test func aRestartedNodeLinksOnlyAfterItHasMetAMember() throws {
         let regions = try LinkedRegions.linked([1, 3])
         regions.clusters[1].copyDisks()

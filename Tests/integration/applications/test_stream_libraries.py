@@ -87,7 +87,8 @@ def test_bullmq_events(url):
         queue, done = Queue("events", {"connection": url}), []
         events = QueueEvents("events", {"connection": url, "lastEventId": "0"})
         events.on("completed", lambda event, *_: done.append(int(event["returnvalue"])))
-        worker = Worker("events", work, {"connection": url})
+        # The default socket timeout equals the worker's blocking time. If `close` fails to cancel the read, it is retried forever.
+        worker = Worker("events", work, {"connection": f"{url}?socket_timeout=60"})
         await queue.addBulk([{"name": "job", "data": {"number": number}} for number in JOBS])
         await all_once(done)
         for one in (worker, events, queue):
