@@ -207,6 +207,7 @@ package struct Node: ~Copyable {
         self.now = now
         self.requestLog.exempt = ownClient
         self.turnLog()
+        self.keepLife()
         self.leaseDots()
         if self.membership.me.replaces != nil, !self.healing.mustRebuild { self.retireReplaced() }
         self.resumeInRing()

@@ -1,5 +1,7 @@
 import GyreBase
 import GyreMessages
+import GyreStorage
+import NIOCore
 
 /// Detects nodes of other regions that run on copies of disks (docs/internals/regions.md). A copy has the IDs of its original, so only
 /// the life of its process and the ceiling of its dots tell them apart.
@@ -12,6 +14,12 @@ extension Node {
 
     /// The most rival processes that are remembered for one connection.
     private static let rivalsMax = 8
+
+    /// Records the present life. This must precede its first lease, or a crash would hide that the disk was put back.
+    mutating func keepLife() {
+        guard let document = self.regions.startDocument.take() else { return }
+        self.store(.keep(self.diskTag(.region(.lifeKept)), document: .regions, document.fieldBytes))
+    }
 
     /// Nil if the sender of `hello` is the only process of its node, and its disk has all that it has reported.
     mutating func copyObjection(to hello: LinkHello) -> CopyObjection? {

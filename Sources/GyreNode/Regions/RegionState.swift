@@ -160,6 +160,8 @@ final class RegionState {
     var remotes: [RemoteRegion] = []
     var fills: FirstFills
     var lives: [NodeLife]
+    /// The document from the disk with the present life added, until it is written back; nil without links.
+    var startDocument: RegionDocument?
     /// The document that the disk has; nil before the first of this life.
     var kept: RegionDocument?
     /// The tag of its write. That one does not raise the ceiling of dots, or two regions would note each other's for ever.
@@ -215,6 +217,10 @@ final class RegionState {
             let note = document.notes.first { $0.region == record.name } ?? RegionNote(region: record.name)
             return RemoteRegion(record, note, options: options)
         }
+        guard !self.remotes.isEmpty else { return }
+        var started = document
+        started.lives = self.lives
+        self.startDocument = started
     }
 
     var own: RegionRecord? { self.staged.records.first { $0.region == self.name && !$0.isRemoved } }
@@ -257,6 +263,7 @@ enum RegionWork {
     case read(Shipment, for: RemoteRegion)
     case merge(Arrival, place: Int)
     case inspect(PendingReplay)
+    case lifeKept
 }
 
 extension MemberRecord {
