@@ -58,6 +58,8 @@ def test_remove_and_status_name_the_node_that_blocks_the_rebuild(cluster):
     assert said == sentence + "\n"
     assert sentence in status["problems"] and status["rebuild_waiting_for"] == ["n5"]
 
+    # The command may look the name up at any node.
+    until(lambda: all(states(node).get("n4") != "down" for node in nodes.running), "all nodes know of the removal")
     assert "n4 was already removed" in nodes[0].gyre("remove", "n4", "n5", code=64).stderr
     assert states(nodes[0])["n5"] == "down"
 
