@@ -72,6 +72,21 @@ struct ReplicaChangeTests {
         #expect(cluster.nodes.count { $0.disk.siblings(name) != nil } == 1)
     }
 
+    @Test(arguments: [QuorumSize.standard, .all, .count(3)])
+    func letsALockThatOutlastsTheChangeUseTheNewQuorum(reads: QuorumSize) throws {
+        let cluster = try self.cluster(3, replicas: 3)
+        let owner = try self.onlyOwner(of: "k", in: cluster)
+        cluster.ask(owner, try cluster.put("v", "k", seen: .overwrite, writes: .all))
+        try self.propose(1, in: cluster)
+        // The lock keeps choosing other owners until this node is the only one.
+        cluster.loses = { if case .lock = $0 { true } else { false } }
+        let get = GetRequest(name: try cluster.name("k"), reads: reads, lock: RequestID(client: 7, sequence: 1))
+        try #require(cluster.ask(owner, .get(get), timeout: .seconds(3)) == nil)
+        try self.advance(cluster) { _ in cluster.latestAnswer(owner) != nil }
+        #expect(cluster.nodes[owner].node.quorum.replicas == 1)
+        #expect(values(cluster.latestAnswer(owner)) == ["v"], "\(String(describing: cluster.latestAnswer(owner)))")
+    }
+
     @Test func takesDefaultsAlongAndCutsWhatBucketsAskFor() throws {
         let cluster = try self.cluster(5, replicas: 3)
         let bucket = try BucketName(ByteBuffer(string: "default"))

@@ -88,8 +88,12 @@ struct LockOperation {
     var wish: ReadOptions
     /// Whether it stands in line where somebody else was first.
     let waits: Bool
-    /// R and PR: so many replicas must have been read, as for a get.
-    var needs: (all: Int, primaries: Int)
+    /// The R of the request.
+    let reads: QuorumSize
+    /// The PR of the request.
+    let primaryReads: QuorumSize
+    /// How many replicas must have been read: R and PR in the ring from which the owners were chosen.
+    var needs = (all: 0, primaries: 0)
     let began: Instant
     /// Until then the client waits.
     var deadline: Instant

@@ -53,11 +53,11 @@ extension Node {
             return self.locks[index].followers.append(target)
         }
         let deadline = self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), Self.waitMost))
-        let needs = self.needed(by: get) ?? (self.quorum.reads, 0)
         let index = self.locks.place(
             LockOperation(
                 id: id, name: get.name, target: target, put: put,
-                wish: ReadOptions(headOnly: get.headOnly, journal: get.journal), waits: get.waitsForLock, needs: needs,
+                wish: ReadOptions(headOnly: get.headOnly, journal: get.journal), waits: get.waitsForLock,
+                reads: get.reads, primaryReads: get.primaryReads,
                 began: self.now.instant,
                 deadline: deadline,
                 trace: self.traces.incoming))
@@ -74,6 +74,10 @@ extension Node {
         let token = self.locks[index].name.token
         let replicas = self.replicaSet(of: token, isSloppy: false, isRead: false)
         let overlap = self.overlap(in: self.locks[index].name.bucket)
+        // N may have changed since the previous choice.
+        let needs = self.neededToRead(
+            in: self.locks[index].name.bucket, self.locks[index].reads, primaries: self.locks[index].primaryReads)
+        self.locks[index].needs = needs ?? (self.quorum.reads, 0)
         var readers: [NodeID] = []
         readers.reserveCapacity(replicas.owners.count)
         var isLonely = true

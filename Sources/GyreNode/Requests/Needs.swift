@@ -78,11 +78,20 @@ extension Node {
 
     /// R and PR; nil when a number is not one of 1 to N.
     mutating func needed(by get: GetRequest) -> (all: Int, primaries: Int)? {
-        let (bucket, quorums) = (self.buckets.table.properties(of: get.name.bucket), self.quorums)
+        let quorums = self.quorums
         guard get.reads.fits(quorums), get.primaryReads.fits(quorums) else { return nil }
-        return quorums.read.sizes(
-            get.reads.filled(by: bucket?.reads), get.primaryReads.filled(by: bucket?.primaryReads),
-            standard: quorums.read.reads)
+        return self.neededToRead(in: get.name.bucket, get.reads, primaries: get.primaryReads)
+    }
+
+    /// R and PR of an admitted request in the ring that reads go to. A number from a larger N counts as all replicas.
+    mutating func neededToRead(
+        in bucket: ByteBuffer, _ reads: QuorumSize, primaries: QuorumSize
+    ) -> (all: Int, primaries: Int)? {
+        let properties = self.buckets.table.properties(of: bucket)
+        let quorum = self.quorum
+        return quorum.sizes(
+            reads.filled(by: properties?.reads), primaries.filled(by: properties?.primaryReads),
+            standard: quorum.reads)
     }
 
     /// W and PW in each ring; nil when a number is not one of 1 to N.

@@ -17,8 +17,9 @@ extension Node {
             id: RequestID(client: own.id.number, sequence: self.transactions.nextTag()), name: get.name, target: target,
             put: nil,
             wish: ReadOptions(headOnly: get.headOnly, journal: get.journal), waits: false,
-            needs: self.needed(by: get) ?? (self.quorum.reads, 0), began: self.now.instant,
+            reads: get.reads, primaryReads: get.primaryReads, began: self.now.instant,
             deadline: self.now.instant.advanced(by: Self.waitMost), trace: nil)
+        operation.needs = self.needed(by: get) ?? (self.quorum.reads, 0)
         operation.transaction = own
         operation.strict = self.strictLock(in: get.name.bucket, isFirm: false)
         operation.readers = own.keys[place].replicas.owners.filter { own.holder($0) != nil }
