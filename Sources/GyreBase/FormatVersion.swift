@@ -80,8 +80,10 @@ extension FormatVersion {
     /// Regions replay each other's journal entries. An older program would ship a replayed write back, and would lose
     /// the hidden numbers of its entry.
     package static let regionReplay = Self(rawValue: 23)
+    /// Nodes take consistent cuts for backups, and admit one backup per destination.
+    package static let backupCuts = Self(rawValue: 24)
     /// The format that this program reads, and writes once all members read it.
-    package static let newest = Self.regionReplay
+    package static let newest = Self.backupCuts
 
     /// Every format, oldest first. `FormatTableTests` compares it with docs/operating/upgrade.md.
     package static let table = [
@@ -108,6 +110,7 @@ extension FormatVersion {
         Row(.directMessages, firstRelease: "0.17.0", diskUpgrade: .never),
         Row(.largeValues, firstRelease: "0.19.0", diskUpgrade: .automatic),
         Row(.regionReplay, firstRelease: "0.20.0", diskUpgrade: .automatic),
+        Row(.backupCuts, firstRelease: "0.21.0", diskUpgrade: .never),
     ]
 }
 

@@ -1,0 +1,17 @@
+import GyreBase
+import GyreClient
+import GyreMessages
+
+/// The replicas that a backup copies from: the views of a consistent cut, or the live stores of older nodes.
+protocol BackupSource: Sendable {
+    /// The owners of a partition, including those that are down.
+    func owners(of partition: Int) -> [NodeID]
+
+    /// Asks one owner about its replica of a partition. An owner that fails counts as down.
+    func ask(_ question: ExchangeQuestion, about partition: Int, at owner: NodeID) async throws(GyreError)
+        -> ExchangeAnswer
+
+    /// The records of a partition that may be in no owner's replica: hints, and the prepared records of committed
+    /// transactions. Each key is passed once, as a whole record. They must be merged after the owners' records.
+    func forEachAddition(in partition: Int, _ take: ([NamedRecord]) async throws -> Void) async throws
+}
