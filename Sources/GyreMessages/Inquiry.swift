@@ -52,13 +52,20 @@ package struct Inquiry: Hashable, Sendable {
         /// Turn `strict-redis` off for the cluster.
         package static let strictRedisOff = Self(rawValue: 27)
 
+        /// The start, progress or result of a backup, or a request for the lease of its destination.
+        package static let backupNotice = Self(rawValue: 28)
+        /// The state of the backups to each destination.
+        package static let backups = Self(rawValue: 29)
+        /// Two nodes merge their records of backups.
+        package static let backupExchange = Self(rawValue: 30)
+
         /// What whoever asks must be allowed. Keys, clients and settings of all buckets are for administrators.
         package var accessNeed: AccessNeed {
             switch self {
-            case .links, .founding, .regions: .status
+            case .links, .founding, .regions, .backups: .status
             case .regionBarrier: .login
             case .usage, .jobs: .everywhere(.list)
-            case .backupEnded: .everywhere(.read)
+            case .backupEnded, .backupNotice: .everywhere(.read)
             default: .everywhere(.admin)
             }
         }
@@ -70,13 +77,13 @@ package struct Inquiry: Hashable, Sendable {
             case .largestKeys, .hotKeys: "top"
             case .connections: "connections"
             case .jobs: "jobs"
-            case .backupEnded: "backup"
+            case .backupEnded, .backupNotice, .backupExchange: "backup"
             case .userTable: "backup users"
             case .knownUsers: "user list"
             case .settings: "settings"
             case .changeSettings: "settings set"
             case .report: "report"
-            case .links, .founding, .regions: "status"
+            case .links, .founding, .regions, .backups: "status"
             case .changeRegions: "region change"
             case .regionBarrier: "region wait"
             case .changes: "watch"
