@@ -163,6 +163,7 @@ let package = Package(
         module(
             "GyreSecurity",
             ["GyreBase", "GyreSystem", "GyreMessages", crypto, cryptoExtras, certificates, asn1, nioCore]),
+        module("GyreS3", ["GyreBase", "GyreSystem", "GyreTLS", crypto, nioCore, nioHTTP1, nioPosix, nioSSL]),
         module("GyreMetrics", [coreMetrics]),
         module("GyreTracing", ["GyreBase", lifecycle, tracing]),
         module(
@@ -176,7 +177,7 @@ let package = Package(
             "GyreBackup",
             [
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMerkle", "GyreMessages", "GyreRing", "GyreStorage",
-                "GyreClient", "GyreData", "GyreReports", "GyreInquiries", "GyreSystem", nioCore,
+                "GyreClient", "GyreData", "GyreReports", "GyreInquiries", "GyreS3", "GyreSystem", nioCore,
             ]
         ),
         module(

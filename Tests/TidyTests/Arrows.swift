@@ -40,13 +40,14 @@ enum Arrows {
         "GyreTLS": words("GyreSystem NIOSSL NIOTLS NIOCore").union(platform),
         "GyreSecurity": words("GyreBase GyreSystem GyreMessages Crypto CryptoExtras X509 SwiftASN1 NIOCore").union(
             platform),
+        "GyreS3": words("GyreBase GyreSystem GyreTLS Crypto NIOCore NIOHTTP1 NIOPosix NIOSSL").union(platform),
         "GyreMetrics": words("CoreMetrics").union(platform),
         "GyreTracing": words("GyreBase Tracing ServiceLifecycle").union(platform),
         "GyreReports": words(
             "GyreBase GyreCausality GyreMembership GyreMessages GyreClient GyreInquiries GyreSystem NIOCore FoundationEssentials"
         ),
         "GyreBackup": words(
-            "GyreBase GyreCausality GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreClient GyreData GyreReports GyreInquiries GyreSystem NIOCore"
+            "GyreBase GyreCausality GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreClient GyreData GyreReports GyreInquiries GyreS3 GyreSystem NIOCore"
         ).union(platform),
         "GyreTables": words("GyreBase GyreCausality GyreClient GyreData GyreRedis GyreReports GyreSystem NIOCore")
             .union(platform),

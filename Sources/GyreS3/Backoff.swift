@@ -1,0 +1,15 @@
+import NIOCore
+
+/// Capped exponential backoff with jitter.
+struct Backoff: Sendable {
+    let first: TimeAmount
+    let cap: TimeAmount
+
+    /// The wait after the failed attempt number `attempt`, counted from 1: between half and all of a limit that doubles.
+    func delay(after attempt: Int, using random: inout some RandomNumberGenerator) -> TimeAmount {
+        precondition(attempt >= 1)
+        var limit = self.first.nanoseconds
+        for _ in 1..<attempt { limit = min(limit * 2, self.cap.nanoseconds) }
+        return .nanoseconds(Int64.random(in: (limit / 2)...limit, using: &random))
+    }
+}

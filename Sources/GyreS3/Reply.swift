@@ -1,0 +1,98 @@
+import NIOCore
+import NIOHTTP1
+
+/// An HTTP response, which keeps only as much of the body as the request needs.
+struct Reply: Sendable {
+    private static let errorBytesMax = 64 << 10
+
+    let head: HTTPResponseHead
+    private(set) var body = ByteBuffer()
+    /// True once more has arrived than is needed. The rest need not be read.
+    private(set) var hasSurplus = false
+
+    private var bytesToSkip: UInt64 = 0
+    private var bytesMax: Int
+    /// Whether bytes beyond `bytesMax` are dropped. Otherwise they are an error.
+    private var dropsSurplus = true
+
+    init(_ head: HTTPResponseHead, to request: S3Request) throws(RequestFailure) {
+        self.head = head
+        self.bytesMax = Self.errorBytesMax
+        guard self.isSuccess else { return }
+        if let range = request.range, head.status.code != 206 {
+            // The server has ignored the range, and sends the whole object.
+            self.bytesToSkip = range.lowerBound
+            self.bytesMax = Int(clamping: range.upperBound - range.lowerBound)
+            return
+        }
+        self.bytesMax = request.replyBytesMax
+        self.dropsSurplus = false
+        guard let length = self.contentLength else { return }
+        guard length <= UInt64(self.bytesMax) else {
+            throw RequestFailure.tooLarge("the reply", bytesMax: self.bytesMax)
+        }
+        self.body.reserveCapacity(Int(length))
+    }
+
+    var isSuccess: Bool { (200...299).contains(self.head.status.code) }
+    var contentLength: UInt64? { UInt64(self.head.headers.first(name: "content-length") ?? "") }
+
+    mutating func append(_ chunk: ByteBuffer) throws(RequestFailure) {
+        let skipped = Int(min(self.bytesToSkip, UInt64(chunk.readableBytes)))
+        self.bytesToSkip -= UInt64(skipped)
+        let bytes = chunk.readableBytesView.dropFirst(skipped)
+        let room = self.bytesMax - self.body.readableBytes
+        if bytes.count > room {
+            guard self.dropsSurplus else { throw RequestFailure.tooLarge("the reply", bytesMax: self.bytesMax) }
+            self.hasSurplus = true
+        }
+        self.body.writeImmutableBuffer(ByteBuffer(bytes.prefix(room)))
+    }
+
+    /// Checks that a successful reply is the result of `request`, so that no other web server can pass for a store.
+    func check(answers request: S3Request) throws(RequestFailure) {
+        precondition(self.isSuccess)
+        let status = self.head.status.code
+        switch request.operation {
+        case .put:
+            guard status == 200, self.head.headers.contains(name: "etag") else {
+                throw RequestFailure.notS3("the reply does not confirm the upload with an ETag (HTTP \(status))")
+            }
+        case .get(let range?) where status == 206:
+            try self.checkPart(range)
+        case .get, .list:
+            guard status == 200 else { throw RequestFailure.notS3("the reply has the unexpected status \(status)") }
+        case .delete:
+            return
+        }
+    }
+
+    /// The size of the whole object, according to a successful reply to a GET.
+    var objectSize: UInt64? { self.head.status.code == 206 ? self.contentRange?.objectSize : self.contentLength }
+
+    private func checkPart(_ range: Range<UInt64>) throws(RequestFailure) {
+        guard let part = self.contentRange, part.first == range.lowerBound,
+            part.last == min(range.upperBound, part.objectSize) - 1
+        else {
+            throw RequestFailure.notS3("the reply has a different range of bytes than was requested")
+        }
+        guard UInt64(self.body.readableBytes) == part.last - part.first + 1 else {
+            throw RequestFailure.network("the length of the reply differs from its Content-Range")
+        }
+    }
+
+    private struct ContentRange {
+        let first: UInt64
+        let last: UInt64
+        let objectSize: UInt64
+    }
+
+    /// Parses `bytes FIRST-LAST/SIZE`.
+    private var contentRange: ContentRange? {
+        let fields = (self.head.headers.first(name: "content-range") ?? "").split { " -/".contains($0) }
+        guard fields.count == 4, fields[0] == "bytes", let first = UInt64(fields[1]), let last = UInt64(fields[2]),
+            let size = UInt64(fields[3]), first <= last, last < size
+        else { return nil }
+        return ContentRange(first: first, last: last, objectSize: size)
+    }
+}

@@ -1,0 +1,159 @@
+import Glibc
+import GyreBase
+import GyreSystem
+package import NIOCore
+import NIOHTTP1
+
+/// Reads and writes the objects of one bucket.
+///
+/// Every call blocks its thread until it has succeeded or its retries are used up. Calls may come from several threads
+/// at once, but not from an event loop. A write or deletion that throws may still have taken effect.
+package final class S3Client: Sendable {
+    private let bucket: String
+    private let settings: S3Settings
+    private let address: Endpoint
+    private let connections: ConnectionPool
+
+    /// Does not contact the store.
+    package init(bucket: String, settings: S3Settings) throws(S3Error) {
+        try S3Location.check(bucket: bucket)
+        let address = settings.address(ofBucket: bucket)
+        let connections = try ConnectionPool(address: address, settings: settings)
+        self.bucket = bucket
+        self.settings = settings
+        self.address = address
+        self.connections = connections
+    }
+
+    /// Creates or replaces an object. The store checks its hashes, and makes it visible completely or not at all.
+    package func put(_ key: String, _ body: ByteBuffer) throws(S3Error) {
+        let request = S3Request(operation: .put(S3Request.Payload(body)), key: key)
+        guard body.readableBytes <= S3Request.objectBytesMax else {
+            throw self.error(.tooLarge("the object", bytesMax: S3Request.objectBytesMax), in: request)
+        }
+        _ = try self.perform(request)
+    }
+
+    /// Reads an object or a part of it. Like `pread`, it returns fewer bytes if the object ends before the range does.
+    package func get(_ key: String, range: Range<UInt64>? = nil) throws(S3Error) -> ByteBuffer {
+        let request = S3Request(operation: .get(range: range), key: key)
+        if let range {
+            guard !range.isEmpty else { return ByteBuffer() }
+            guard range.upperBound - range.lowerBound <= UInt64(S3Request.objectBytesMax) else {
+                throw self.error(.tooLarge("the range", bytesMax: S3Request.objectBytesMax), in: request)
+            }
+        }
+        let reply = try self.perform(request)
+        return reply.isSuccess ? reply.body : ByteBuffer()
+    }
+
+    /// Returns nil if the object does not exist.
+    package func size(of key: String) throws(S3Error) -> UInt64? {
+        // A reply to HEAD has no error code, so a missing bucket would look like a missing object.
+        let request = S3Request(operation: .get(range: 0..<1), key: key)
+        let reply: Reply
+        do throws(S3Error) {
+            reply = try self.perform(request)
+        } catch {
+            guard error.kind == .notFound else { throw error }
+            return nil
+        }
+        guard reply.isSuccess else { return 0 }
+        guard let size = reply.objectSize else {
+            throw self.error(.notS3("the reply does not state the object's size"), in: request)
+        }
+        return size
+    }
+
+    /// Lists all keys that start with `prefix`. With a delimiter, keys that have it after the prefix are grouped.
+    package func list(prefix: String, delimiter: String? = nil) throws(S3Error) -> S3Listing {
+        var query = ["list-type": "2", "encoding-type": "url", "prefix": prefix]
+        query["delimiter"] = delimiter
+        var listing = S3Listing()
+        var pages = 0
+        while true {
+            let request = S3Request(operation: .list(query: query), key: prefix)
+            let reply = try self.perform(request)
+            let page: ListingPage
+            do throws(RequestFailure) {
+                page = try ListingPage(reply.body, prefix: prefix)
+            } catch {
+                throw self.error(error, in: request)
+            }
+            listing.objects += page.entries.objects
+            listing.prefixes += page.entries.prefixes
+            pages += 1
+            guard listing.objects.count + listing.prefixes.count <= S3Listing.entriesMax, pages <= S3Listing.pagesMax
+            else {
+                let cause = "the listing has more than \(S3Listing.entriesMax) entries or \(S3Listing.pagesMax) pages"
+                let failure = RequestFailure(kind: .other, cause: cause, advice: "use a prefix that holds only backups")
+                throw self.error(failure, in: request)
+            }
+            guard let token = page.continuationToken else { return listing }
+            guard token != query["continuation-token"] else {
+                throw self.error(.notS3("the store returned the same page twice"), in: request)
+            }
+            query["continuation-token"] = token
+        }
+    }
+
+    /// Succeeds also if the object does not exist.
+    package func delete(_ key: String) throws(S3Error) {
+        do throws(S3Error) {
+            _ = try self.perform(S3Request(operation: .delete, key: key))
+        } catch {
+            guard error.kind == .notFound else { throw error }
+        }
+    }
+
+    /// Returns a successful reply, or status 416 for a range that starts beyond the end of the object.
+    private func perform(_ request: S3Request) throws(S3Error) -> Reply {
+        try self.checkKey(of: request)
+        var random = SystemRandomNumberGenerator()
+        var attempts = 0
+        while true {
+            attempts += 1
+            do throws(RequestFailure) {
+                return try self.attempt(request)
+            } catch {
+                guard error.isTransient, attempts < self.settings.attempts else {
+                    throw self.error(error, in: request, attempts: attempts)
+                }
+            }
+            Self.sleep(self.settings.backoff.delay(after: attempts, using: &random))
+        }
+    }
+
+    private func attempt(_ request: S3Request) throws(RequestFailure) -> Reply {
+        let head = Signature.signedHead(of: request, at: self.address, settings: self.settings, time: WallTime.current)
+        let reply = try self.connections.send(request, head: head)
+        if reply.head.status.code == 416, request.range != nil { return reply }
+        guard reply.isSuccess else { throw ErrorReply(reply, to: request, settings: self.settings).failure }
+        try reply.check(answers: request)
+        return reply
+    }
+
+    /// A request with an empty key would address the bucket itself, and could create or delete it.
+    private func checkKey(of request: S3Request) throws(S3Error) {
+        if case .list = request.operation { return }
+        guard (1...S3Request.keyBytesMax).contains(request.key.utf8.count) else {
+            let cause = "a key must be 1 to \(S3Request.keyBytesMax) bytes long"
+            throw self.error(RequestFailure(kind: .settings, cause: cause, advice: "check the prefix"), in: request)
+        }
+    }
+
+    private func error(_ failure: RequestFailure, in request: S3Request, attempts: Int = 1) -> S3Error {
+        let subject = "cannot \(request.action) s3://\(self.bucket)/\(request.key) at \(self.settings.endpoint)"
+        let count = attempts > 1 ? " after \(attempts) attempts" : ""
+        return S3Error(kind: failure.kind, description: "\(subject)\(count): \(failure.cause); \(failure.advice)")
+    }
+
+    private static func sleep(_ amount: TimeAmount) {
+        let nanoseconds = Int(amount.nanoseconds)
+        var remaining = timespec(tv_sec: nanoseconds / 1_000_000_000, tv_nsec: nanoseconds % 1_000_000_000)
+        while true {
+            var requested = remaining
+            guard nanosleep(&requested, &remaining) != 0, errno == EINTR else { return }
+        }
+    }
+}

@@ -1,0 +1,66 @@
+import NIOCore
+
+/// An object in a listing.
+package struct S3Object: Hashable, Sendable {
+    /// The whole key, including the prefix that was listed.
+    package let key: String
+    package let size: UInt64
+
+    package init(key: String, size: UInt64) {
+        self.key = key
+        self.size = size
+    }
+}
+
+/// All objects under a prefix, in the order in which the store returned them.
+package struct S3Listing: Equatable, Sendable {
+    static let entriesMax = 1_000_000
+    /// A store may return pages with few or no entries, so the number of entries alone does not end a listing.
+    static let pagesMax = 10_000
+
+    package var objects: [S3Object] = []
+    /// The common prefixes. Each includes the prefix that was listed, and ends with the delimiter.
+    package var prefixes: [String] = []
+}
+
+/// One reply to ListObjectsV2.
+struct ListingPage {
+    private(set) var entries = S3Listing()
+    /// Nil on the last page.
+    private(set) var continuationToken: String?
+
+    /// Refuses a page that may be incomplete, because callers delete files that no listed backup needs.
+    init(_ body: ByteBuffer, prefix: String) throws(RequestFailure) {
+        guard let root = XMLNode.parse(body), root.name == "ListBucketResult" else {
+            throw RequestFailure.notS3("the reply is not a bucket listing")
+        }
+        // A store that ignores encoding-type omits this element.
+        let isEncoded = root["EncodingType"] == "url"
+        for child in root.children {
+            if child.name == "Contents" {
+                guard let size = UInt64(child["Size"] ?? "") else {
+                    throw RequestFailure.notS3("the listing has an object without a size")
+                }
+                let key = try Self.key(child["Key"], isEncoded: isEncoded, prefix: prefix)
+                self.entries.objects.append(S3Object(key: key, size: size))
+            } else if child.name == "CommonPrefixes" {
+                self.entries.prefixes.append(try Self.key(child["Prefix"], isEncoded: isEncoded, prefix: prefix))
+            }
+        }
+        guard root["IsTruncated"] != "false" else { return }
+        // The token is opaque, and is not percent-encoded even if the keys are.
+        guard let token = root["NextContinuationToken"], !token.isEmpty else {
+            throw RequestFailure.notS3("the listing is incomplete and has no ListObjectsV2 continuation token")
+        }
+        self.continuationToken = token
+    }
+
+    private static func key(_ text: String?, isEncoded: Bool, prefix: String) throws(RequestFailure) -> String {
+        guard let text, let key = isEncoded ? URIEncoding.decode(text) : text,
+            key.utf8.count <= S3Request.keyBytesMax, key.utf8.starts(with: prefix.utf8)
+        else {
+            throw RequestFailure.notS3("the listing has a key that is malformed or outside the requested prefix")
+        }
+        return key
+    }
+}

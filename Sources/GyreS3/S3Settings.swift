@@ -1,0 +1,73 @@
+import NIOCore
+
+/// The endpoint, the region and the credentials, from the standard `AWS_…` environment variables.
+package struct S3Settings: Sendable {
+    static let attemptsDefault = 6
+    static let attemptsMax = 100
+
+    let credentials: Credentials
+    let region: String
+    /// Nil for Amazon S3.
+    let customEndpoint: Endpoint?
+    /// The file of trusted certificate authorities, or nil for those of the system.
+    let caBundlePath: String?
+    /// How often a request is sent at most, including the first time.
+    let attempts: Int
+
+    var connectTimeout = TimeAmount.seconds(10)
+    /// An attempt fails after this long without progress. There is no limit on its total duration.
+    var stallTimeout = TimeAmount.seconds(30)
+    var backoff = Backoff(first: .milliseconds(500), cap: .seconds(20))
+
+    /// An empty variable counts as unset. An error names the variable, but never repeats its value.
+    package init(environment: [String: String]) throws(S3Error) {
+        let variables = environment.filter { !$0.value.isEmpty }
+        self.credentials = try Credentials(environment: variables)
+        self.region = try Self.parseRegion(variables)
+        self.customEndpoint = try Self.parseEndpoint(variables)
+        self.caBundlePath = variables["AWS_CA_BUNDLE"]
+        self.attempts = try Self.parseAttempts(variables)
+    }
+
+    /// The URL of the service, without a bucket. It contains no secrets.
+    package var endpoint: String { (self.customEndpoint ?? Endpoint.amazon(region: self.region)).description }
+
+    /// Where the requests for `bucket` go: to a host of its own at Amazon, and otherwise to a path.
+    func address(ofBucket bucket: String) -> Endpoint {
+        var address = self.customEndpoint ?? Endpoint.amazon(region: self.region)
+        // Amazon's wildcard certificate covers a single DNS label, so a name with dots cannot be part of the host.
+        let isLabel = bucket.utf8.count <= 63 && bucket.isAlphanumeric(or: "-") && bucket == bucket.lowercased()
+        if self.customEndpoint == nil, isLabel {
+            address.host = "\(bucket).\(address.host)"
+        } else {
+            address.path += "/\(bucket)"
+        }
+        return address
+    }
+
+    private static func parseRegion(_ variables: [String: String]) throws(S3Error) -> String {
+        for name in ["AWS_REGION", "AWS_DEFAULT_REGION"] {
+            guard let region = variables[name] else { continue }
+            guard region.utf8.count <= 63, region.isAlphanumeric(or: "-_") else {
+                throw S3Error.settings("\(name) is not the name of a region, such as eu-west-1")
+            }
+            return region
+        }
+        return "us-east-1"
+    }
+
+    private static func parseEndpoint(_ variables: [String: String]) throws(S3Error) -> Endpoint? {
+        for name in ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"] {
+            if let text = variables[name] { return try Endpoint.parse(text, name: name) }
+        }
+        return nil
+    }
+
+    private static func parseAttempts(_ variables: [String: String]) throws(S3Error) -> Int {
+        guard let text = variables["AWS_MAX_ATTEMPTS"] else { return self.attemptsDefault }
+        guard let attempts = Int(text), (1...self.attemptsMax).contains(attempts) else {
+            throw S3Error.settings("AWS_MAX_ATTEMPTS must be a number from 1 to \(self.attemptsMax)")
+        }
+        return attempts
+    }
+}
