@@ -11,6 +11,7 @@ import time
 
 from harness import Launcher
 from integration.backup.backups import RECORDINGS, copy_of, fill_sample, flip_bit, named, single
+from integration.backup.earlier_backups import LARGE_STRING, LONG_LIST
 from integration.upgrade.stores import wait_for_ballots
 
 
@@ -39,6 +40,16 @@ def backup2(site, home):
     return ["format2"]
 
 
+def backup4(site, home):
+    """0.10.0: a backup in format 3, and a later one in format 4, which also has a list in segments."""
+    fill_sample(site)
+    assert site.report("backup", home / "format4")["format"] == 3
+    for start in range(0, len(LONG_LIST), 100):
+        assert site.call(("RPUSH", "long", *LONG_LIST[start : start + 100])) == [start + 100]
+    assert site.report("backup", home / "format4")["format"] == 4
+    return ["format4"]
+
+
 def backup5(site, home):
     """0.15.0: a backup whose records have ballots."""
     wait_for_ballots(site.nodes[0])
@@ -47,8 +58,17 @@ def backup5(site, home):
     return ["format5"]
 
 
+def backup6(site, home):
+    """0.20.0: a backup with a string that was changed in place."""
+    wait_for_ballots(site.nodes[0])
+    fill_sample(site)
+    assert site.call(("SET", "large", LARGE_STRING[:-1]), ("APPEND", "large", LARGE_STRING[-1])) == ["OK", len(LARGE_STRING)]
+    assert site.report("backup", home / "format6")["format"] == 6
+    return ["format6"]
+
+
 def main():
-    recordings = {"backup1": backup1, "backup2": backup2, "backup5": backup5}
+    recordings = {"backup1": backup1, "backup2": backup2, "backup4": backup4, "backup5": backup5, "backup6": backup6}
     if len(sys.argv) != 3 or sys.argv[1] not in recordings:
         sys.exit(__doc__)
     name, binary = sys.argv[1:]
