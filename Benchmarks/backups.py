@@ -1,0 +1,92 @@
+"""The throughput of backups, their pause, and their effect on 64 clients that write.
+
+usage: backups.py GYRE [GIGABYTES] [EARLIER_GYRE]
+
+With EARLIER_GYRE, that program backs up and restores the same cluster in turn with GYRE.
+"""
+
+import shutil
+import statistics
+import sys
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from typing import Any, NamedTuple
+
+from rig import Cluster, Result, Rig, Table, markdown, resp_ports
+
+VALUE_BYTES = 4_000
+WRITES = "SET hot:KEY VALUE100"
+HOT_KEYS = 10_000
+WINDOW_SECONDS = 2
+INCREMENTAL_BACKUPS = 5
+TIMEOUT = 3_600
+
+
+class Run(NamedTuple):
+    """One task, and the windows of load that ran beside it."""
+
+    seconds: float
+    receipt: dict[str, Any]
+    windows: list[Result]
+
+
+def measure(task: Callable[[], dict[str, Any]], load: Callable[[], Result] | None) -> Run:
+    def timed() -> Run:
+        began = time.monotonic()
+        receipt = task()
+        return Run(time.monotonic() - began, receipt, [])
+
+    windows = []
+    with ThreadPoolExecutor(1) as pool:
+        future = pool.submit(timed)
+        while load and not future.done():
+            windows.append(load())
+        return future.result()._replace(windows=windows)
+
+
+def row(title: str, runs: list[Run], data_bytes: float = 0) -> list[str]:
+    seconds = statistics.median(run.seconds for run in runs)
+    pauses = [run.receipt["pause_ms"] for run in runs if run.receipt.get("pause_ms") is not None]
+    cells = [title, f"{seconds:.1f}", f"{data_bytes / seconds / 1e6:.0f}" if data_bytes else "", f"{max(pauses):.0f}" if pauses else ""]
+    windows = [window for run in runs for window in run.windows]
+    if not windows:
+        return [*cells, "", "", ""]
+    cells.append(f"{statistics.median(window.rate for window in windows):,.0f}")
+    cells.append(f"{statistics.median(window.p99 for window in windows):.1f}")
+    cells.append(f"{max(window.longest for window in windows):.0f}")
+    return cells
+
+
+def backup_rows(rig: Rig, nodes: Cluster, program: str, data_bytes: float) -> Table:
+    store = rig.directory / "backups"
+    load = partial(rig.load, resp_ports(nodes), WRITES, WINDOW_SECONDS, HOT_KEYS)
+    back_up = partial(nodes[0].json, "backup", store, binary=program, timeout=TIMEOUT)
+    table = [row("Full backup, idle cluster", [measure(back_up, None)], data_bytes)]
+    shutil.rmtree(store)
+    table.append(row("64 writers, no backup", [Run(WINDOW_SECONDS, {}, [load()]) for _ in range(5)]))
+    table.append(row("Full backup, 64 writers", [measure(back_up, load)], data_bytes))
+    table.append(row("Incremental backup, 64 writers", [measure(back_up, load) for _ in range(INCREMENTAL_BACKUPS)]))
+    (target,) = rig.cluster(nodes[0].binary, 1)
+    restore = partial(target.json, "restore", store, binary=program, timeout=TIMEOUT)
+    table.append(row("Restore into one node", [measure(restore, None)], data_bytes))
+    target.kill()
+    shutil.rmtree(target.data)
+    shutil.rmtree(store)
+    return table
+
+
+def main(program: str, gigabytes: str = "2", earlier: str | None = None) -> None:
+    header = ["Task", "Time (s)", "MB/s", "Longest pause (ms)", "Writes per second", "p99 (ms)", "Longest write (ms)"]
+    keys = int(float(gigabytes) * 1e9) // VALUE_BYTES
+    with Rig() as rig:
+        nodes = rig.cluster(program)
+        rig.load(resp_ports(nodes), f"SET key:NEXT VALUE{VALUE_BYTES}", TIMEOUT, keys)
+        nodes.wait_until_healthy(TIMEOUT)
+        for client in filter(None, (program, earlier)):
+            print(f"{client}\n\n{markdown([header, *backup_rows(rig, nodes, client, keys * VALUE_BYTES)])}\n", flush=True)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
