@@ -24,6 +24,7 @@ package enum MetricCatalogue {
         ("Node health", health),
         ("Hints, lag and anti-entropy", healing),
         ("Regions", regions),
+        ("Backups", backups),
         ("Connections", connections),
         ("Process", process),
         ("The HTTP listener", http),
@@ -244,6 +245,21 @@ package enum MetricCatalogue {
         MetricFamily(
             "gyre_region_sent_bytes_total", .counter, unit: "bytes", labels: ["region"],
             "Bytes of records that this node has sent to the remote region."),
+    ]
+
+    private static let backups: [MetricFamily] = [
+        gauge(
+            "backup_last_success_timestamp_seconds", "seconds", by: "destination",
+            "End of the last successful backup as a Unix timestamp, or 0 if none has succeeded."),
+        gauge(
+            "backup_last_failure_timestamp_seconds", "seconds", by: "destination",
+            "Time of the last failed or interrupted backup as a Unix timestamp, or 0 if none has failed."),
+        gauge(
+            "backup_max_age_seconds", "seconds", by: "destination",
+            "Age at which the last successful backup becomes overdue, set with `--max-age`, or 0 if there is no limit."),
+        gauge(
+            "backup_monitored_since_timestamp_seconds", "seconds", by: "destination",
+            "Time at which `--max-age` was first set as a Unix timestamp, or 0 if there is no limit."),
     ]
 
     private static let connections: [MetricFamily] = [

@@ -6,6 +6,16 @@ package func countText(_ count: some BinaryInteger, _ singular: String, _ plural
 /// A fraction from 0 to 1 as a percentage with one decimal, as in `33.3%`.
 package func percentText(_ fraction: Double) -> String { "\((fraction * 1_000).rounded() / 10)%" }
 
+/// A length of time in its two largest units: `45s`, `3m10s`, `2h5m`, `3d4h`.
+package func ageText(seconds: UInt64) -> String {
+    switch seconds {
+    case ..<60: "\(seconds)s"
+    case ..<3_600: "\(seconds / 60)m\(seconds % 60)s"
+    case ..<86_400: "\(seconds / 3_600)h\(seconds / 60 % 60)m"
+    default: "\(seconds / 86_400)d\(seconds / 3_600 % 24)h"
+    }
+}
+
 extension Duration {
     /// The duration in seconds, rounded so that it prints with at most three decimals.
     package var roundedSeconds: Double {

@@ -14,9 +14,13 @@ extension StatusSummary {
             to: LinksQuestion(), of: status.members(with: LinksQuestion.counter), timeout: timeout)
         async let waits = client.answers(
             to: FoundingQuestion(), of: status.members(with: FoundingQuestion.counter), timeout: timeout)
+        async let backups = client.answers(
+            to: BackupsQuestion(), of: status.members(with: BackupsQuestion.counter), timeout: timeout)
         async let regions = RegionSummary(status, client, timeout: timeout)
         let change = status.isRingChanging || status.hasAbsentMembers ? try? await client.ringReport() : nil
-        return StatusSummary(status, change, links: await links, foundingWaits: await waits, regions: await regions)
+        return StatusSummary(
+            status, change, links: await links, foundingWaits: await waits, regions: await regions,
+            backups: BackupSummary(Array(await backups.values)))
     }
 }
 

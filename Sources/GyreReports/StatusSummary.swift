@@ -68,7 +68,12 @@ package struct StatusSummary: Sendable {
     /// One a member, by name.
     package let rows: [Row]
     /// What an operator should look at, a sentence each; empty when all is well.
-    package let problems: [String]
+    package var problems: [String] { self.clusterProblems + (self.ignoresBackups ? [] : self.backups.problems) }
+    /// Whether an overdue backup is left out of `problems`, as for a restart that waits for healthy nodes.
+    package var ignoresBackups = false
+    /// The age and result of the last backups.
+    package let backups: BackupSummary
+    private let clusterProblems: [String]
     /// The cluster ID; nil while no node that answered has one.
     package let clusterID: ClusterID?
     /// The first report, for what is the same on all nodes; nil when none answered.
@@ -90,8 +95,10 @@ package struct StatusSummary: Sendable {
     /// Looks at what every node said, at the change of the ring if one goes on, and at why nodes dial in vain.
     package init(
         _ status: ClusterStatus, _ change: RingReport? = nil, links: [NodeID: [LinkFault]] = [:],
-        foundingWaits: [NodeID: FoundingQuestion.Answer] = [:], regions: RegionSummary = RegionSummary()
+        foundingWaits: [NodeID: FoundingQuestion.Answer] = [:], regions: RegionSummary = RegionSummary(),
+        backups: BackupSummary = BackupSummary()
     ) {
+        self.backups = backups
         self.regions = regions
         self.strictness = StrictnessSummary(status)
         let reach = Reachability(status, links: links)
@@ -119,7 +126,7 @@ package struct StatusSummary: Sendable {
         self.openness = Self.openness(self.rows)
         self.deletion = DeletionSummary(self.rows, isRingChanging: status.isRingChanging, regions: regions)
         self.rebuild = RebuildSummary(status, change)
-        self.problems =
+        self.clusterProblems =
             Self.problems(self.rows, status) + self.rebuild.problems + Self.blocked(self.rows, status, change)
             + regions.problems
     }
@@ -220,6 +227,7 @@ package struct StatusSummary: Sendable {
             ("open", self.openness.map { .text($0) } ?? .null),
             ("transactions", self.transactions.map(JSONText.text) ?? JSONText.null),
             ("strict", .object(self.strictness.fields)), ("notes", JSONText(notes: self.strictness.note)),
+            ("backups", self.backups.json),
         ]
         return .object(fields + self.rebuild.fields + self.regions.fields)
     }

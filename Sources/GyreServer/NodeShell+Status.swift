@@ -18,6 +18,9 @@ extension NodeShell {
         if let id = self.node.clusterID {
             report.counters.append(StatusReport.Counter(name: "\(StatusReport.clusterIDPrefix)\(id)", value: 1))
         }
+        if self.backupNote?.monitor.ledger.isEmpty == false {
+            report.counters.append(StatusReport.Counter(name: BackupsQuestion.counter, value: 1))
+        }
         if self.foundingWait.isWaiting {
             report.counters.append(StatusReport.Counter(name: FoundingQuestion.counter, value: 1))
         }

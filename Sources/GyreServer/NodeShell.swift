@@ -356,6 +356,7 @@ final class NodeShell {
         self.continuePresence()
         self.sampleUsage()
         self.sampleRegions()
+        self.backupNote?.monitor.onSecond(self)
         var sample = ServerSample(
             node: self.node.counters, connections: self.connections.count, requestBytes: self.requests.bytes,
             loopDelay: self.longestDelay)

@@ -110,11 +110,13 @@ struct ExporterTests {
             let shown = Set(exporter.familyNames)
             let known = Set(MetricCatalogue.families.map(\.name))
             #expect(shown.subtracting(known).isEmpty, "not explained: \(shown.subtracting(known).sorted())")
-            // What has a series only once there is a hint, or another region.
+            // What has a series only once there is a hint, another region, or a backup.
             let later: Set = [
                 "gyre_hints_pending", "gyre_hint_bytes", "gyre_replication_lag_seconds", "gyre_region_connected",
                 "gyre_region_lag_seconds", "gyre_region_sent_bytes_total", "gyre_region_waiting_bytes",
-                "gyre_region_incoming_lag_seconds", "gyre_region_filling",
+                "gyre_region_incoming_lag_seconds", "gyre_region_filling", "gyre_backup_max_age_seconds",
+                "gyre_backup_last_success_timestamp_seconds", "gyre_backup_last_failure_timestamp_seconds",
+                "gyre_backup_monitored_since_timestamp_seconds",
             ]
             #expect(known.subtracting(shown).isSubset(of: later), "missing: \(known.subtracting(shown).sorted())")
         }

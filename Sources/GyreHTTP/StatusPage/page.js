@@ -113,7 +113,8 @@ async function pollStatus() {
       for (const problem of status.problems) add(list, "li", problem);
     }
     list.hidden = wrong === 0;
-    $("open").textContent = [status.transactions, status.strict?.summary, ...(status.notes ?? []), status.open]
+    const backups = (status.backups ?? []).filter((one) => one.max_age_s !== null).map((one) => one.summary);
+    $("open").textContent = [status.transactions, status.strict?.summary, ...(status.notes ?? []), status.open, ...backups]
       .filter(Boolean).join("; ");
     showNodes();
     showHints();

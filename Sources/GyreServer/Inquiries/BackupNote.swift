@@ -15,6 +15,8 @@ final class BackupNote {
     private(set) var last: NotedBackup?
     /// When that came, if it was in this life of the node.
     private(set) var cameAt: Instant?
+    /// The starts, results and leases, which have a file of their own that older programs ignore.
+    let monitor: BackupMonitor
     private let file: NoteFile
     /// Clients must not wait for the syncs of the file.
     private let queue = DispatchQueue(label: "gyre.backup-note")
@@ -22,6 +24,7 @@ final class BackupNote {
 
     /// Reads the file. One that is damaged is no reason not to serve: other nodes have theirs, and the next backup replaces it.
     init(in directory: DataDirectory, _ log: Logger) {
+        self.monitor = BackupMonitor(in: directory, log)
         self.file = NoteFile("last-backup.json", in: directory)
         var reason = "the file is corrupt"
         do {
@@ -59,5 +62,8 @@ final class BackupNote {
     }
 
     /// A write must not outlast the loop that hears of its end, nor the lock of the directory.
-    func finish() { self.queue.sync {} }
+    func finish() {
+        self.queue.sync {}
+        self.monitor.finish()
+    }
 }

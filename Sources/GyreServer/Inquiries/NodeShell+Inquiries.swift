@@ -70,6 +70,7 @@ extension NodeShell {
         case .backupEnded:
             guard let note = self.backupNote else { return then(.failed(.notMember)) }
             self.answer(inquiry, then) { (asked: BackupEnded, done) in note.keep(asked, self, then: done) }
+        case .backupNotice, .backups, .backupExchange: self.answerAboutBackups(inquiry, then: then)
 
         case .settings:
             self.answer(inquiry, then) { (_: SettingsQuestion, done) in done(.success(self.settingsAnswer)) }
@@ -81,6 +82,22 @@ extension NodeShell {
 
         default:
             then(.failed(.badRequest("\(self.name) runs version \(gyreVersion), which does not support this request")))
+        }
+    }
+
+    private func answerAboutBackups(_ inquiry: Inquiry, then: @escaping (ClientResponse) -> Void) {
+        guard let monitor = self.backupNote?.monitor else { return then(.failed(.notMember)) }
+        switch inquiry.topic {
+        case .backupNotice:
+            self.answer(inquiry, then) { (notice: BackupNotice, done) in monitor.take(notice, self, then: done) }
+        case .backupExchange:
+            self.answer(inquiry, then) { (exchange: BackupExchange, done) in
+                monitor.merge(exchange.ledger, self)
+                done(.success(monitor.ledger))
+            }
+        default:
+            let answer = BackupsQuestion.Answer(monitor.ledger, now: self.clusterTime.milliseconds)
+            then(BackupsQuestion.response(.success(answer)))
         }
     }
 

@@ -26,6 +26,8 @@ struct StatusCommand: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
     @Flag(help: "Also show removed nodes. --json always includes them.") var all = false
     @Flag(help: "Print one line and report the cluster's health in the exit code.") var check = false
+    @Flag(help: "Do not count an overdue backup as a problem, for example during a rolling restart.")
+    var ignoreBackups = false
     @Flag(help: "Refresh until you press Ctrl-C. With --json, print one line per refresh.") var watch = false
     @Flag(help: "Show Bloom filter statistics instead: lookups and SSTable reads avoided on each node.")
     var bloom = false
@@ -60,7 +62,9 @@ struct StatusCommand: AsyncParsableCommand {
 
     private func look(_ client: GyreClient) async throws -> StatusSummary {
         do throws(GyreError) {
-            return try await StatusSummary.gather(client, timeout: self.cluster.timeout.duration / 2)
+            var summary = try await StatusSummary.gather(client, timeout: self.cluster.timeout.duration / 2)
+            summary.ignoresBackups = self.ignoreBackups
+            return summary
         } catch {
             // For whoever checks, a node that hangs is as silent as one that is gone.
             guard self.check, error.exitCode == .quorumMissed else { throw error }

@@ -67,11 +67,12 @@ extension StatusSummary {
             return table.lines
         }
         let whole = table(Self.columns, isShort: false)
-        let versions = [
+        let notes: [String?] = [
             self.clusterID.map { "cluster ID \($0)" }, self.regions.text, self.versions, self.staleSettings,
             self.transactions, self.strictness.text, self.strictness.note.map { "note: \($0)" }, self.deletions,
             self.openness,
-        ].compactMap { $0 }
+        ]
+        let versions = notes.compactMap { $0 } + self.backups.lines
         guard let width = StandardStreams.columns else {
             return whole + versions + [self.problems.isEmpty ? "healthy" : self.problems.joined(separator: "; ")]
         }

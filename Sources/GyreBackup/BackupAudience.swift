@@ -1,0 +1,75 @@
+import GyreBase
+import GyreClient
+import GyreInquiries
+import GyreMembership
+import GyreMessages
+import GyreReports
+import NIOCore
+import Synchronization
+
+/// The nodes that a backup reports to.
+final class BackupAudience: Sendable {
+    private static let timeoutSeconds: Int64 = 2
+
+    private let client: GyreClient
+    private let known: Mutex<[MemberRecord]>
+
+    init(_ client: GyreClient, _ status: ClusterStatus) {
+        self.client = client
+        self.known = Mutex(status.members.filter { $0.state != .removed })
+    }
+
+    /// The members that have not been removed.
+    var members: [MemberRecord] { self.known.withLock { $0 } }
+
+    /// Looks for nodes that have joined or left. If no node answers, the list stays as it is.
+    func refresh() async {
+        guard let report = try? await self.client.freshReport(until: .now() + .seconds(Self.timeoutSeconds)) else {
+            return
+        }
+        self.known.withLock { members in
+            for record in report.members.map(\.record) {
+                let old = members.first { $0.node == record.node }
+                members.removeAll { $0.node == record.node }
+                members.append(old?.merged(with: record) ?? record)
+            }
+            members.removeAll { $0.state == .removed }
+        }
+    }
+
+    /// Asks all members that read `format`, at the same time.
+    func ask<Asked: Question>(_ question: Asked, format: FormatVersion = .backupCuts) async
+        -> [MemberAnswer<Asked.Answer>]
+    {
+        let members = self.members.filter { $0.format >= format }
+        let timeout = Duration.seconds(Self.timeoutSeconds)
+        return await withTaskGroup(of: MemberAnswer<Asked.Answer>.self) { group in
+            for member in members {
+                group.addTask { await self.client.inquire(question, of: member, timeout: timeout) }
+            }
+            return await group.reduce(into: []) { $0.append($1) }
+        }
+    }
+
+    /// Counts the answers to a request for the lease. Nodes that are still joining have no vote, but may refuse.
+    func votes(in answers: [MemberAnswer<BackupNotice.Answer>]) -> LeaseVotes {
+        let voters = Set(self.members.filter { $0.state != .joining }.map(\.node))
+        var votes = LeaseVotes(voters: voters.count)
+        for answer in answers {
+            guard case .success(let value) = answer.result else { continue }
+            if let busy = value.busyMilliseconds {
+                votes.refusals.append(.milliseconds(min(busy, BackupNotice.leaseMilliseconds)))
+            } else if voters.contains(answer.member.node) {
+                votes.grants += 1
+            }
+        }
+        return votes
+    }
+}
+
+extension MemberAnswer {
+    /// Why the member did not answer; nil if it did.
+    var failure: GyreError? {
+        if case .failure(let error) = self.result { error } else { nil }
+    }
+}

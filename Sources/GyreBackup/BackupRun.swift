@@ -1,0 +1,228 @@
+import GyreBase
+package import GyreClient
+import GyreInquiries
+import GyreMembership
+import GyreReports
+import Synchronization
+
+/// One run of `gyre backup`. Reports its start and result to the nodes, and holds the lease of its destination.
+///
+/// See docs/internals/backup-monitoring.md.
+package final class BackupRun: Sendable {
+    private static let renewalSeconds = 2
+    /// The time that `confirmLease` leaves its caller before another backup can be admitted.
+    private static let leaseMargin = Duration.seconds(7)
+    /// Long enough for the lease of a killed backup to expire.
+    private static let admissionWaitMax = Duration.milliseconds(BackupNotice.leaseMilliseconds) + .seconds(5)
+    private static let majorityWaitMax = Duration.seconds(5)
+    /// How often a result is sent if no node takes it.
+    private static let reportsMax = 3
+
+    private let id = UInt64.random(in: 0...UInt64.max)
+    private let start = ContinuousClock.now
+    private let audience: BackupAudience
+    private let path: String
+    private let name: String
+    private let needsLease: Bool
+    private let meter: any BackupMeter
+    private let term = Mutex<LeaseTerm?>(nil)
+
+    private init(_ audience: BackupAudience, destination: String, needsLease: Bool, _ meter: any BackupMeter) {
+        self.audience = audience
+        self.path = destination
+        self.name = BackupNotice.name(of: destination)
+        self.needsLease = needsLease
+        self.meter = meter
+    }
+
+    /// Runs `body`, which makes the backup and removes old ones, and records its start and result on the nodes.
+    /// - Parameters:
+    ///   - client: a client of the cluster.
+    ///   - destination: the canonical name of the directory or S3 location.
+    ///   - needsLease: whether the nodes must keep other backups to this destination out.
+    ///   - maxAge: the age at which the last backup becomes overdue. Nil leaves the present limit in effect.
+    ///   - meter: receives warnings.
+    ///   - body: all work that can fail.
+    package static func perform(
+        _ client: GyreClient, destination: String, needsLease: Bool, maxAge: Duration?, _ meter: any BackupMeter,
+        _ body: @Sendable (BackupRun) async throws -> BackupReceipt
+    ) async throws -> BackupReceipt {
+        let status = try await client.gatherStatus(timeout: .seconds(2), acceptsMissingFigures: true)
+        let run = BackupRun(BackupAudience(client, status), destination: destination, needsLease: needsLease, meter)
+        let maxAgeMilliseconds = maxAge.map { max(1, Self.milliseconds(in: $0)) }
+        let receipt: BackupReceipt
+        do {
+            if needsLease { try await run.acquireLease(maxAgeMilliseconds: maxAgeMilliseconds) }
+            await run.reportStart(maxAgeMilliseconds: maxAgeMilliseconds)
+            receipt = try await Heartbeat.run(everySeconds: Self.renewalSeconds, beat: { await run.renew() }) {
+                try await body(run)
+            }
+        } catch let busy as Busy {
+            // The backup that is running reports its own result.
+            throw busy.error
+        } catch {
+            await run.reportFailure(error, maxAgeMilliseconds: maxAgeMilliseconds)
+            throw error
+        }
+        await run.reportSuccess(receipt)
+        return receipt
+    }
+
+    /// Clears the maximum age and the results of a destination on all nodes.
+    package static func forget(_ client: GyreClient, destination: String) async throws {
+        let status = try await client.gatherStatus(timeout: .seconds(2), acceptsMissingFigures: true)
+        let audience = BackupAudience(client, status)
+        let name = BackupNotice.name(of: destination)
+        let known = try ClusterAnswers(await audience.ask(BackupsQuestion()))
+        guard BackupSummary(known.answers.map(\.answer)).records.contains(where: { $0.destination == name }) else {
+            throw GyreError(
+                .badRequest, "no backup to \(name) is recorded",
+                try: "run 'gyre status --json', which lists the destinations under \"backups\"")
+        }
+        // One answer is enough, because the nodes exchange their records.
+        _ = try ClusterAnswers(await audience.ask(BackupNotice(.forget, destination: name, run: 0)))
+    }
+
+    /// Returns only if no other backup can be admitted to the destination for the next seven seconds.
+    package func confirmLease() async throws {
+        guard self.needsLease else { return }
+        while true {
+            let remaining = self.term.withLock { $0?.remaining(at: self.elapsed) } ?? .zero
+            if remaining >= Self.leaseMargin { return }
+            guard remaining > .zero else {
+                throw BackupError(
+                    "the lease on \(self.name) has expired because a majority of the nodes did not renew it, so "
+                        + "another backup may be running; check 'gyre status' and run the backup again")
+            }
+            try await Task.sleep(for: .milliseconds(100))
+        }
+    }
+
+    private var elapsed: Duration { ContinuousClock.now - self.start }
+
+    private static func milliseconds(in duration: Duration) -> UInt64 {
+        UInt64(exactly: (duration / .milliseconds(1)).rounded()) ?? 0
+    }
+
+    private func notice(_ event: BackupNotice.Event) -> BackupNotice {
+        BackupNotice(event, destination: self.name, run: self.id)
+    }
+
+    // MARK: - The lease
+
+    /// Another backup holds the lease.
+    private struct Busy: Error {
+        let error: BackupError
+    }
+
+    private func acquireLease(maxAgeMilliseconds: UInt64?) async throws {
+        if let old = self.audience.members.first(where: { $0.format < .backupCuts }) {
+            throw BackupError(
+                "node \(old.name) runs Gyre \(old.softwareVersion), and a backup to S3 requires 0.21.0 or later on "
+                    + "all nodes; upgrade it, or back up to a directory")
+        }
+        var request = self.notice(.reserve)
+        // The limit also applies if this run is refused because another one hangs.
+        request.maxAgeMilliseconds = maxAgeMilliseconds
+        var hasSaidWaiting = false
+        while true {
+            let requested = self.elapsed
+            let answers = await self.audience.ask(request)
+            let votes = self.audience.votes(in: answers)
+            if votes.admitsNewRun { return self.term.withLock { $0 = LeaseTerm(requested: requested) } }
+            let failures = answers.compactMap(\.failure)
+            if let denial = failures.first(where: \.isDenied) { throw denial }
+            _ = await self.audience.ask(self.notice(.withdraw))
+            if votes.refusals.isEmpty, requested > Self.majorityWaitMax {
+                throw GyreError.membersUnreachable(
+                    "a backup to \(self.name) needs a lease from more than half of the nodes, but only "
+                        + "\(votes.grants) of \(votes.voters) granted it: \(failures.first?.message ?? "no response")")
+            }
+            if votes.showsLiveHolder(afterWaiting: requested) || requested > Self.admissionWaitMax {
+                throw Busy(
+                    error: BackupError("another backup to \(self.name) is running; try again when it has finished"))
+            }
+            if !votes.refusals.isEmpty, !hasSaidWaiting {
+                hasSaidWaiting = true
+                self.meter.say(
+                    "another backup holds the lease on \(self.name); if it was interrupted, the lease expires within "
+                        + "\(BackupNotice.leaseMilliseconds / 1_000) seconds")
+            }
+            // Two runs that have split the votes must not keep colliding.
+            try await Task.sleep(for: .milliseconds(Int.random(in: 200...600)))
+        }
+    }
+
+    private func renew() async {
+        await self.audience.refresh()
+        _ = await self.reportRunning(self.notice(.running))
+    }
+
+    private func reportRunning(_ notice: BackupNotice) async -> [MemberAnswer<BackupNotice.Answer>] {
+        let requested = self.elapsed
+        var notice = notice
+        // A lease that has ended is of no use to this run, and must not keep the next one out.
+        notice.renewsLease = self.term.withLock { ($0?.remaining(at: requested) ?? .zero) > .zero }
+        let answers = await self.audience.ask(notice)
+        if notice.renewsLease, self.audience.votes(in: answers).isGranted {
+            self.term.withLock { $0?.renew(requested: requested, granted: self.elapsed) }
+        }
+        return answers
+    }
+
+    // MARK: - Reports
+
+    private func reportStart(maxAgeMilliseconds: UInt64?) async {
+        var notice = self.notice(.running)
+        notice.maxAgeMilliseconds = maxAgeMilliseconds
+        let answers = await self.reportRunning(notice)
+        guard maxAgeMilliseconds != nil else { return }
+        let warning = "--max-age has no effect: "
+        if answers.isEmpty {
+            self.meter.warn(warning + "it requires nodes that run Gyre 0.21.0 or later")
+        } else if let failure = Self.failure(ofAll: answers) {
+            self.meter.warn("no node has confirmed --max-age: \(failure.message)")
+        } else if answers.contains(where: { (try? $0.result.get())?.isLimitRefused == true }) {
+            self.meter.warn(
+                warning + "\(BackupLedger.limitsMax) other destinations already have a maximum age; clear one with "
+                    + "'gyre backup DESTINATION --forget'")
+        }
+    }
+
+    private func reportSuccess(_ receipt: BackupReceipt) async {
+        let ended = BackupEnded(
+            path: self.path, keys: receipt.keys, bytes: receipt.bytes,
+            milliseconds: receipt.endedMilliseconds - min(receipt.endedMilliseconds, receipt.beganMilliseconds))
+        async let noted = self.audience.ask(ended, format: .inquiries)
+        let failure = await self.report(self.notice(.succeeded))
+        let jobsFailure = Self.failure(ofAll: await noted)
+        guard let error = failure ?? jobsFailure else { return }
+        self.meter.warn("the backup is complete, but no node has recorded it: \(error.message)")
+    }
+
+    private func reportFailure(_ error: any Error, maxAgeMilliseconds: UInt64?) async {
+        var notice = self.notice(.failed)
+        notice.maxAgeMilliseconds = maxAgeMilliseconds
+        notice.elapsedMilliseconds = Self.milliseconds(in: self.elapsed)
+        // The error may quote a part of the destination that its name leaves out.
+        if self.name == self.path {
+            notice.reason = BackupNotice.printable("\(error)", bytesMax: BackupNotice.reasonBytesMax)
+        }
+        // If this notice is lost, the run counts as interrupted, which is also a failure.
+        _ = await self.audience.ask(notice)
+    }
+
+    /// Sends a result until one node has recorded it. Returns the error if none has.
+    private func report(_ notice: BackupNotice) async -> GyreError? {
+        var failure: GyreError?
+        for _ in 0..<Self.reportsMax {
+            failure = Self.failure(ofAll: await self.audience.ask(notice))
+            guard failure?.isTemporary == true else { break }
+        }
+        return failure
+    }
+
+    private static func failure<Answer>(ofAll answers: [MemberAnswer<Answer>]) -> GyreError? {
+        answers.allSatisfy { $0.failure != nil } ? answers.first?.failure : nil
+    }
+}

@@ -1,0 +1,42 @@
+import GyreInquiries
+
+/// What the nodes answered to one request for the lease of a destination. Pure value.
+struct LeaseVotes: Sendable {
+    /// The nodes whose answers count, whether or not they answered.
+    var voters = 0
+    var grants = 0
+    /// For each refusal, the time until the other lease expires on that node.
+    var refusals: [Duration] = []
+
+    var isGranted: Bool { self.grants * 2 > self.voters }
+
+    /// Whether a new run may start. One refusal is enough to wait: after nodes have joined, the holder of the lease may be
+    /// known to only a minority.
+    var admitsNewRun: Bool { self.isGranted && self.refusals.isEmpty }
+
+    /// Whether a majority has seen the holder renew its lease since this run began to wait.
+    func showsLiveHolder(afterWaiting waited: Duration) -> Bool {
+        let unrenewed = Duration.milliseconds(BackupNotice.leaseMilliseconds) - waited
+        // The margin covers the time that the request took.
+        return self.refusals.count { $0 > unrenewed + .seconds(1) } * 2 > self.voters
+    }
+}
+
+/// How long a run can prove that it holds its lease. Times are measured from the start of the run. Pure value.
+struct LeaseTerm: Sendable {
+    /// Shorter than on the nodes, because their clocks may run faster.
+    static let length = Duration.milliseconds(BackupNotice.leaseMilliseconds) - .seconds(1)
+
+    private var end: Duration
+
+    /// A lease that a majority has granted in response to a request that was sent at that time.
+    init(requested: Duration) { self.end = requested + Self.length }
+
+    /// Extends the term. A term that has ended stays ended, because another backup may have run in the meantime.
+    mutating func renew(requested: Duration, granted: Duration) {
+        if granted < self.end { self.end = max(self.end, requested + Self.length) }
+    }
+
+    /// Zero or less once the term has ended.
+    func remaining(at now: Duration) -> Duration { self.end - now }
+}

@@ -1,0 +1,80 @@
+/// The records of all destinations. Nodes merge their ledgers, so a node that was down or has just joined catches up.
+///
+/// Every `now` is the cluster time in milliseconds since 1970. Pure value.
+package struct BackupLedger: Codable, Hashable, Sendable {
+    /// The most records. Beyond that, the oldest record without a maximum age is dropped.
+    package static let recordsMax = 32
+    /// The most destinations that can have a maximum age.
+    package static let limitsMax = 16
+
+    /// Sorted by destination. Includes the forgotten destinations, so that an outdated node cannot bring them back.
+    private var records: [BackupRecord] = []
+
+    /// An empty ledger.
+    package init() {}
+
+    /// Whether no backup has ever been recorded.
+    package var isEmpty: Bool { self.records.isEmpty }
+
+    /// The ledger as it is written to the disk.
+    package var durable: BackupLedger {
+        var ledger = self
+        ledger.records = self.records.map(\.durable)
+        return ledger
+    }
+
+    /// The records to show, sorted by destination.
+    package func records(at now: UInt64) -> [BackupRecord] {
+        self.records.map { $0.plausible(at: now) }.filter { !$0.isEmpty }
+    }
+
+    /// Records a notice. Returns false if its maximum age was not set because of `limitsMax`.
+    package mutating func apply(_ notice: BackupNotice, at now: UInt64) -> Bool {
+        var record = self.record(of: notice.destination, at: now)
+        let others = self.records.count { $0.maxAgeMilliseconds != nil && $0.destination != notice.destination }
+        let mayHaveLimit = others < Self.limitsMax || record.maxAgeMilliseconds != nil
+        if let milliseconds = notice.maxAgeMilliseconds, mayHaveLimit {
+            record.setMaxAge(milliseconds: milliseconds, at: now)
+        }
+        switch notice.event {
+        case .reserve, .withdraw: break
+        case .running: record.noteRunning(notice.run, at: now)
+        case .succeeded: record.noteSuccess(notice.run, at: now)
+        case .failed: record.noteFailure(notice.run, elapsedMilliseconds: notice.elapsedMilliseconds ?? 0, at: now)
+        case .forget: record.forget(at: now)
+        }
+        self.store(record)
+        return mayHaveLimit || notice.maxAgeMilliseconds == nil
+    }
+
+    /// Adds what another node knows.
+    package mutating func merge(_ other: BackupLedger, at now: UInt64) {
+        for theirs in other.records.prefix(Self.recordsMax) where BackupNotice.isName(theirs.destination) {
+            var record = self.record(of: theirs.destination, at: now)
+            record.merge(theirs.plausible(at: now))
+            self.store(record)
+        }
+    }
+
+    private func record(of destination: String, at now: UInt64) -> BackupRecord {
+        let known = self.records.first { $0.destination == destination }
+        return known?.plausible(at: now) ?? BackupRecord(destination: destination)
+    }
+
+    private mutating func store(_ record: BackupRecord) {
+        guard record.updated > 0 else { return }
+        self.records.removeAll { $0.destination == record.destination }
+        self.records.append(record)
+        if self.records.count > Self.recordsMax {
+            self.records.sort(by: Self.isMoreImportant)
+            self.records.removeLast()
+        }
+        self.records.sort { $0.destination < $1.destination }
+    }
+
+    private static func isMoreImportant(_ first: BackupRecord, than second: BackupRecord) -> Bool {
+        let hasLimit = first.maxAgeMilliseconds != nil
+        if hasLimit != (second.maxAgeMilliseconds != nil) { return hasLimit }
+        return (first.updated, first.destination) > (second.updated, second.destination)
+    }
+}

@@ -1,0 +1,37 @@
+package import GyreMessages
+
+/// Asks a node what it knows about the backups of its cluster.
+package struct BackupsQuestion: Question {
+    /// What one node knows.
+    package struct Answer: Codable, Sendable {
+        package let ledger: BackupLedger
+        /// The cluster time, in milliseconds since 1970.
+        package let now: UInt64
+
+        /// Joins the two.
+        package init(_ ledger: BackupLedger, now: UInt64) {
+            self.ledger = ledger
+            self.now = now
+        }
+    }
+
+    package static let topic = Inquiry.Topic.backups
+    /// The counter that a status report has if its node has recorded a backup. Only those nodes need to be asked.
+    package static let counter = "backups_recorded"
+
+    /// The question has no parts.
+    package init() {}
+}
+
+/// Gives a node's ledger to another node, which merges it and answers with the result.
+package struct BackupExchange: Question {
+    package typealias Answer = BackupLedger
+
+    package static let topic = Inquiry.Topic.backupExchange
+
+    /// The sender's ledger.
+    package let ledger: BackupLedger
+
+    /// Wraps a ledger.
+    package init(_ ledger: BackupLedger) { self.ledger = ledger }
+}
