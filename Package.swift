@@ -342,6 +342,7 @@ let package = Package(
             ]
         ),
         tests("GyreBackupTests", ["GyreBase", "GyreCausality", "GyreClient", "GyreMessages", "GyreBackup", nioCore]),
+        tests("GyreS3Tests", ["GyreBase", "GyreS3", "GyreSystem", nioCore, nioHTTP1, nioPosix]),
         tests("GyreTablesTests", ["GyreBase", "GyreTables", nioCore]),
         tests("GyreTracingTests", ["GyreBase", "GyreTracing", tracing]),
         tests("GyreSecurityTests", ["GyreBase", "GyreMessages", "GyreSecurity", "GyreSystem", "TestSize", nioCore]),

@@ -16,6 +16,7 @@ import shutil
 import time
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Self
 from urllib.parse import quote
 from xml.etree import ElementTree
 
@@ -27,7 +28,7 @@ REGION = "garage"
 
 
 def garage_binary() -> str | None:
-    """The program in GARAGE_SERVER, in PATH, or where Tests/steps/84-s3-backup installs it."""
+    """The program in GARAGE_SERVER, in PATH, or where Tests/steps/91-s3-backup installs it."""
     return os.environ.get("GARAGE_SERVER") or shutil.which("garage") or shutil.which("garage", path=ROOT / ".build/garage/bin")
 
 
@@ -75,7 +76,7 @@ class Garage(Process):
     def command(self) -> list[str]:
         return [self._binary, "--config", str(self._config), "server"]
 
-    def __enter__(self) -> "Garage":
+    def __enter__(self) -> Self:
         with contextlib.ExitStack() as on_error:
             on_error.callback(self.__exit__)
             self.start()
