@@ -54,9 +54,8 @@ package final class BackupRun: Sendable {
         do {
             if needsLease { try await run.acquireLease(maxAgeMilliseconds: maxAgeMilliseconds) }
             await run.reportStart(maxAgeMilliseconds: maxAgeMilliseconds)
-            receipt = try await Heartbeat.run(everySeconds: Self.renewalSeconds, beat: { await run.renew() }) {
-                try await body(run)
-            }
+            receipt = try await Heartbeat.run(
+                everySeconds: Self.renewalSeconds, beat: { await run.renew() }, while: { try await body(run) })
         } catch let busy as Busy {
             // The backup that is running reports its own result.
             throw busy.error

@@ -3,14 +3,14 @@ import Testing
 
 @Suite("Versions on the command line", .serialized, .showsNodeLogs)
 struct VersionTests {
-    @Test("a new cluster says nothing of going back, and its JSON offers no older version")
+    @Test("a new cluster says nothing of going back, and its JSON offers only versions of the same disk format")
     func newCluster() async throws {
         let node = try await ServedNode.start()
         let status = try await node.gyre(["status"]).out
         #expect(!status.contains("back") && !status.contains("format"), "\(status)")
         let format = try #require(try await node.gyre(["status", "--json"]).json["format"] as? [String: Any])
-        #expect(format["can_go_back_to"] is NSNull)
-        #expect(format["can_go_back_to_format"] is NSNull)
+        #expect(format["can_go_back_to"] as? String == "0.20.0")
+        #expect(format["can_go_back_to_format"] as? Int == 23)
     }
 
     @Test("the version and format of the program are in the table of upgrade.md, and the version is in the changelog")

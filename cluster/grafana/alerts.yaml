@@ -149,3 +149,29 @@ groups:
         annotations:
           summary: Nodes of region {{ $labels.region }} cannot be reached
           description: Until they are reachable, no region can reclaim the disk space of deleted and expired keys. Restore the connection, or remove the unreachable node or region.
+
+      # A node that was down has older records for a few seconds, so both backup rules use the newest record of any node.
+      # The failure of a manual backup, which has no --max-age, is reported for one day.
+      - alert: GyreBackupFailed
+        expr: >-
+          max by (job, destination) (gyre_backup_last_failure_timestamp_seconds)
+          > max by (job, destination) (gyre_backup_last_success_timestamp_seconds)
+          and (max by (job, destination) (gyre_backup_max_age_seconds) > 0
+          or time() - max by (job, destination) (gyre_backup_last_failure_timestamp_seconds) < 86400)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The last backup to {{ $labels.destination }} has failed
+          description: The backup ended with an error or was interrupted. The output of the backup job has the cause. Fix it and run the backup again.
+
+      # Until the first backup has succeeded, the age is counted from the first attempt.
+      - alert: GyreBackupOverdue
+        expr: >-
+          time() - (max by (job, destination) (gyre_backup_last_success_timestamp_seconds) > 0
+          or max by (job, destination) (gyre_backup_monitored_since_timestamp_seconds))
+          > (max by (job, destination) (gyre_backup_max_age_seconds) > 0)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: No backup to {{ $labels.destination }} has succeeded for {{ $value | humanizeDuration }}
+          description: Check that the timer or CronJob still runs, and read its output. If these backups are no longer needed, run 'gyre backup DESTINATION --forget'.
