@@ -132,49 +132,45 @@ tests:
           - { labels: '{alertname="GyreRegionDisconnected", region="us"}', value: 1 }
 
   - name: backups fail, stop, or have never succeeded
-    interval: 4m
+    interval: 1m
     input_series:
-      # One node has missed the success that followed a failure, and every later success.
-      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a",destination="fine"}', values: 60+240x420 }
-      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="a",destination="fine"}', values: 30x420 }
-      - { series: 'gyre_backup_max_age_seconds{job="gyre",instance="a",destination="fine"}', values: 93600x420 }
-      - { series: 'gyre_backup_monitored_since_timestamp_seconds{job="gyre",instance="a",destination="fine"}', values: 1x420 }
-      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="b",destination="fine"}', values: 10x420 }
-      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="b",destination="fine"}', values: 30x420 }
-      - { series: 'gyre_backup_max_age_seconds{job="gyre",instance="b",destination="fine"}', values: 93600x420 }
-      - { series: 'gyre_backup_monitored_since_timestamp_seconds{job="gyre",instance="b",destination="fine"}', values: 1x420 }
+      # Node b has missed all successes since a failure.
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a",destination="fine"}', values: 60+60x120 }
+      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="a",destination="fine"}', values: 30x120 }
+      - { series: 'gyre_backup_max_age_seconds{job="gyre",instance="a",destination="fine"}', values: 3600x120 }
+      - { series: 'gyre_backup_monitored_since_timestamp_seconds{job="gyre",instance="a",destination="fine"}', values: 1x120 }
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="b",destination="fine"}', values: 10x120 }
+      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="b",destination="fine"}', values: 30x120 }
+      - { series: 'gyre_backup_max_age_seconds{job="gyre",instance="b",destination="fine"}', values: 3600x120 }
+      - { series: 'gyre_backup_monitored_since_timestamp_seconds{job="gyre",instance="b",destination="fine"}', values: 1x120 }
       # The timer has stopped after one success.
-      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a",destination="stopped"}', values: 60x420 }
-      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="a",destination="stopped"}', values: 0x420 }
-      - { series: 'gyre_backup_max_age_seconds{job="gyre",instance="a",destination="stopped"}', values: 93600x420 }
-      - { series: 'gyre_backup_monitored_since_timestamp_seconds{job="gyre",instance="a",destination="stopped"}', values: 1x420 }
-      # The first attempt began after one hour, and failed.
-      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a",destination="never"}', values: _x15 0x405 }
-      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="a",destination="never"}', values: _x15 3600x405 }
-      - { series: 'gyre_backup_max_age_seconds{job="gyre",instance="a",destination="never"}', values: _x15 93600x405 }
-      - { series: 'gyre_backup_monitored_since_timestamp_seconds{job="gyre",instance="a",destination="never"}', values: _x15 3600x405 }
-      # A manual backup has failed.
-      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a",destination="manual"}', values: 0x420 }
-      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="a",destination="manual"}', values: 60x420 }
-      - { series: 'gyre_backup_max_age_seconds{job="gyre",instance="a",destination="manual"}', values: 0x420 }
-      - { series: 'gyre_backup_monitored_since_timestamp_seconds{job="gyre",instance="a",destination="manual"}', values: 0x420 }
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a",destination="stopped"}', values: 60x120 }
+      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="a",destination="stopped"}', values: 0x120 }
+      - { series: 'gyre_backup_max_age_seconds{job="gyre",instance="a",destination="stopped"}', values: 3600x120 }
+      - { series: 'gyre_backup_monitored_since_timestamp_seconds{job="gyre",instance="a",destination="stopped"}', values: 1x120 }
+      # The first attempt began after 30 minutes, and failed.
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a",destination="never"}', values: _x30 0x90 }
+      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="a",destination="never"}', values: _x30 1800x90 }
+      - { series: 'gyre_backup_max_age_seconds{job="gyre",instance="a",destination="never"}', values: _x30 3600x90 }
+      - { series: 'gyre_backup_monitored_since_timestamp_seconds{job="gyre",instance="a",destination="never"}', values: _x30 1800x90 }
+      # A manual backup failed 23 hours before the test's time 0.
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a",destination="manual"}', values: -90000x120 }
+      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="a",destination="manual"}', values: -82800x120 }
+      - { series: 'gyre_backup_max_age_seconds{job="gyre",instance="a",destination="manual"}', values: 0x120 }
+      - { series: 'gyre_backup_monitored_since_timestamp_seconds{job="gyre",instance="a",destination="manual"}', values: 0x120 }
     promql_expr_test:
       - expr: count by (alertname, destination) (ALERTS{alertname=~"GyreBackup.*", alertstate="firing"})
-        eval_time: 2h
+        eval_time: 55m
         exp_samples:
           - { labels: '{alertname="GyreBackupFailed", destination="never"}', value: 1 }
           - { labels: '{alertname="GyreBackupFailed", destination="manual"}', value: 1 }
       - expr: count by (alertname, destination) (ALERTS{alertname=~"GyreBackup.*", alertstate="firing"})
-        eval_time: 26h
-        exp_samples:
-          - { labels: '{alertname="GyreBackupFailed", destination="never"}', value: 1 }
-      - expr: count by (alertname, destination) (ALERTS{alertname=~"GyreBackup.*", alertstate="firing"})
-        eval_time: 26h30m
+        eval_time: 80m
         exp_samples:
           - { labels: '{alertname="GyreBackupFailed", destination="never"}', value: 1 }
           - { labels: '{alertname="GyreBackupOverdue", destination="stopped"}', value: 1 }
       - expr: count by (alertname, destination) (ALERTS{alertname=~"GyreBackup.*", alertstate="firing"})
-        eval_time: 27h30m
+        eval_time: 100m
         exp_samples:
           - { labels: '{alertname="GyreBackupFailed", destination="never"}', value: 1 }
           - { labels: '{alertname="GyreBackupOverdue", destination="stopped"}', value: 1 }

@@ -18,6 +18,7 @@ from harness import Process, gyre
 from harness.cli import ROOT
 
 MANIFEST = ROOT / "cluster/kubernetes/gyre.yaml"
+CRON_JOB = MANIFEST.parent / "backup/cronjob.yaml"
 NAMESPACE = "shop"
 # $0 is the directory of the test, which stays writable.
 MOUNTS = """
@@ -36,6 +37,11 @@ UNVERIFIED_TLS.verify_mode = ssl.CERT_NONE
 
 def load_stateful_set():
     return next(document for document in yaml.safe_load_all(MANIFEST.read_text()) if document["kind"] == "StatefulSet")
+
+
+def load_backup_pod():
+    """The pod template of the CronJob."""
+    return yaml.safe_load(CRON_JOB.read_text())["spec"]["jobTemplate"]["spec"]["template"]
 
 
 class Kubelet:
@@ -80,6 +86,31 @@ class Kubelet:
         """Removes a pod from the service, and returns its exit code. It must exit within the manifest's grace period."""
         return self.pods.pop(name).stop(how, self.spec["terminationGracePeriodSeconds"])
 
+    def run_backup(self, secret):
+        """Runs the pod of the CronJob once, with these variables in its secret."""
+        spec = load_backup_pod()["spec"]
+        (container,) = spec["containers"]
+        values = dict(secret)
+
+        def expand(text):
+            return re.sub(r"\$\((\w+)\)", lambda found: values[found[1]], text)
+
+        for variable in container["env"]:
+            values[variable["name"]] = expand(variable["value"]) if "value" in variable else NAMESPACE
+        for mount in container["volumeMounts"]:
+            path = str(self.directory / mount["name"])
+            values = {name: re.sub(f"^{mount['mountPath']}(?=/|$)", path, value) for name, value in values.items()}
+        return gyre(*map(expand, container["command"][1:]), "--timeout=10s", wrapper=self.wrapper(spec, values))
+
+    def wrapper(self, spec, environment):
+        """The command prefix that runs a program in a pod."""
+        user = spec["securityContext"]
+        return [
+            *["unshare", "--mount", "bash", "-euc", MOUNTS, self.directory],
+            *["setpriv", f"--reuid={user['runAsUser']}", f"--regid={user['runAsGroup']}", f"--groups={user['fsGroup']}"],
+            *["env", "--ignore-environment", *(f"{name}={value}" for name, value in environment.items())],
+        ]
+
     def apply_patch(self, file):
         """Applies a JSON patch (RFC 6902) that only adds, as kustomize would."""
         for change in yaml.safe_load(file.read_text()):
@@ -113,12 +144,7 @@ class Pod(Process):
         self.kubelet = kubelet
         self.volume = volume
         self.address = address
-        user = kubelet.spec["securityContext"]
-        self.wrapper = [
-            *["unshare", "--mount", "bash", "-euc", MOUNTS, kubelet.directory],
-            *["setpriv", f"--reuid={user['runAsUser']}", f"--regid={user['runAsGroup']}", f"--groups={user['fsGroup']}"],
-            *["env", "--ignore-environment", *(f"{name}={value}" for name, value in self._environment().items())],
-        ]
+        self.wrapper = kubelet.wrapper(kubelet.spec, self._environment())
 
     def command(self):
         return [self.kubelet.cluster.binary, *self.kubelet.container["command"][1:]]

@@ -101,6 +101,7 @@ def test_every_expression_finds_data_with_its_labels(cluster, tools):
     node.add_user("ops", "read,write,list,admin:*")
     (remote,) = cluster(1, prefix="remote", region="us", auth="on", certificates=node.certificates)
     node.gyre("region", "add", "us", remote.address, "--timeout=10s", user="ops")
+    node.gyre("backup", cluster.directory / "backups", admin=True)
     login = [f"--node={node.address}", f"--tls-ca={node.certificates.ca}", "--user=ops", "--timeout=10s"]
     load = ["--workload=a", "--clients=8", "--rate=200", "--duration=600s", "--keys=1000"]
     cluster.spawn(cluster.binary, "bench", *login, *load, env={"GYRE_SECRET": SECRET})
@@ -123,3 +124,19 @@ def test_every_expression_finds_data_with_its_labels(cluster, tools):
         until(all_have_data, "every expression has found data", interval=0.5)
     finally:
         print("expressions without data:", *unanswered, sep="\n")
+
+
+def test_failed_and_overdue_backups_of_real_nodes_raise_the_alerts(cluster, tools):
+    nodes = cluster(2, partitions=8, auth="on", certificates=True)
+    nodes[0].add_user("ops", "read,write,list,admin:*")
+    (cluster.directory / "failed").write_text("not a directory")
+    for name, max_age, code in [("fine", "26h", 0), ("overdue", "1ms", 0), ("failed", "26h", 74)]:
+        nodes[0].gyre("backup", cluster.directory / name, f"--max-age={max_age}", admin=True, code=code)
+    prometheus = start_prometheus(cluster, nodes, tools)
+
+    def raised():
+        """The alerts are pending. They fire after five minutes, as alerts-test.yaml shows."""
+        labels = [alert["labels"] for alert in ask(prometheus, "alerts")["alerts"]]
+        return {(one["alertname"], Path(one["destination"]).name) for one in labels if "destination" in one}
+
+    until(lambda: raised() == {("GyreBackupFailed", "failed"), ("GyreBackupOverdue", "overdue")}, "the two alerts are raised")

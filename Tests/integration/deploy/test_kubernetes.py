@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from harness import gyre, until
 from harness.cli import ROOT
-from kubelet import MANIFEST, Kubelet, load_stateful_set
+from kubelet import CRON_JOB, MANIFEST, Kubelet, load_backup_pod, load_stateful_set
 
 
 @pytest.fixture
@@ -29,12 +29,17 @@ def kubelet(cluster):
 # docs/operating/kubernetes.md names 1.30 as the oldest supported version.
 @pytest.mark.parametrize("flags", [["--kubernetes-version", "1.30"], []], ids=["oldest", "newest"])
 def test_manifest_is_valid(flags):
-    subprocess.run([Path(sys.executable).with_name("kubernetes-validate"), "--strict", *flags, MANIFEST], check=True)
+    subprocess.run([Path(sys.executable).with_name("kubernetes-validate"), "--strict", *flags, MANIFEST, CRON_JOB], check=True)
 
 
 def test_manifest_names_the_current_version():
-    (container,) = load_stateful_set()["spec"]["template"]["spec"]["containers"]
-    assert container["image"] == f"gyre:{gyre('--version').stdout.strip()}"
+    for pod in load_stateful_set()["spec"]["template"], load_backup_pod():
+        (container,) = pod["spec"]["containers"]
+        assert container["image"] == f"gyre:{gyre('--version').stdout.strip()}"
+
+
+def test_backup_pod_is_not_selected_as_a_node():
+    assert load_backup_pod()["metadata"]["labels"]["app"] != load_stateful_set()["spec"]["selector"]["matchLabels"]["app"]
 
 
 def test_manifest_leaves_30_seconds_between_restarts():
@@ -141,7 +146,7 @@ def test_single_pod_with_one_replica_serves(kubelet):
     assert pod.http("/buckets/play/keys/cart", "PUT", b"apples")[0] == 204
 
 
-def test_secure_component_passes_its_probes_and_accepts_a_first_user(cluster, kubelet):
+def test_secure_component_passes_its_probes_and_accepts_a_first_user_and_the_backup_job(cluster, kubelet):
     section = (ROOT / "docs/operating/kubernetes.md").read_text().partition("## Encryption and users")[2]
     create_secret, add_user = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[:2]
     kubelet.apply_patch(MANIFEST.parent / "secure/patch.yaml")
@@ -162,3 +167,10 @@ def test_secure_component_passes_its_probes_and_accepts_a_first_user(cluster, ku
     # An import from a pipe needs a writable TMPDIR.
     first.execute("gyre import - --format jsonl --bucket piped", input='{"key":"k","value":"imported"}\n')
     assert first.execute("gyre get --bucket piped k").stdout.strip() == "imported"
+
+    add_user = re.search(r"kubectl exec gyre-0 -- (gyre user add .*)", (ROOT / "docs/operating/backup-schedule.md").read_text())[1]
+    secret = first.execute(f"{add_user} --json").json()["secret"]
+    login = {"GYRE_TLS_CA": "/certs/ca.pem", "GYRE_USER": "backup", "GYRE_SECRET": secret}
+    assert "users    2" in kubelet.run_backup({"BACKUP_DESTINATION": "/tmp/backups", **login}).stdout
+    (state,) = first.execute("gyre status --json").json()["backups"]
+    assert (state["result"], state["max_age_s"]) == ("succeeded", 26 * 3_600)

@@ -28,6 +28,8 @@ def disk_formats(nodes):
 def test_region_with_a_node_down_adopts_the_format_of_the_records_that_it_receives(cluster, old):
     eu = cluster(1, prefix="eu", region="eu", partitions=8, binary=old)
     us = cluster(3, prefix="us", region="us", partitions=8, binary=old)
+    if eu[0].json("status")["format"]["read_by_all"] >= DISK_FORMAT:
+        pytest.skip("the upgrade does not change the format on disk")
     eu[0].gyre("region", "add", "us", us[0].address)
     eu[0].gyre("region", "wait")
 
@@ -69,6 +71,7 @@ def test_region_with_a_node_down_adopts_the_format_of_the_records_that_it_receiv
 @pytest.mark.long
 def test_regions_that_write_the_same_sorted_set_lose_nothing_during_an_upgrade(cluster, old):
     eu, us = Network(cluster).linked_regions(binary=old)
+    old_format = eu[0].json("status")["format"]["read_by_all"]
     board = Leaderboard("board", [eu, us], 5_000)
 
     def move(nodes, node, binary):
@@ -83,7 +86,7 @@ def test_regions_that_write_the_same_sorted_set_lose_nothing_during_an_upgrade(c
         move(us, us[0], old)
         for node in eu:
             move(eu, node, cluster.binary)
-        assert max(disk_formats(eu + us)) < DISK_FORMAT
+        assert old_format >= DISK_FORMAT or max(disk_formats(eu + us)) < DISK_FORMAT
         move(us, us[0], cluster.binary)
         until(lambda: disk_formats(eu + us) == {DISK_FORMAT}, "all directories have the newest format")
         board.wait_for_commands(200)

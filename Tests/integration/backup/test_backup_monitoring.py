@@ -1,0 +1,152 @@
+"""The nodes record backups, report failed and overdue ones, and admit one backup at a time to an S3 destination."""
+
+import contextlib
+import os
+import re
+import shlex
+import signal
+import socket
+import subprocess
+import time
+
+import pytest
+from harness import gyre, until
+from harness.cli import ROOT, environment
+
+BUCKET = "s3://backups/shop"
+
+
+def states(node):
+    """What `gyre status` says about each destination."""
+    return {state["destination"]: state for state in node.json("status", admin=True)["backups"]}
+
+
+def exported(node, name, destination):
+    return node.metrics(f"gyre_backup_{name}_seconds").get(f'{{destination="{destination}"}}')
+
+
+def s3_settings(port):
+    return {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{port}", "AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "hidden-secret"}
+
+
+@contextlib.contextmanager
+def hanging_backup(nodes):
+    """Runs a backup to a store that accepts connections and never answers."""
+    command = [nodes[0].binary, "backup", BUCKET, "--timeout=20s", *(f"--node={node.address}" for node in nodes)]
+    with (
+        socket.create_server(("127.0.0.1", 0)) as store,
+        subprocess.Popen(command, env=environment(s3_settings(store.getsockname()[1])), stderr=subprocess.PIPE, text=True) as process,
+    ):
+        try:
+            store.settimeout(60)
+            with store.accept()[0]:
+                yield process
+        finally:
+            process.kill()
+
+
+def backup_with_invalid_endpoint(node, code=None):
+    """A backup that fails as soon as it has the lease."""
+    return node.gyre("backup", BUCKET, env=s3_settings("no-port"), code=code)
+
+
+def test_failed_and_overdue_backups_are_reported_for_each_destination(cluster, tmp_path):
+    nodes = cluster(3, partitions=8)
+    first, _, last = nodes
+    scheduled, manual = str(tmp_path / "mount/daily"), str(tmp_path / "manual")
+    assert states(first) == {}
+    (tmp_path / "mount").write_text("a file is in the way")
+    first.gyre("backup", scheduled, "--max-age=1ms", code=74)
+    first.gyre("backup", manual)
+    found = states(last)
+    assert [(found[name]["result"], found[name]["overdue"]) for name in (scheduled, manual)] == [("failed", True), ("succeeded", False)]
+    assert f"the backup to {scheduled} is overdue" in last.gyre("status", "--check", code=1).stdout
+    assert f"backup to {manual}: last succeeded " in last.gyre("status").stdout
+    until(lambda: last.gyre("status", "--check", "--ignore-backups", code=None).code == 0, "the nodes count as healthy")
+    assert last.http("GET", "/readyz").status == 200
+    assert not last.http("GET", "/v1/status").json()["healthy"]
+
+    # The node that is down misses a success, a new limit and the end of a destination.
+    last.kill()
+    (tmp_path / "mount").unlink()
+    (tmp_path / "mount").mkdir()
+    first.gyre("backup", scheduled, "--max-age=26h")
+    first.gyre("backup", scheduled)
+    first.gyre("backup", manual, "--forget")
+    assert "no backup to" in first.gyre("backup", manual, "--forget", code=64).stderr
+    nodes.kill()
+    nodes.start()
+    (state,) = states(last).values()
+    assert (state["destination"], state["result"], state["overdue"], state["max_age_s"]) == (scheduled, "succeeded", False, 93_600)
+    assert abs(state["last_success_ms"] / 1_000 + state["age_s"] - time.time()) < 30
+    for node in last, nodes.add():
+        until(lambda node=node: exported(node, "max_age", scheduled) == 93_600, f"{node.name} has caught up")
+        assert exported(node, "last_success_timestamp", scheduled) > exported(node, "last_failure_timestamp", scheduled) > 0
+        assert exported(node, "max_age", manual) is None
+
+
+def test_command_of_the_systemd_unit_works_with_authentication(cluster, tmp_path):
+    (node,) = cluster(1, partitions=8, auth="on", certificates=True)
+    node.add_user("reader", "read:*")
+    unit = (ROOT / "cluster/gyre-backup.service").read_text()
+    settings = dict(re.findall(r"^Environment=(\w+)=(.*)$", unit, re.MULTILINE))
+    settings["GYRE_NODES"] = settings["GYRE_NODES"].replace("/var/lib/gyre", str(node.data))
+    settings["BACKUP_DESTINATION"] = destination = str(tmp_path / "backups")
+    line = re.search(r"^ExecStart=gyre (.*)$", unit, re.MULTILINE)[1]
+    words = shlex.split(re.sub(r"\$\{(\w+)\}", lambda found: settings[found[1]], line))
+    assert gyre(*words, "--timeout=20s", "--json", env=settings).json()["users"] == 1
+    state = states(node)[destination]
+    assert (state["result"], state["max_age_s"]) == ("succeeded", 26 * 3_600)
+
+    node.gyre("backup", tmp_path / "other", "--no-users", "--max-age=1h", user="reader")
+    node.add_user("stranger", "read:carts")
+    node.gyre("backup", destination, "--forget", user="stranger", code=64)
+    assert [state["max_age_s"] for state in states(node).values()] == [26 * 3_600, 3_600]
+
+
+def test_second_backup_to_s3_is_refused_and_is_not_a_failure(cluster):
+    nodes = cluster(3, partitions=8)
+    assert "another backup" not in backup_with_invalid_endpoint(nodes[0]).stderr
+    failure = states(nodes[0])[BUCKET]["last_failure_ms"]
+    assert failure
+    with hanging_backup(nodes):
+        assert f"another backup to {BUCKET} is running" in backup_with_invalid_endpoint(nodes[1], code=74).stderr
+        state = states(nodes[2])[BUCKET]
+        assert (state["running"], state["last_failure_ms"]) == (True, failure)
+    assert all("hidden-secret" not in node.log_path.read_text() + (node.data / "backups.json").read_text() for node in nodes)
+
+
+@pytest.mark.long
+def test_lease_survives_a_crash_of_all_nodes_and_expires_after_the_backup_is_killed(cluster):
+    nodes = cluster(3, partitions=8)
+    with hanging_backup(nodes) as first:
+        # A stopped backup cannot take its lease again, so only the disks know of it.
+        first.send_signal(signal.SIGSTOP)
+        nodes.kill()
+        nodes.start()
+        assert "another backup holds the lease" in backup_with_invalid_endpoint(nodes[0]).stderr
+    failure = states(nodes[0])[BUCKET]["last_failure_ms"]
+    with hanging_backup(nodes):
+        pass
+    until(lambda: not states(nodes[0])[BUCKET]["running"], "the killed backup no longer counts as running")
+    assert states(nodes[0])[BUCKET]["last_failure_ms"] > failure
+    nodes[1].kill()
+    nodes[2].kill()
+    assert "only 1 of 3 granted it" in backup_with_invalid_endpoint(nodes[0], code=69).stderr
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not os.environ.get("GYRE_OLD_BINARY"), reason="needs 0.20.0 as GYRE_OLD_BINARY")
+def test_records_work_in_a_mixed_cluster_and_allow_a_rollback(cluster, tmp_path):
+    old = os.path.abspath(os.environ["GYRE_OLD_BINARY"])
+    nodes = cluster(3, partitions=8, binary=old)
+    destination = str(tmp_path / "backups")
+    assert "--max-age has no effect" in nodes[0].gyre("backup", destination, "--max-age=1h", binary=cluster.binary).stderr
+    nodes[0].restart(binary=cluster.binary)
+    nodes.wait_until_healthy()
+    nodes[0].gyre("backup", destination, "--max-age=1h")
+    assert "requires 0.21.0" in backup_with_invalid_endpoint(nodes[0], code=74).stderr
+    assert {name: state["result"] for name, state in states(nodes[0]).items()} == {destination: "succeeded", BUCKET: "failed"}
+    nodes[0].restart(binary=old)
+    nodes.wait_until_healthy()
+    assert nodes[0].json("jobs")["last_backup"]["path"] == destination
