@@ -29,6 +29,7 @@ package struct MemoryEngine: Sendable {
     private var log = ChangeLog(LogExtent())
     private var logEntries: [UInt64: ByteBuffer] = [:]
     private var totals = StoreTotals()
+    private var views: [UInt64: MemoryView] = [:]
 
     /// What was asked since the last `sync`, one entry a batch, and the newest staged record of each place in them; nil
     /// where a hint was dropped.
@@ -147,6 +148,7 @@ package struct MemoryEngine: Sendable {
         self.apply(prefix: min(max(count, 0), self.staged.count))
         self.published.removeAll()
         self.figures = StorageFigures()
+        self.views = [:]
     }
 
     /// What a node learns from this disk before its first input.
@@ -259,6 +261,10 @@ package struct MemoryEngine: Sendable {
         case .hint(_, let hint): return self.outcome(of: hint, &changes)
         case .remove(_, let objects):
             return .removed(objects.map { self.remove($0.name, $0.digest, &changes) })
+        case .view(_, let number, let request):
+            if case .open = request { self.views[number] = MemoryView(self.durable, self.transactions) }
+            if case .close = request { self.views[number] = nil }
+            return .viewed(self.views[number]?.outcome(of: request) ?? .closed)
         case .list(_, let range): return .listed(self.list(range))
         case .endings(_, let range): return .listed(self.endings(range))
         case .lease(_, let ceiling):

@@ -72,6 +72,13 @@ package enum RecordRules {
         }
     }
 
+    /// The record that a replica which has `read` stores when it merges `record`; nil if it refuses the merge.
+    package static func merged(_ record: ByteBuffer, onto read: ByteBuffer, name: ObjectName) -> ByteBuffer? {
+        let decision = self.merge(self.held(read, name), record, name: name, heals: false)
+        guard case .merged = decision.outcome else { return nil }
+        return decision.write?.body ?? read
+    }
+
     private static func held(_ read: ByteBuffer, _ name: ObjectName) -> HeldRecord {
         guard read.readableBytes > 0 else { return .absent }
         guard let summary = try? Siblings.peek(read) else { return .corrupt }

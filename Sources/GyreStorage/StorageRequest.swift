@@ -118,6 +118,8 @@ package enum StorageRequest: Sendable {
     /// Removes objects that this node owns no longer and that their owners have: each only while it has the digest given, or, with
     /// nil, while it cannot be read. Reply: `removed`.
     indirect case remove(StorageTag, [(name: ObjectName, digest: RecordDigest?)])
+    /// Work on the read-only view with this number. Reply: `viewed`.
+    indirect case view(StorageTag, UInt64, ViewRequest)
 
     /// The small documents a node keeps.
     package enum Document: UInt8, Sendable, CaseIterable {
@@ -160,7 +162,7 @@ package enum StorageRequest: Sendable {
         case .read(let tag, _, _), .update(let tag, _, _), .merge(let tag, _, _, _, _, _), .heal(let tag, _, _),
             .lease(let tag, _), .keep(let tag, _, _), .figures(let tag), .hint(let tag, _), .list(let tag, _),
             .collect(let tag, _, _, _, _), .checkpoint(let tag, _), .remove(let tag, _), .endings(let tag, _),
-            .transactions(let tag, _), .changes(let tag, _):
+            .transactions(let tag, _), .changes(let tag, _), .view(let tag, _, _):
             tag
         }
     }
@@ -168,7 +170,7 @@ package enum StorageRequest: Sendable {
     /// Whether the request only looks; such requests may overtake others and run on another thread.
     package var isRead: Bool {
         switch self {
-        case .read, .figures, .changes(_, .read): true
+        case .read, .figures, .changes(_, .read), .view: true
         case .update, .merge, .heal, .lease, .keep, .collect, .checkpoint, .remove, .endings, .transactions, .changes:
             false
         case .hint(_, let request): request.isRead
@@ -183,7 +185,7 @@ package enum StorageRequest: Sendable {
         case .merge(_, _, _, let kind, _, _): kind == .background
         case .list(_, let range): range.isOrdered || range.shape != .heads
         case .remove, .collect, .endings: true
-        case .read, .update, .heal, .lease, .keep, .figures, .checkpoint, .hint, .transactions, .changes: false
+        case .read, .update, .heal, .lease, .keep, .figures, .checkpoint, .hint, .transactions, .changes, .view: false
         }
     }
 
@@ -197,7 +199,7 @@ package enum StorageRequest: Sendable {
         switch self {
         case .list, .remove, .endings: true
         case .read, .update, .merge, .heal, .lease, .keep, .figures, .checkpoint, .hint, .collect, .transactions,
-            .changes:
+            .changes, .view:
             false
         }
     }
@@ -352,6 +354,8 @@ package enum StorageOutcome: Sendable {
     indirect case changes(LogPage)
     /// The figures asked for.
     case figures(StorageFigures)
+    /// The answer about a view.
+    indirect case viewed(ViewOutcome)
     /// Nothing was changed.
     case refused(StorageRefusal)
 }

@@ -43,6 +43,7 @@ package final class LevelDBEngine: Sendable {
     let lookupPace = LookupPace()
     let cache: RecordCache
     let values: ValueFiles
+    let views = StoreViews()
     private let keepsFiles: Atomic<Bool>
     /// Bytes of a write that was under way when the last process ended, and was cut off at the start; mostly zero.
     package var bytesCutOff: Int { self.database.bytesCutOff }
@@ -203,8 +204,10 @@ package final class LevelDBEngine: Sendable {
     /// Walks the store; blocks that LevelDB finds damaged are counted and left out, since what was in them is found missing by
     /// whoever compares the listing with that of another replica.
     func scan(
-        from start: ByteBuffer, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> ScanStep
+        from start: ByteBuffer, in view: StoreView? = nil,
+        _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> ScanStep
     ) throws(StorageFailure) {
+        if let view { return view.scan(from: start, body) }
         do { try self.database.scan(from: start, body) } catch {
             switch error {
             case .corrupt(let text): self.counters.noteDamage(text)

@@ -67,6 +67,8 @@ struct SpaceState {
     private var writtenBefore: Int64
     private var flushedAt: Int64 = 0
     private var commitsAtFlush: UInt64 = 0
+    /// Whether a view was open at the last step.
+    private var hadViews = false
 
     /// For a store that is open as long as this is used.
     init(_ engine: LevelDBEngine) {
@@ -80,6 +82,11 @@ struct SpaceState {
         // A disk that cannot be read is found out by those who need it.
         try? self.engine.sweepValues(mayWait: room.map { $0.freeBytes >= Self.plentyBytes } ?? false)
         let database = self.engine.database
+        // A view keeps the input of every compaction on the disk, so a round would only take more space.
+        guard self.engine.views.isEmpty else {
+            self.hadViews = true
+            return Self.lookInterval
+        }
         let fullDisk = room.flatMap { $0.refusesPuts(already: true) ? $0 : nil }
         let live = self.engine.counters.liveBytes.load(ordering: .relaxed)
         // LevelDB's own merges come first, and a disk that is nearly full has no room for both versions of a table.
@@ -88,6 +95,11 @@ struct SpaceState {
             database.levelZeroTables <= TablePace.levelZeroCalm && database.levelOneBytes <= Self.levelOneBytesMax
         let mayMerge = isCalm && room.map { Rule.hasRoom(on: $0, live: live) } ?? true
         if fullDisk != nil, mayMerge { self.flushIfDue() }
+        if self.hadViews, mayMerge {
+            // LevelDB deletes the tables that a view has kept only at its next flush or compaction.
+            database.flush()
+            self.hadViews = false
+        }
         if self.slices.isEmpty { self.beginRoundIfDue(on: fullDisk) }
         guard mayMerge, let slice = self.slices.popLast() else { return Self.lookInterval }
         // Clients wait for the room, so the thread for tables does not rest.

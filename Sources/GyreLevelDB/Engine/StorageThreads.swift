@@ -6,7 +6,7 @@ import NIOCore
 import Synchronization
 
 /// Serves a store on threads of its own: one commits writes in groups, one prepares large ones, one looks up, one gives the disk back what is garbage.
-/// The writer and the reader each pass long requests to a further thread.
+/// The writer and the reader each pass long requests to a further thread, and the reader passes reads of views to another.
 ///
 /// `submit` is cheap and meant for an event loop: once a tick, with all requests of the tick. Replies come back on the
 /// storage threads, a whole group in one call; whoever needs them on a loop hops. Sendable: the queues lock, the rest is
@@ -37,6 +37,7 @@ package final class StorageThreads: Sendable {
     private let reads = Mailbox()
     private let longWrites = Handoff()
     private let longReads = Handoff()
+    private let viewReads = Handoff()
     /// Signaled when the writer has committed a `LongWrite`, or has ended.
     private let longWriteEnded = DispatchSemaphore(value: 0)
     /// Nothing is put in; closing it ends the thread that keeps space.
@@ -74,7 +75,8 @@ package final class StorageThreads: Sendable {
         self.onFailure = onFailure
         let bodies: [(String, @Sendable () -> Void)] = [
             ("gyre-writer", self.serveWrites), ("gyre-large", self.prepareWrites), ("gyre-reader", self.serveReads),
-            ("gyre-long-write", self.prepareLongWrites), ("gyre-long-read", self.serveLongReads),
+            ("gyre-long-write", self.prepareLongWrites), ("gyre-long-read", { self.serve(self.longReads) }),
+            ("gyre-views", { self.serve(self.viewReads) }),
             ("gyre-space", self.keepSpace),
         ]
         for (name, body) in bodies {
@@ -112,6 +114,7 @@ package final class StorageThreads: Sendable {
     package func close() {
         self.isClosing.store(true, ordering: .relaxed)
         self.engine.stopWaiting()
+        self.engine.views.closeAll()
         self.writes.close()
         self.reads.close()
         self.space.close()
@@ -283,7 +286,10 @@ package final class StorageThreads: Sendable {
         let lookups = Lookups()
         var ahead: ArraySlice<StorageOutcome?> = []
         let bytesMax = self.engine.options.shortBytesMax
-        defer { self.longReads.close() }
+        defer {
+            self.longReads.close()
+            self.viewReads.close()
+        }
         do throws(StorageFailure) {
             while true {
                 let wake = self.reads.take(into: &requests, until: nil)
@@ -304,7 +310,7 @@ package final class StorageThreads: Sendable {
                         if outcome == nil { outcome = try self.outcome(of: request, &scratch, bytesMax: bytesMax) }
                         start += 1
                         guard let outcome else {
-                            self.longReads.append(request)
+                            self.handoff(for: request).append(request)
                             continue
                         }
                         if case .record(let record, _) = outcome { bytes += record.readableBytes }
@@ -317,6 +323,11 @@ package final class StorageThreads: Sendable {
                 requests.removeAll(keepingCapacity: true)
             }
         } catch { self.fail(error) }
+    }
+
+    /// A backup has its own thread, so that it delays neither short nor long reads of clients.
+    private func handoff(for request: StorageRequest) -> Handoff {
+        if case .view = request { self.viewReads } else { self.longReads }
     }
 
     /// On any thread. What fails is left to the reader's.
@@ -335,7 +346,8 @@ package final class StorageThreads: Sendable {
         }
     }
 
-    /// Nil if the request has to read more than `bytesMax` bytes of one record, or of runs.
+    /// Nil if the request has to read more than `bytesMax` bytes of one record, or of runs. Reads of views count
+    /// as unlimited.
     private func outcome(
         of request: StorageRequest, _ scratch: inout ByteBuffer, bytesMax: Int
     ) throws(StorageFailure) -> StorageOutcome? {
@@ -347,6 +359,13 @@ package final class StorageThreads: Sendable {
         case .list(_, let range):
             let limits = ListingLimits(recordBytesMax: bytesMax, runBytesMax: bytesMax)
             return try self.engine.list(range, within: limits).map(StorageOutcome.listed)
+        case .view(_, let number, let request):
+            switch request {
+            // Writes are paused until the view is open, so this must not wait behind the reads of another backup.
+            case .open, .close: break
+            case .list, .read, .heldPartitions, .hintedPartitions, .transactions: if bytesMax < .max { return nil }
+            }
+            return .viewed(try self.engine.outcome(of: request, view: number))
         case .figures:
             return .figures(self.engine.figures)
         case .changes(_, .read(let start, let bytes)): return .changes(self.engine.changes(from: start, bytes: bytes))
@@ -355,20 +374,21 @@ package final class StorageThreads: Sendable {
         }
     }
 
-    // MARK: - On the thread for long reads
+    // MARK: - On the threads for long reads and for views
 
     /// Each read starts from the beginning, so it sees the store as it is now and not as the reader found it.
-    private func serveLongReads() {
+    private func serve(_ handoff: Handoff) {
         _ = nice(Self.longNice)
         var scratch = ByteBuffer()
         do throws(StorageFailure) {
-            while let request = self.longReads.take(), !self.hasFailed.load(ordering: .relaxed) {
+            while let request = handoff.take(), !self.hasFailed.load(ordering: .relaxed) {
                 guard let outcome = try self.outcome(of: request, &scratch, bytesMax: .max) else {
                     preconditionFailure("a read without a limit has exceeded it")
                 }
                 var bytes = 0
                 if case .record(let record, _) = outcome { bytes = record.readableBytes }
                 if case .listed(let page) = outcome { bytes = page.entries.reduce(0) { $0 + $1.bytes } }
+                if case .viewed(let viewed) = outcome { bytes = viewed.bytes }
                 self.answer([StorageReply(tag: request.tag, outcome: outcome)])
                 self.awaitConsumer(ofBytes: bytes)
             }

@@ -296,6 +296,7 @@ package struct CommitWriter: ~Copyable {
             return .kept
         case .figures:
             return .figures(self.engine.figures)
+        case .view(_, let number, let request): return .viewed(try self.engine.outcome(of: request, view: number))
         }
     }
 

@@ -46,32 +46,39 @@ extension LevelDBEngine {
     }
 
     /// A tail with the runs from `start` on; nil where they do not fit. Whoever wants less than all checks the entries by its own mark.
-    func completed(_ tail: ObjectRecord, of name: ObjectName, from start: Int) throws(StorageFailure) -> ObjectRecord? {
+    func completed(_ tail: ObjectRecord, of name: ObjectName, from start: Int, in view: StoreView? = nil)
+        throws(StorageFailure) -> ObjectRecord?
+    {
         guard let journal = Siblings(journal: tail.body), let version = journal.versions.first else { return nil }
         let first = version.journalStart.length
         let start = max(start, first)
         let missing = first + version.bytesMissing
         var entries = ByteBufferAllocator().buffer(capacity: missing - start + version.value.readableBytes)
-        guard try self.readRuns(of: name, from: start, to: missing, into: &entries) == missing else { return nil }
+        guard try self.readRuns(of: name, from: start, to: missing, in: view, into: &entries) == missing else {
+            return nil
+        }
         entries.writeImmutableBuffer(version.value)
         if start == first, journal.with(entries: entries).versions.first?.entries(after: .start) == nil { return nil }
         return tail.with(journal, entries: entries)
     }
 
     /// What is `held` with all of its journal. The commit under way must not have changed its runs.
-    func whole(_ held: HeldRecord, of name: ObjectName) throws(StorageFailure) -> HeldRecord {
+    func whole(_ held: HeldRecord, of name: ObjectName, in view: StoreView? = nil) throws(StorageFailure) -> HeldRecord
+    {
         guard case .held(let record) = held, held.mayHaveRuns else { return held }
-        return try self.completed(record, of: name, from: 0).map(HeldRecord.held) ?? .corrupt
+        return try self.completed(record, of: name, from: 0, in: view).map(HeldRecord.held) ?? .corrupt
     }
 
     /// Appends the bytes of a journal from `start` to `end`, and stops early at a run that is missing or unreadable.
     /// Returns the offset at which the last run that was read ends.
-    private func readRuns(of name: ObjectName, from start: Int, to end: Int, into entries: inout ByteBuffer)
+    private func readRuns(
+        of name: ObjectName, from start: Int, to end: Int, in view: StoreView? = nil, into entries: inout ByteBuffer
+    )
         throws(StorageFailure) -> Int
     {
         guard start < end else { return start }
         var offset = start
-        for run in try self.runs(of: name, from: start, to: end) {
+        for run in try self.runs(of: name, from: start, to: end, in: view) {
             let first = ValuePlace.recordBytes(of: run.value) - (run.end - offset)
             let count = min(run.end, end) - offset
             // The first byte of a run is its version.
@@ -90,20 +97,23 @@ extension LevelDBEngine {
     }
 
     /// The runs of an object that end behind `start`, up to the one that reaches `end`.
-    func runs(of name: ObjectName, from start: Int, to end: Int) throws(StorageFailure) -> [(
+    func runs(of name: ObjectName, from start: Int, to end: Int, in view: StoreView? = nil) throws(StorageFailure) -> [(
         end: Int, value: ByteBuffer
     )] {
         var runs: [(end: Int, value: ByteBuffer)] = []
-        try self.scanRuns(of: name, from: start, to: end) { runs.append(($0, ByteBuffer(bytes: $1))) }
+        try self.scanRuns(of: name, from: start, to: end, in: view) { runs.append(($0, ByteBuffer(bytes: $1))) }
         return runs
     }
 
     /// Calls `body` with the end and the stored value of each of these runs.
-    func scanRuns(of name: ObjectName, from start: Int, to end: Int, _ body: (Int, UnsafeRawBufferPointer) -> Void)
+    func scanRuns(
+        of name: ObjectName, from start: Int, to end: Int, in view: StoreView? = nil,
+        _ body: (Int, UnsafeRawBufferPointer) -> Void
+    )
         throws(StorageFailure)
     {
         let prefix = Array(StorageKey.run(of: name, end: 0).readableBytesView.dropLast(4))
-        try self.scan(from: StorageKey.run(of: name, end: start + 1)) { key, value in
+        try self.scan(from: StorageKey.run(of: name, end: start + 1), in: view) { key, value in
             let isLong = key.count == prefix.count + 12
             guard key.count == prefix.count + 4 || isLong, key.starts(with: prefix) else { return .end }
             let own =

@@ -95,6 +95,11 @@ extension LevelDBEngine {
     func sweepValues(mayWait: Bool = true) throws(StorageFailure) {
         for (number, lost) in self.values.due() {
             let living = try self.places(inFile: number)
+            // A view that is opened after this check refers only to places that are in `living`.
+            if self.values.isPinned(number) {
+                self.values.putOff(number)
+                continue
+            }
             // Each hole keeps the disk busy, and a file that has just lost half of what it had will soon go as a whole.
             if !living.isEmpty, lost > living.reduce(0, { $0 + UInt64($1.length) }), mayWait {
                 self.values.putOff(number)

@@ -34,6 +34,30 @@ final class ValueFiles: Sendable {
         fileprivate var stepBytes: Int { self == .steady ? 128 << 10 : 512 << 10 }
     }
 
+    /// While it exists, no space is freed in the files that a view may refer to.
+    final class Pin: Sendable {
+        private let files: ValueFiles
+
+        /// Protects all files, including future ones.
+        init(_ files: ValueFiles) {
+            self.files = files
+            files.state.withLock { $0.pins[ObjectIdentifier(self)] = UInt64.max }
+        }
+
+        deinit {
+            let id = ObjectIdentifier(self)
+            self.files.state.withLock { $0.pins[id] = nil }
+        }
+
+        /// Ends the protection of files that do not exist yet.
+        func limitToExistingFiles() {
+            self.files.state.withLock { state in
+                let last = state.last
+                state.pins[ObjectIdentifier(self)] = last
+            }
+        }
+    }
+
     /// The next file is begun where one has so many bytes.
     private static let fileBytesMost: UInt64 = 64 << 20
     /// So much garbage in a file is given back at once; less of it when no more comes.
@@ -60,6 +84,10 @@ final class ValueFiles: Sendable {
         /// Those that they have.
         var lent: [Author: UInt64] = [:]
         var garbage: [UInt64: Garbage] = [:]
+        /// The number of the last file that each `Pin` protects.
+        var pins: [ObjectIdentifier: UInt64] = [:]
+
+        func isPinned(_ number: UInt64) -> Bool { self.pins.values.contains { number <= $0 } }
     }
 
     private let path: String
@@ -249,7 +277,7 @@ final class ValueFiles: Sendable {
             var ended: [ValueFile] = []
             var left = Self.filesPerSweep
             for (number, garbage) in state.garbage
-            where (left > 0 || garbage.isPutOff) && !state.lent.values.contains(number) {
+            where (left > 0 || garbage.isPutOff) && !state.lent.values.contains(number) && !state.isPinned(number) {
                 state.garbage[number]?.isOld = true
                 guard garbage.isOld || garbage.isPutOff || garbage.bytes >= Self.garbageMost else { continue }
                 if let (author, idle) = state.idle.first(where: { $0.value.number == number }) {
@@ -271,6 +299,9 @@ final class ValueFiles: Sendable {
         }
         return due
     }
+
+    /// Whether a view may refer to values in this file that the store has replaced.
+    func isPinned(_ number: UInt64) -> Bool { self.state.withLock { $0.isPinned(number) } }
 
     /// Has a file that was due looked through again.
     func putOff(_ number: UInt64) { self.state.withLock { $0.garbage[number, default: Garbage()].isPutOff = true } }

@@ -35,7 +35,7 @@ struct WriteRule {
             self.wall = wall
             self.decide = { RecordRules.update($0, update, name: name) }
         case .heal, .hint, .remove, .list, .endings, .read, .lease, .keep, .transactions, .changes, .figures,
-            .checkpoint:
+            .checkpoint, .view:
             return nil
         }
     }

@@ -1,0 +1,144 @@
+package import GyreBase
+package import NIOCore
+
+/// Work on a read-only view of the store, from which a backup is copied (docs/internals/backups.md).
+///
+/// A view contains every write that was answered before it was opened, and never changes. It ends with the process.
+package enum ViewRequest: Sendable {
+    /// Opens the view. Reply: `open`, or `closed` if the store cannot be read.
+    case open
+    /// Closes the view if it is open. Reply: `closed`.
+    case close
+    /// Lists objects or hints in storage order. Reply: `page`.
+    case list(ViewRange)
+    /// Reads the first of these objects, until their records have `bytesMax` bytes. Reply: `page`, with an empty record
+    /// for an object that is absent or corrupt.
+    case read([ObjectName], bytesMax: Int)
+    /// Finds the partitions that have objects. Reply: `partitions`.
+    case heldPartitions(partitionCount: Int)
+    /// Finds the next node for which hints are stored, and the partitions of these hints. Reply: `partitions`.
+    case hintedPartitions(after: NodeID?, partitionCount: Int)
+    /// Lists the records of transactions by key. Reply: `transactions`, or `closed` if they cannot be read.
+    case transactions(after: ByteBuffer?, countMax: Int, bytesMax: Int)
+}
+
+/// The objects or hints that a listing of a view asks for.
+package struct ViewRange: Sendable {
+    /// The node whose hints are listed; nil for objects.
+    package var target: NodeID?
+    /// The lowest token.
+    package var first: Token
+    /// The highest token.
+    package var last: Token
+    /// Only names that come later in storage order are listed.
+    package var after: ObjectName?
+    /// Whether the entries have their records, and not only their digests.
+    package var wantsRecords = false
+    /// The most entries.
+    package var countMax = 256
+    /// The page ends after this many bytes of names and records.
+    package var bytesMax = 1 << 20
+
+    /// The digests of the objects from `first` to `last`.
+    package init(first: Token, last: Token, after: ObjectName? = nil) {
+        self.first = first
+        self.last = last
+        self.after = after
+    }
+
+    /// Whether the range includes `name`.
+    package func contains(_ name: ObjectName) -> Bool {
+        name.token >= self.first && name.token <= self.last && self.after.map { $0 < name } ?? true
+    }
+}
+
+/// Objects or hints of a view.
+package struct ViewPage: Sendable {
+    /// The entries of a listing all have a digest, because corrupt records are left out.
+    package private(set) var entries: [ListedObject] = []
+    /// The bytes of their names and records.
+    package private(set) var bytes = 0
+    /// Whether nothing that was asked for comes after them.
+    package var isComplete = true
+    /// Whether a record may be missing because it could not be read.
+    package var isDamaged = false
+
+    /// An empty page.
+    package init() {}
+
+    /// Whether another entry may be added. The first one always may.
+    package func hasRoom(countMax: Int, bytesMax: Int) -> Bool {
+        self.entries.isEmpty || self.entries.count < countMax && self.bytes < bytesMax
+    }
+
+    /// Adds a record that a listing has found.
+    package mutating func addListed(_ name: ObjectName, _ held: HeldRecord, wantsRecord: Bool) {
+        switch held {
+        case .absent: break
+        case .corrupt: self.isDamaged = true
+        case .held(let record):
+            self.add(ListedObject(name: name, digest: record.digest, record: wantsRecord ? record.body : ByteBuffer()))
+        }
+    }
+
+    /// Adds the result of a lookup.
+    package mutating func addRead(_ name: ObjectName, _ held: HeldRecord) {
+        self.addListed(name, held, wantsRecord: true)
+        if case .held = held { return }
+        self.add(ListedObject(name: name, digest: nil))
+    }
+
+    private mutating func add(_ entry: ListedObject) {
+        self.bytes += entry.bytes
+        self.entries.append(entry)
+    }
+}
+
+/// The partitions in which a view has objects, or hints for one node.
+package struct ViewPartitions: Sendable {
+    /// The node that the hints are for; nil for objects, and if there are no further hints.
+    package var target: NodeID?
+    /// The indexes in ascending order.
+    package private(set) var indexes: [UInt32] = []
+    /// Whether a partition may be missing because a part of the store could not be read.
+    package var isDamaged = false
+    private let shift: UInt64
+
+    /// No partitions, of a ring whose `partitionCount` is a power of two.
+    package init(partitionCount: Int) {
+        precondition(partitionCount > 1 && partitionCount.nonzeroBitCount == 1, "\(partitionCount) partitions")
+        self.shift = UInt64(64 - partitionCount.trailingZeroBitCount)
+    }
+
+    /// Adds the partition of `token`; tokens must ascend. Returns the first token of the next partition, if there is one.
+    @discardableResult
+    package mutating func add(_ token: Token) -> Token? {
+        let index = token.rawValue >> self.shift
+        if self.indexes.last != UInt32(index) { self.indexes.append(UInt32(index)) }
+        let next = (index + 1) << self.shift
+        return next == 0 ? nil : Token(rawValue: next)
+    }
+}
+
+/// The reply to a `ViewRequest`.
+package enum ViewOutcome: Sendable {
+    /// The view is open.
+    case open
+    /// The view does not exist, or cannot be read.
+    case closed
+    /// Objects or hints.
+    case page(ViewPage)
+    /// Where objects or hints are.
+    case partitions(ViewPartitions)
+    /// Records of transactions, and whether no further ones follow.
+    case transactions([(key: ByteBuffer, value: ByteBuffer)], isComplete: Bool)
+
+    /// The bytes of the records that it carries.
+    package var bytes: Int {
+        switch self {
+        case .open, .closed, .partitions: 0
+        case .page(let page): page.bytes
+        case .transactions(let records, _): records.reduce(0) { $0 + $1.value.readableBytes }
+        }
+    }
+}
