@@ -128,6 +128,7 @@ let package = Package(
                 nioCore,
             ]
         ),
+        module("GyreCut", ["GyreBase", "GyreCausality", "GyreMerkle", "GyreMessages", "GyreStorage", nioCore]),
         module("GyreData", ["GyreBase", "GyreCausality", "GyreMessages", nioCore]),
         module("GyreRedis", ["GyreBase", "GyreCausality", "GyreData", "GyreMessages", nioCore, realModule]),
         module("GyreHistory", ["GyreBase", bitSet, heap]),
@@ -176,7 +177,8 @@ let package = Package(
         module(
             "GyreBackup",
             [
-                "GyreBase", "GyreCausality", "GyreMembership", "GyreMerkle", "GyreMessages", "GyreRing", "GyreStorage",
+                "GyreBase", "GyreCausality", "GyreCut", "GyreMembership", "GyreMerkle", "GyreMessages", "GyreRing",
+                "GyreStorage",
                 "GyreClient", "GyreData", "GyreReports", "GyreInquiries", "GyreS3", "GyreSystem", nioCore,
             ]
         ),
@@ -199,7 +201,8 @@ let package = Package(
         module(
             "GyreSimulator",
             [
-                "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreStorage", "GyreNode",
+                "GyreBase", "GyreCausality", "GyreCut", "GyreMerkle", "GyreRing", "GyreMembership", "GyreMessages",
+                "GyreStorage", "GyreNode",
                 "GyreWire", "GyreData", "GyreRedis", "GyreHistory", nioCore, bitSet, heap,
             ]
         ),

@@ -431,6 +431,7 @@ extension ClientRequest {
     fileprivate var mayMoveLargeRecord: Bool {
         switch self {
         case .admin(.compare), .admin(.explain): true
+        case .admin where self.isCut: true
         case .write(.put(let put)): put.skipsClientLimits && put.value.readableBytes > WireLimits.frameBytesMax
         case .get(let get): get.journal == .whole
         default: false

@@ -197,6 +197,8 @@ package enum ClientResponse: Hashable, Sendable {
     indirect case listed(ListedNames)
     /// The answer to `compare`.
     indirect case compared(ExchangeAnswer)
+    /// The answer to `cut`.
+    indirect case cut(CutResponse)
     /// The answer to `moment`.
     indirect case moment(Moment)
     /// The answer to `clear`.

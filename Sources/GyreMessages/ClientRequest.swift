@@ -233,6 +233,8 @@ package enum AdminRequest: Hashable, Sendable {
     case operate(KeyOperationRequest)
     /// A question to the process, which answers it; a node that is asked refuses.
     case inquire(Inquiry)
+    /// Take a consistent cut for a backup, or read a view of one.
+    case cut(CutRequest)
     /// Let that member answer, for a client that reaches one node only. The request is one that `mayBeRelayed`.
     indirect case relay(NodeID, AdminRequest)
 }

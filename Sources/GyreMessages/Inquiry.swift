@@ -115,7 +115,7 @@ extension AdminRequest {
     /// Whether a node asks another one for it on behalf of a client: what one certain node alone can answer.
     package var mayBeRelayed: Bool {
         switch self {
-        case .status, .compare, .inquire, .ring, .repair, .repairCounts, .repairCancel: true
+        case .status, .compare, .cut, .inquire, .ring, .repair, .repairCounts, .repairCancel: true
         default: false
         }
     }

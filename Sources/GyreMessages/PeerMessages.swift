@@ -113,6 +113,8 @@ package enum PeerMessage: Hashable, Sendable {
     indirect case list(tag: UInt64, ListQuestion)
     /// The answer to `list`.
     indirect case listed(tag: UInt64, ListAnswer)
+    /// About an attempt at a consistent cut, which its coordinator has numbered.
+    indirect case cut(attempt: UInt64, CutMessage)
     /// A question that has a `tracedTag`, asked on behalf of a request that somebody traces; never one inside another.
     indirect case traced(TraceContext, PeerMessage)
 

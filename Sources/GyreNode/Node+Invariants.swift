@@ -12,6 +12,7 @@ extension Node {
             try self.checkBallotInvariants()
             try self.checkTransactionInvariants()
             try self.checkRegionInvariants()
+            try self.checkCutInvariants()
             return nil
         } catch {
             return error.description

@@ -70,6 +70,7 @@ package struct Node: ~Copyable {
     var trees: TreeState
     var usage: UsageState
     var healing: Healing
+    var cuts: CutState
     let regions: RegionState
     var changeLog: ChangeLogState
     /// Requests to the change feed that wait for members.
@@ -166,6 +167,7 @@ package struct Node: ~Copyable {
             mustRebuild: me.replaces != nil && !recovered.isRefilled && options.trees.isOn)
         self.trees = TreeState(options: options.trees, shape: shape, salt: MerkleSalt(cluster: options.cluster))
         self.usage = UsageState(shape: shape)
+        self.cuts = CutState(life: ownLife)
         self.requestLog = RequestLog(
             entriesMax: options.requestLogMax, age: options.requestLogAge, ageLeast: options.resendMost * 2)
         self.transactions = TransactionState(life: ownLife, format: me.format, at: now.instant)
@@ -243,7 +245,12 @@ package struct Node: ~Copyable {
         case .shortfall(.notAtomic): self.counters.transactionsNotAtomic += 1
         case .peer(let node, let message): self.onPeer(node, message, random: &random)
         case .link(let input): self.onLink(input, random: &random)
-        case .storage(let reply): self.onStorage(reply)
+        case .storage(let reply):
+            if self.cuts.hold != nil, reply.outcome.waitsForCut {
+                self.cuts.heldReplies.append(reply)
+            } else {
+                self.onStorage(reply)
+            }
         case .staged(let reply): self.onStaged(reply)
         case .room(let room):
             self.disk.room = room
@@ -265,17 +272,19 @@ package struct Node: ~Copyable {
         case .drain:
             guard !self.draining else { return }
             self.draining = true
+            self.closeViews { _ in true }
             self.writeLog()
             self.answerEarly()
             self.continueAccess()
             self.withMembership { membership, _, out in membership.stop(into: &out) }
         }
         self.finishStep()
+        if self.cuts.hasWork { self.finishCutWork() }
         if !self.traces.isEmpty { self.traces.mark(&self.effects, from: first) }
     }
 
     /// Does the work that handlers have left for the end of the step.
-    private mutating func finishStep() {
+    mutating func finishStep() {
         repeat {
             if !self.forwarding.released.isEmpty { self.sendReleasedWrites() }
             if self.regions.hasWork { self.workForRegions() }
@@ -333,6 +342,7 @@ package struct Node: ~Copyable {
         case .inspected(let tag, let inspection): self.onInspected(from: node, tag, inspection)
         case .lock(let message): self.onLockMessage(from: node, message)
         case .transaction(let id, let message): self.onTransaction(from: node, id, message)
+        case .cut(let attempt, let message): self.onCut(from: node, attempt, message)
         case .clocks(let wall, let hybrid, let others):
             self.onClocks(of: node, wall: wall, hybrid: hybrid, others: others)
         case .tombstones(let message): self.onTombstones(from: node, message)
@@ -379,6 +389,7 @@ package struct Node: ~Copyable {
         // A node that has stood still may not have read yet what peers have said.
         if self.now.instant.since(self.clocks.lastTick) >= QuietPeers.most / 2 { self.peers.quiet = QuietPeers() }
         self.continueHealth()
+        self.continueCuts()
         self.answerStatusWithoutDisk()
         self.expireOperations()
         if !self.traces.isEmpty { self.traces.retain(self.traces.tags.filter { self.keepsTrace($0) }) }

@@ -3,7 +3,7 @@ enum Arrows {
     /// Modules without a socket, file, clock, task, lock or logger.
     static let pure: Set<String> = [
         "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMerkle", "GyreMessages",
-        "GyreStorage", "GyreNode", "GyreData", "GyreRedis", "GyreHistory", "GyreSimulator",
+        "GyreStorage", "GyreNode", "GyreCut", "GyreData", "GyreRedis", "GyreHistory", "GyreSimulator",
     ]
 
     /// What a module may import besides the standard library.
@@ -18,6 +18,7 @@ enum Arrows {
         "GyreNode": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage NIOCore"
         ),
+        "GyreCut": words("GyreBase GyreCausality GyreMerkle GyreMessages GyreStorage NIOCore"),
         "GyreData": words("GyreBase GyreCausality GyreMessages NIOCore"),
         "GyreRedis": words("GyreBase GyreCausality GyreMessages GyreData NIOCore RealModule"),
         "GyreHistory": words("GyreBase BitCollections HeapModule"),
@@ -47,7 +48,7 @@ enum Arrows {
             "GyreBase GyreCausality GyreMembership GyreMessages GyreClient GyreInquiries GyreSystem NIOCore FoundationEssentials"
         ),
         "GyreBackup": words(
-            "GyreBase GyreCausality GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreClient GyreData GyreReports GyreInquiries GyreS3 GyreSystem NIOCore"
+            "GyreBase GyreCausality GyreCut GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreClient GyreData GyreReports GyreInquiries GyreS3 GyreSystem NIOCore"
         ).union(platform),
         "GyreTables": words("GyreBase GyreCausality GyreClient GyreData GyreRedis GyreReports GyreSystem NIOCore")
             .union(platform),
@@ -57,7 +58,7 @@ enum Arrows {
         ).union(platform),
         "GyreSimulator": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreStorage GyreNode GyreWire"
-                + " GyreData GyreRedis GyreHistory NIOCore BitCollections HeapModule"
+                + " GyreCut GyreMerkle GyreData GyreRedis GyreHistory NIOCore BitCollections HeapModule"
         ),
         "gyre": words(
             "GyreBase GyreCausality GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics GyreHTTP"

@@ -47,7 +47,7 @@ extension AdminRequest {
         // Its answers count keys, and which ones are gone tells what was there.
         case .clear(let clear): .bucket([.write, .list], clear.bucket)
         // A partition has keys of all buckets.
-        case .compare: .everywhere(.read)
+        case .compare, .cut: .everywhere(.read)
         case .repair, .repairCounts, .repairCancel, .ring(.join), .ring(.leave), .ring(.remove), .ring(.takePlace),
             .ring(.replicas):
             .everywhere(.admin)

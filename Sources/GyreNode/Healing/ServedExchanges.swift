@@ -89,6 +89,10 @@ extension Node {
     private mutating func serve(_ question: ExchangeQuestion, _ asker: ExchangeAsker) {
         switch question {
         case .keys(let first, let last, let after), .objects(let first, let last, let after):
+            guard first <= last else {
+                self.counters.malformedMessages += 1
+                return self.answer(asker, .notReady)
+            }
             var range = ObjectRange(first: first, last: last)
             range.after = after
             range.countMax = ExchangeMachine.pageMaxDefault

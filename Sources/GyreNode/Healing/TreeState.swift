@@ -78,6 +78,16 @@ struct TreeState {
     /// Whether all trees are built, and all buckets found.
     var isReady: Bool { self.buildCursor >= self.forest.shape.partitionCount }
 
+    /// A copy of the trees without those that may be wrong. It shares their storage until they change.
+    var reliableForest: MerkleForest {
+        guard self.options.isOn, self.suspects.count < self.options.suspectsMax else {
+            return MerkleForest(shape: self.forest.shape, salt: self.forest.salt)
+        }
+        var forest = self.forest
+        for suspect in self.suspects { forest.drop(suspect.partition) }
+        return forest
+    }
+
     /// Notes that a leaf must be built anew.
     mutating func suspect(_ leaf: LeafID) {
         guard self.suspects.count < self.options.suspectsMax, !self.suspects.contains(leaf) else { return }

@@ -55,7 +55,9 @@ extension StorageOutcome {
     var hasStoredObject: Bool {
         switch self {
         case .updated, .merged: true
-        case .record, .digest, .absent, .listed, .dropped, .removed, .leased, .kept, .figures, .refused, .changes: false
+        case .record, .digest, .absent, .listed, .dropped, .removed, .leased, .kept, .figures, .refused, .changes,
+            .viewed:
+            false
         }
     }
 }

@@ -46,6 +46,7 @@ enum DiskWork {
     case deletion(DeletionWork)
     indirect case transaction(TransactionWork)
     indirect case region(RegionWork)
+    indirect case cut(CutWork)
 }
 
 /// Hints.
@@ -169,6 +170,7 @@ extension Node {
         case .access(let work): self.onAccessKept(work)
         case .transaction(let work): self.onTransactionWork(work, outcome)
         case .region(let work): self.onRegionWork(work, outcome)
+        case .cut(let work): self.onCutWork(work, outcome)
         case .ring(let work): self.onRingWork(work, outcome)
         case .deletion(let work): self.onDeletionWork(work, outcome)
         }

@@ -283,7 +283,10 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     private func deliverIfAllowed(_ address: ReplyAddress, _ request: ClientRequest, timeout: TimeSpan) {
         self.shell.admit(request, from: self.access, self.origin, timeout: timeout) { failure in
             guard let failure else {
-                if case .admin(.compare) = request.unrelayed { self.noteBackup() }
+                switch request.unrelayed {
+                case .admin(.compare), .admin(.cut): self.noteBackup()
+                default: break
+                }
                 return self.shell.take(request, for: address, timeout: timeout)
             }
             // A connection that has closed has given back the bytes of its requests.

@@ -35,7 +35,7 @@ enum OutcomeLabel: Int, CaseIterable {
     static func of(_ response: ClientResponse) -> OutcomeLabel {
         switch response {
         case .operated(.readTimedOut): .timeout
-        case .stored, .found, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .compared,
+        case .stored, .found, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .compared, .cut,
             .moment, .cleared, .access, .inquired, .operated:
             .done
         case .notFound: .notFound

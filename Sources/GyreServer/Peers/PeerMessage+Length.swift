@@ -21,7 +21,7 @@ extension PeerMessage {
     var isShort: Bool {
         switch self {
         case .replicate, .hint, .forward, .forwarded, .fetched, .transaction, .replicated, .fetch, .fetchTail,
-            .fetchHint, .behind, .lock, .membership:
+            .fetchHint, .behind, .lock, .membership, .cut:
             self.recordBytes < WaitingValues.bytesLeast
         case .traced(_, let message): message.isShort
         default: false
@@ -34,7 +34,8 @@ extension ClientResponse {
     var recordBytes: Int {
         switch self {
         case .found(let record): record.readableBytes
-        case .compared(let answer): answer.recordBytes
+        case .compared(let answer), .cut(.compared(let answer, _)): answer.recordBytes
+        case .cut(.transactions(let records, _)): records.reduce(0) { $0 + $1.value.readableBytes }
         default: 0
         }
     }

@@ -107,7 +107,8 @@ extension AdminRequest {
         case .bucketShow(let name), .bucketSet(let name, _): name.bytes
         case .clear(let clear): clear.bucket
         case .operate(let request): request.name.bucket
-        case .status, .repair, .repairCounts, .repairCancel, .bucketList, .ring, .compare, .moment, .access, .login,
+        case .status, .repair, .repairCounts, .repairCancel, .bucketList, .ring, .compare, .cut, .moment, .access,
+            .login,
             .transact, .inquire, .relay:
             nil
         }
@@ -122,7 +123,8 @@ extension AdminRequest {
         case .inquire(let inquiry):
             [.changeSettings, .userTable, .changeRegions, .strictRedisOn, .strictRedisOff].contains(inquiry.topic)
         case .relay(_, let request): request.isChange
-        case .status, .locate, .explain, .repairCounts, .bucketList, .bucketShow, .ring(.report), .compare, .moment,
+        case .status, .locate, .explain, .repairCounts, .bucketList, .bucketShow, .ring(.report), .compare, .cut,
+            .moment,
             .access(.mode), .access(.users), .access(.user), .login, .transact, .operate:
             false
         }
@@ -145,7 +147,7 @@ extension AdminRequest {
         case .ring(.remove): "remove"
         case .ring(.takePlace): "replace"
         case .ring(.replicas(let count)): "replicas \(count)"
-        case .compare: "backup"
+        case .compare, .cut: "backup"
         case .moment: "moment"
         case .clear: "clear"
         case .access(.mode): "auth show"

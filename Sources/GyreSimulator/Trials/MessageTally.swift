@@ -36,7 +36,7 @@ struct MessageTally: Sendable {
             case .membership, .ring: self = .membership
             case .clocks: self = .clocks
             case .exchange, .exchanged, .repair: self = .antiEntropy
-            case .buckets, .strictness, .access, .region, .inspect, .inspected: self = .administration
+            case .buckets, .strictness, .access, .region, .inspect, .inspected, .cut: self = .administration
             case .traced(_, let question): self.init(question)
             }
         }

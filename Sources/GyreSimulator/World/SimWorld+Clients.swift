@@ -172,7 +172,7 @@ extension SimWorld {
             }
         case .moment(let moment): if self.beginClearing(moment, index) { return }
         case .cleared(let page): if try self.take(page, index) { return }
-        case .status, .location, .explained, .repairing, .ring, .compared, .inquired, .operated: break
+        case .status, .location, .explained, .repairing, .ring, .compared, .cut, .inquired, .operated: break
         }
         self.finish(index)
     }
@@ -299,7 +299,7 @@ extension SimWorld {
             return hash.value
         case .moment(let moment): return moment.date.rawValue
         case .cleared(let page): return page.deleted << 1 | (page.next == nil ? 0 : 1)
-        case .status, .location, .explained, .repairing, .ring, .compared, .inquired, .operated: return 1
+        case .status, .location, .explained, .repairing, .ring, .compared, .cut, .inquired, .operated: return 1
         }
     }
 }

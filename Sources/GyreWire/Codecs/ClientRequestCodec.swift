@@ -30,6 +30,7 @@ extension ClientRequest {
         static let inquire: UInt8 = 0x22
         static let relay: UInt8 = 0x23
         static let operate: UInt8 = 0x24
+        static let cut: UInt8 = 0x25
     }
 
     /// Appends the kind, then what belongs to it.
@@ -101,13 +102,13 @@ extension ClientRequest {
         case .operate(let request):
             buffer.writeInteger(Kind.operate)
             try request.encode(into: &buffer)
+        case .cut(let request):
+            buffer.writeInteger(Kind.cut)
+            try request.encode(into: &buffer)
         case .inquire(let inquiry):
             buffer.writeInteger(Kind.inquire)
             buffer.writeInteger(inquiry.topic.rawValue)
-            guard inquiry.body.readableBytes <= Inquiry.bodyBytesMax else {
-                throw .tooLong(bytes: UInt64(inquiry.body.readableBytes), bytesMax: UInt64(Inquiry.bodyBytesMax))
-            }
-            buffer.writeCounted(inquiry.body)
+            try buffer.writeLimited(inquiry.body, bytesMax: Inquiry.bodyBytesMax)
         case .relay(let node, let request):
             guard request.mayBeRelayed else { throw .invalid(field: "relayed request") }
             buffer.writeInteger(Kind.relay)
@@ -116,10 +117,7 @@ extension ClientRequest {
         case .login(let name, let secret):
             buffer.writeInteger(Kind.login)
             name.encode(into: &buffer)
-            guard secret.readableBytes <= WireLimits.secretBytesMax else {
-                throw .tooLong(bytes: UInt64(secret.readableBytes), bytesMax: UInt64(WireLimits.secretBytesMax))
-            }
-            buffer.writeCounted(secret)
+            try buffer.writeLimited(secret, bytesMax: WireLimits.secretBytesMax)
         }
     }
 
@@ -156,6 +154,7 @@ extension ClientRequest {
         case Kind.access: self = .admin(.access(try AccessRequest(decoding: &buffer)))
         case Kind.transact: self = .admin(.transact(try ClientCommit(decoding: &buffer)))
         case Kind.operate: self = .admin(.operate(try KeyOperationRequest(decoding: &buffer)))
+        case Kind.cut: self = .admin(.cut(try CutRequest(decoding: &buffer)))
         case Kind.inquire:
             let topic = Inquiry.Topic(rawValue: try buffer.readFixed())
             self = .admin(.inquire(Inquiry(topic: topic, body: try buffer.readCounted(bytesMax: Inquiry.bodyBytesMax))))

@@ -24,6 +24,7 @@ extension ClientResponse {
         static let access: UInt8 = 12
         static let inquired: UInt8 = 0x22
         static let operated: UInt8 = 0x24
+        static let cut: UInt8 = 0x25
     }
 
     /// Appends the kind, then what belongs to it.
@@ -70,6 +71,9 @@ extension ClientResponse {
         case .compared(let answer):
             buffer.writeInteger(Kind.compared)
             try answer.encode(into: &buffer)
+        case .cut(let response):
+            buffer.writeInteger(Kind.cut)
+            try response.encode(into: &buffer)
         case .moment(let moment):
             buffer.writeInteger(Kind.moment)
             moment.encode(into: &buffer)
@@ -112,6 +116,7 @@ extension ClientResponse {
         case Kind.ring: self = .ring(try RingReport(decoding: &buffer))
         case Kind.listed: self = .listed(try ListedNames(decoding: &buffer))
         case Kind.compared: self = .compared(try ExchangeAnswer(decoding: &buffer))
+        case Kind.cut: self = .cut(try CutResponse(decoding: &buffer))
         case Kind.moment: self = .moment(try Moment(decoding: &buffer))
         case Kind.cleared: self = .cleared(try ClearedKeys(decoding: &buffer))
         case Kind.inquired: self = .inquired(try buffer.readCounted(bytesMax: Inquiry.answerBytesMax))

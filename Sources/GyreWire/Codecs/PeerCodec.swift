@@ -26,6 +26,7 @@ extension PeerMessage {
         case .inspected: .inspected
         case .buckets: .buckets
         case .strictness: .strictness
+        case .cut: .cut
         case .ring: .ring
         case .list: .list
         case .listed: .listed
@@ -97,6 +98,7 @@ extension PeerMessage {
             buffer.writeCounted(message)
         case .lock(let message): message.encode(into: &buffer)
         case .region(let message): message.encode(into: &buffer)
+        case .cut(_, let message): message.encode(into: &buffer)
         case .transaction(let id, let message):
             id.encode(into: &buffer)
             message.encode(into: &buffer)
@@ -115,7 +117,7 @@ extension PeerMessage {
             .behind(let tag, _), .fetched(let tag, _), .forward(let tag, _, _), .forwarded(let tag, _),
             .hint(let tag, _, _, _), .fetchHint(let tag, _, _, _), .exchange(let tag, _, _, _),
             .exchanged(let tag, _, _), .inspect(let tag, _), .inspected(let tag, _), .list(let tag, _),
-            .listed(let tag, _):
+            .listed(let tag, _), .cut(let tag, _):
             tag
         case .membership, .repair, .buckets, .access, .ring, .published, .lock, .tombstones, .clocks, .traced,
             .transaction, .region, .strictness:
@@ -210,6 +212,7 @@ extension PeerMessage {
         case .inspected: return .inspected(tag: tag, try Inspection(decoding: &buffer))
         case .list: return .list(tag: tag, try ListQuestion(decoding: &buffer))
         case .listed: return .listed(tag: tag, try ListAnswer(decoding: &buffer))
+        case .cut: return .cut(attempt: tag, try CutMessage(decoding: &buffer))
         case .hello, .helloReply, .clientRequest, .clientResponse, .restoreRequest, .membership, .repair, .buckets,
             .ring, .traced,
             .lock, .clocks, .tombstones, .access, .published, .transaction, .region, .strictness:

@@ -9,6 +9,14 @@ extension ByteWriter {
         self.writeCounted(text)
     }
 
+    /// Appends at most `bytesMax` bytes, counted; the other side would refuse more.
+    mutating func writeLimited(_ bytes: ByteBuffer, bytesMax: Int) throws(DecodeError) {
+        guard bytes.readableBytes <= bytesMax else {
+            throw .tooLong(bytes: UInt64(bytes.readableBytes), bytesMax: UInt64(bytesMax))
+        }
+        self.writeCounted(bytes)
+    }
+
     /// Appends an explanation for people, cut to `WireLimits.reasonBytesMax` between two characters.
     mutating func writeReason(_ reason: String) {
         guard reason.utf8.count > WireLimits.reasonBytesMax else { return self.writeCounted(reason) }

@@ -34,6 +34,7 @@ extension ClientRequest {
             (.ballots, "strict-redis")
         case .bucketSet(_, let changes) where changes.contains { if case .home = $0 { true } else { false } }:
             (.regions, "regions")
+        case .cut, .relay(_, .cut): (.backupCuts, "consistent backups")
         case .inquire, .relay: (.inquiries, "this command")
         case .ring(.replicas): (.replicas, "changing the number of replicas")
         default: nil

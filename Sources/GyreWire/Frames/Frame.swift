@@ -31,7 +31,8 @@ package enum Frame: Hashable, Sendable {
             self = .response(tag: tag, try ClientResponse(decoding: &payload))
         case .replicate, .replicated, .fetch, .fetched, .forward, .forwarded, .membership, .hint, .fetchHint,
             .exchange, .exchanged, .repair, .inspect, .inspected, .buckets, .ring, .list, .listed, .traced,
-            .lock, .clocks, .tombstones, .access, .published, .fetchTail, .behind, .transaction, .region, .strictness:
+            .lock, .clocks, .tombstones, .access, .published, .fetchTail, .behind, .transaction, .region, .strictness,
+            .cut:
             self = .peer(try PeerMessage(kind: kind, decoding: &payload))
         }
         try payload.requireEnd()

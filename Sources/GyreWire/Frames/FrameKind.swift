@@ -70,6 +70,8 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case region = 0x3F
     /// `PeerMessage.strictness`; only where the handshake agreed on protocol version 20.
     case strictness = 0x40
+    /// `PeerMessage.cut`; only where the handshake agreed on protocol version 24.
+    case cut = 0x41
 
     /// Whether the frame belongs to the handshake, and to nothing after it.
     package var isHandshake: Bool { self == .hello || self == .helloReply }

@@ -1,0 +1,78 @@
+package import GyreBase
+package import GyreMessages
+
+/// Decides whether and how an attempt at a cut is repeated (docs/internals/backups.md).
+package struct CutRetries: Sendable {
+    /// What to do after an attempt.
+    package enum Verdict: Equatable, Sendable {
+        /// Use the cut.
+        case accept
+        /// Wait a moment, and send `request` to the next coordinator.
+        case retry
+        /// No cut can be taken, for this reason.
+        case giveUp(String)
+    }
+
+    /// The limit for holding replies is raised after this many late attempts.
+    private static let quickAttempts = 3
+    private static let lateAttemptsMax = 10
+    /// How many other coordinators are tried if one has reached no majority.
+    private static let isolatedAttemptsMax = 2
+    private static let busyWaitMax = TimeSpan.seconds(90)
+    private static let ringWaitMax = TimeSpan.seconds(600)
+
+    /// The attempts in which nodes were asked to hold their replies.
+    package private(set) var attempts = 0
+    /// The longest hold of any node in any attempt.
+    package private(set) var pauseMicroseconds: UInt64 = 0
+    private var limitMilliseconds = CutReport.limitMilliseconds.lowerBound
+    private var lateAttempts = 0
+    private var isolatedAttempts = 0
+    private var excluded: [NodeID] = []
+    /// When an attempt last found the ring changing.
+    private var ringChangedAt = TimeSpan.zero
+
+    /// Before the first attempt.
+    package init() {}
+
+    /// The request for the next attempt.
+    package var request: CutRequest { .take(limitMilliseconds: self.limitMilliseconds, excluded: self.excluded) }
+
+    /// Takes in the result of an attempt. `elapsed` is the time since the first one began.
+    package mutating func judge(_ report: CutReport, memberCount: Int, elapsed: TimeSpan) -> Verdict {
+        self.pauseMicroseconds = max(self.pauseMicroseconds, report.pauseMicroseconds)
+        if report.outcome == .taken || report.outcome == .late || report.pauseMicroseconds > 0 { self.attempts += 1 }
+        switch report.outcome {
+        case .taken:
+            guard report.views.count <= report.absent.count, self.isolatedAttempts < Self.isolatedAttemptsMax else {
+                return .accept
+            }
+            self.isolatedAttempts += 1
+            return .retry
+        case .late: return self.judgeLate(report, memberCount: memberCount)
+        case .busy:
+            guard elapsed >= self.ringChangedAt + Self.busyWaitMax else { return .retry }
+            return .giveUp("too many other backups are running; try again later")
+        case .ringChanging:
+            self.ringChangedAt = elapsed
+            guard elapsed >= Self.ringWaitMax else { return .retry }
+            return .giveUp("timed out waiting for a ring change to finish; try again later")
+        }
+    }
+
+    private mutating func judgeLate(_ report: CutReport, memberCount: Int) -> Verdict {
+        self.lateAttempts += 1
+        guard self.lateAttempts < Self.lateAttemptsMax else {
+            return .giveUp(
+                "the nodes did not all respond within \(self.limitMilliseconds) ms in \(self.lateAttempts) attempts to "
+                    + "take a consistent cut; check 'gyre status' for slow nodes")
+        }
+        let highest = CutReport.limitMilliseconds.upperBound
+        // If half of the members seem late, the coordinator is more likely to be at fault.
+        if self.limitMilliseconds == highest, (report.late.count + report.absent.count) * 2 < memberCount {
+            self.excluded += report.late
+        }
+        if self.lateAttempts >= Self.quickAttempts { self.limitMilliseconds = min(self.limitMilliseconds * 2, highest) }
+        return .retry
+    }
+}

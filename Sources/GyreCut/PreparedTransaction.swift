@@ -1,0 +1,39 @@
+import GyreBase
+import GyreMessages
+
+/// What the views of a cut contain about one transaction.
+struct PreparedTransaction {
+    /// How a backup treats the transaction.
+    enum Resolution: Equatable {
+        case commit
+        case abort
+        /// Too few deciders have a view. The cluster may have committed the transaction.
+        case unknown
+    }
+
+    /// The prepared records, by the node whose view has them.
+    private(set) var entries: [(holder: NodeID, records: [NamedRecord])] = []
+    private var deciders: [NodeID] = []
+    private var highest: Proposal?
+    private var learned: TransactionOutcome?
+
+    mutating func add(_ record: TransactionRecord, from node: NodeID) {
+        switch record {
+        case .entry(let parties, _, let records):
+            self.deciders = parties.deciders
+            self.entries.append((node, records))
+        case .decision(let parties, _, let accepted, let outcome):
+            self.deciders = parties.deciders
+            if let accepted, accepted.ballot >= self.highest?.ballot ?? .zero { self.highest = accepted }
+            // A late recovery of a forgotten commit finds `abort`, which changes nothing.
+            if let outcome, self.learned != .commit { self.learned = outcome }
+        }
+    }
+
+    /// Resolves the transaction as a recovery would that has the promises of the nodes in `surveyed`.
+    func resolution(surveyed: Set<NodeID>) -> Resolution {
+        if let learned = self.learned { return learned == .commit ? .commit : .abort }
+        guard self.deciders.count(where: { surveyed.contains($0) }) * 2 > self.deciders.count else { return .unknown }
+        return self.highest?.outcome == .commit ? .commit : .abort
+    }
+}

@@ -1,0 +1,116 @@
+package import GyreBase
+package import NIOCore
+
+/// What a backup asks of a node (docs/internals/backups.md). Since `FormatVersion.backupCuts`.
+package enum CutRequest: Hashable, Sendable {
+    /// Coordinate one attempt at a cut, in which no node holds its replies for longer than the limit. Answered by `report`.
+    case take(limitMilliseconds: UInt32, excluded: [NodeID])
+    /// A question about the view that has this number on the node that is asked.
+    case view(UInt64, ViewQuestion)
+}
+
+/// A question about a view. The answer is `CutResponse.closed` if the view does not exist.
+package enum ViewQuestion: Hashable, Sendable {
+    /// Restart the idle timeout. Answered by `open`.
+    case keepOpen
+    /// Close the view. Answered by `closed`.
+    case close
+    /// The same as `AdminRequest.compare`. Answered by `compared`.
+    case compare(partition: UInt32, ExchangeQuestion)
+    /// The records of transactions that follow a key. Answered by `transactions`.
+    case transactions(after: ByteBuffer?)
+    /// The partitions that have objects. Answered by `partitions`.
+    case heldPartitions
+    /// The next node for which hints are stored, and the partitions of these hints. Answered by `partitions`.
+    case hintedPartitions(after: NodeID?)
+    /// A page of the hints for `target`. Answered by `compared` with `objects`.
+    case hints(partition: UInt32, target: NodeID, after: ObjectName?)
+}
+
+/// The answer to a `CutRequest`. With `isDamaged`, the view has records that cannot be read.
+package enum CutResponse: Hashable, Sendable {
+    /// The result of an attempt.
+    case report(CutReport)
+    /// The view is open.
+    case open
+    /// The view was closed, or never existed.
+    case closed
+    /// Parts of a hash tree, digests or records.
+    case compared(ExchangeAnswer, isDamaged: Bool)
+    /// Records of transactions, and whether no further ones follow.
+    case transactions([StoredTransaction], isComplete: Bool)
+    /// Partitions in ascending order. `target` is nil for objects, and if there are no further hints.
+    case partitions([UInt32], target: NodeID?, isDamaged: Bool)
+}
+
+/// A `TransactionRecord` as it is stored.
+package struct StoredTransaction: Hashable, Sendable {
+    /// The transaction and the kind of the record.
+    package let key: ByteBuffer
+    /// The encoded record.
+    package let value: ByteBuffer
+
+    /// Joins the two.
+    package init(key: ByteBuffer, value: ByteBuffer) {
+        self.key = key
+        self.value = value
+    }
+}
+
+/// The result of one attempt at a cut.
+package struct CutReport: Hashable, Sendable {
+    /// How an attempt ends.
+    package enum Outcome: UInt8, Sendable {
+        // On the wire; never renumber.
+        /// All `views` belong to one consistent cut.
+        case taken = 1
+        /// A node did not answer in time, or had already resumed.
+        case late = 2
+        /// A node takes part in another cut, or has too many views.
+        case busy = 3
+        /// The ring is changing, or differs between nodes.
+        case ringChanging = 4
+    }
+
+    /// A view and the node that has it.
+    package struct View: Hashable, Sendable {
+        /// The node.
+        package let node: NodeID
+        /// The node's number for the view.
+        package let number: UInt64
+
+        /// Joins the two.
+        package init(node: NodeID, number: UInt64) {
+            self.node = node
+            self.number = number
+        }
+    }
+
+    /// The first and the highest limit for holding replies.
+    package static let limitMilliseconds: ClosedRange<UInt32> = 50...800
+
+    /// How the attempt ended.
+    package var outcome: Outcome
+    /// The longest time for which a node held its replies.
+    package var pauseMicroseconds: UInt64 = 0
+    /// The cluster's time when the last node had opened its view.
+    package var takenMilliseconds: UInt64 = 0
+    /// The smallest W of any bucket on any node that has a view.
+    package var leastWrites = UInt8.max
+    /// The views, sorted by node.
+    package var views: [View] = []
+    /// The members that took no part, sorted.
+    package var absent: [NodeID] = []
+    /// The members that made the attempt `late`, sorted.
+    package var late: [NodeID] = []
+    /// The owners of each partition; empty unless the cut was taken.
+    package var owners: [[NodeID]] = []
+
+    /// A report without any nodes.
+    package init(_ outcome: Outcome) { self.outcome = outcome }
+}
+
+extension ClientRequest {
+    /// Whether it is a `CutRequest`, for this node or another one.
+    package var isCut: Bool { if case .admin(.cut) = self.unrelayed { true } else { false } }
+}

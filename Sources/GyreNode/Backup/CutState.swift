@@ -1,0 +1,83 @@
+import GyreBase
+import GyreMerkle
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// A view of the store that this node has opened for a cut, with the hash trees of that moment.
+struct CutView {
+    /// The most views that are open at a time.
+    static let countMax = 8
+    /// A view is closed if no backup begins to read it within this time.
+    static let unclaimedMax = TimeSpan.seconds(10)
+    /// After that, it is closed when it has been idle for this long.
+    static let idleMax = TimeSpan.seconds(60)
+
+    /// Unique among all views that this node has ever opened, so a repeated `hold` cannot replace one.
+    let number: UInt64
+    let coordinator: NodeID
+    /// The coordinator's number for the attempt.
+    let attempt: UInt64
+    let forest: MerkleForest
+    /// The view is closed when the disk is full and has less free space than this.
+    let freeBytesLeast: UInt64
+    var closesAt: Instant
+    /// Whether the node was still holding when it was released. Only then may the view be read.
+    var isConfirmed = false
+    /// For how long the node held its replies.
+    var pause = TimeSpan.zero
+}
+
+/// The time during which a node does not act on its disk's replies to writes.
+struct ReplyHold {
+    let view: UInt64
+    let began: Instant
+    /// The node resumes at the first tick from then on.
+    let resumesAt: Instant
+}
+
+/// A message about a cut that a node has sent to itself.
+struct OwnCutMessage {
+    let attempt: UInt64
+    let message: CutMessage
+}
+
+/// What a node knows about cuts, as their coordinator and as a member.
+struct CutState {
+    /// The most reads of views that the disk works on at a time.
+    static let readsMax = 64
+
+    var attempts: [CutAttempt] = []
+    var views: [CutView] = []
+    var hold: ReplyHold?
+    /// The replies that wait for the end of the hold, in their original order. `NodeOptions.inFlightMax` limits them.
+    var heldReplies: [StorageReply] = []
+    var inbox: [OwnCutMessage] = []
+    /// Whether the end of the step has to process `inbox` or `heldReplies`.
+    var hasWork = false
+    var readsInFlight = 0
+    private var lastNumber: UInt64
+
+    init(life: UInt64) { self.lastNumber = life }
+
+    mutating func nextNumber() -> UInt64 {
+        self.lastNumber &+= 1
+        return self.lastNumber
+    }
+}
+
+/// Requests to the disk about views.
+enum CutWork {
+    case open(view: UInt64)
+    case read(view: UInt64, ViewQuestion, ReplyTarget)
+}
+
+extension StorageOutcome {
+    /// Whether a hold delays it. Listings are delayed with the writes, because some of them are ordered among the writes.
+    var waitsForCut: Bool {
+        switch self {
+        case .record, .digest, .absent, .figures, .viewed: false
+        case .updated, .merged, .listed, .dropped, .removed, .leased, .kept, .changes, .refused: true
+        }
+    }
+}

@@ -1,0 +1,290 @@
+import GyreBase
+import GyreMessages
+import NIOCore
+
+/// The most partitions of a ring.
+private let partitionsMax = 65_536
+/// The longest key of a transaction's record.
+private let transactionKeyBytesMax = 64
+
+extension CutRequest {
+    private enum Kind: UInt8 {
+        // On the wire; never renumber.
+        case take = 1
+        case view = 2
+    }
+
+    /// Appends the kind, then the parts in the order of the declaration.
+    func encode(into buffer: inout ByteWriter) throws(DecodeError) {
+        switch self {
+        case .take(let limit, let excluded):
+            buffer.writeInteger(Kind.take.rawValue)
+            buffer.writeInteger(limit)
+            try buffer.writeNodes(excluded)
+        case .view(let number, let question):
+            buffer.writeInteger(Kind.view.rawValue)
+            buffer.writeInteger(number)
+            try question.encode(into: &buffer)
+        }
+    }
+
+    /// Reads what `encode` wrote.
+    init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        switch Kind(rawValue: try buffer.readFixed()) {
+        case .take: self = try .take(limitMilliseconds: buffer.readFixed(), excluded: buffer.readNodes())
+        case .view: self = try .view(buffer.readFixed(), ViewQuestion(decoding: &buffer))
+        case nil: throw .invalid(field: "cut request")
+        }
+    }
+}
+
+extension ViewQuestion {
+    private enum Kind: UInt8 {
+        // On the wire; never renumber.
+        case keepOpen = 1
+        case close = 2
+        case compare = 3
+        case transactions = 4
+        case heldPartitions = 5
+        case hintedPartitions = 6
+        case hints = 7
+    }
+
+    fileprivate func encode(into buffer: inout ByteWriter) throws(DecodeError) {
+        switch self {
+        case .keepOpen: buffer.writeInteger(Kind.keepOpen.rawValue)
+        case .close: buffer.writeInteger(Kind.close.rawValue)
+        case .compare(let partition, let question):
+            buffer.writeInteger(Kind.compare.rawValue)
+            buffer.writeInteger(partition)
+            try question.encode(into: &buffer)
+        case .transactions(let after):
+            buffer.writeInteger(Kind.transactions.rawValue)
+            buffer.writeFlag(after != nil)
+            if let after { buffer.writeCounted(after) }
+        case .heldPartitions: buffer.writeInteger(Kind.heldPartitions.rawValue)
+        case .hintedPartitions(let after):
+            buffer.writeInteger(Kind.hintedPartitions.rawValue)
+            try buffer.writeOptionalNode(after)
+        case .hints(let partition, let target, let after):
+            buffer.writeInteger(Kind.hints.rawValue)
+            buffer.writeInteger(partition)
+            try buffer.writeNode(target)
+            buffer.writeFlag(after != nil)
+            after?.encode(into: &buffer)
+        }
+    }
+
+    fileprivate init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        switch Kind(rawValue: try buffer.readFixed()) {
+        case .keepOpen: self = .keepOpen
+        case .close: self = .close
+        case .compare: self = try .compare(partition: buffer.readFixed(), ExchangeQuestion(decoding: &buffer))
+        case .transactions:
+            let after = try buffer.readFlag() ? try buffer.readCounted(bytesMax: transactionKeyBytesMax) : nil
+            self = .transactions(after: after)
+        case .heldPartitions: self = .heldPartitions
+        case .hintedPartitions: self = .hintedPartitions(after: try buffer.readOptionalNode())
+        case .hints:
+            let partition = try buffer.readFixed(as: UInt32.self)
+            let target = try buffer.readNode()
+            let after = try buffer.readFlag() ? try ObjectName(decoding: &buffer) : nil
+            self = .hints(partition: partition, target: target, after: after)
+        case nil: throw .invalid(field: "view question")
+        }
+    }
+}
+
+extension CutResponse {
+    private enum Kind: UInt8 {
+        // On the wire; never renumber.
+        case report = 1
+        case open = 2
+        case closed = 3
+        case compared = 4
+        case transactions = 5
+        case partitions = 6
+    }
+
+    /// Appends the kind, then the parts in the order of the declaration.
+    func encode(into buffer: inout ByteWriter) throws(DecodeError) {
+        switch self {
+        case .report(let report):
+            buffer.writeInteger(Kind.report.rawValue)
+            try report.encode(into: &buffer)
+        case .open: buffer.writeInteger(Kind.open.rawValue)
+        case .closed: buffer.writeInteger(Kind.closed.rawValue)
+        case .compared(let answer, let isDamaged):
+            buffer.writeInteger(Kind.compared.rawValue)
+            try answer.encode(into: &buffer)
+            buffer.writeFlag(isDamaged)
+        case .transactions(let records, let isComplete):
+            buffer.writeInteger(Kind.transactions.rawValue)
+            try buffer.writeCount(records.count, countMax: ExchangeQuestion.objectsMax)
+            for record in records {
+                buffer.writeCounted(record.key)
+                buffer.writeCounted(record.value)
+            }
+            buffer.writeFlag(isComplete)
+        case .partitions(let indexes, let target, let isDamaged):
+            buffer.writeInteger(Kind.partitions.rawValue)
+            try buffer.writeCount(indexes.count, countMax: partitionsMax)
+            for index in indexes { buffer.writeInteger(index) }
+            try buffer.writeOptionalNode(target)
+            buffer.writeFlag(isDamaged)
+        }
+    }
+
+    /// Reads what `encode` wrote. Records are slices of the buffer, and are not decoded.
+    init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        switch Kind(rawValue: try buffer.readFixed()) {
+        case .report: self = .report(try CutReport(decoding: &buffer))
+        case .open: self = .open
+        case .closed: self = .closed
+        case .compared: self = try .compared(ExchangeAnswer(decoding: &buffer), isDamaged: buffer.readFlag())
+        case .transactions:
+            var records: [StoredTransaction] = []
+            for _ in 0..<(try buffer.readCount(countMax: ExchangeQuestion.objectsMax, elementBytesMin: 2)) {
+                let key = try buffer.readCounted(bytesMax: transactionKeyBytesMax)
+                let value = try buffer.readCounted(bytesMax: WireLimits.recordFrameBytesMax)
+                records.append(StoredTransaction(key: key, value: value))
+            }
+            self = .transactions(records, isComplete: try buffer.readFlag())
+        case .partitions:
+            var indexes: [UInt32] = []
+            for _ in 0..<(try buffer.readCount(countMax: partitionsMax, elementBytesMin: 4)) {
+                indexes.append(try buffer.readFixed(as: UInt32.self))
+            }
+            self = try .partitions(indexes, target: buffer.readOptionalNode(), isDamaged: buffer.readFlag())
+        case nil: throw .invalid(field: "cut response")
+        }
+    }
+}
+
+extension CutReport {
+    fileprivate func encode(into buffer: inout ByteWriter) throws(DecodeError) {
+        buffer.writeInteger(self.outcome.rawValue)
+        buffer.writeInteger(self.pauseMicroseconds)
+        buffer.writeInteger(self.takenMilliseconds)
+        buffer.writeInteger(self.leastWrites)
+        try buffer.writeCount(self.views.count, countMax: WireLimits.membersMax)
+        for view in self.views {
+            try buffer.writeNode(view.node)
+            buffer.writeInteger(view.number)
+        }
+        try buffer.writeNodes(self.absent)
+        try buffer.writeNodes(self.late)
+        try buffer.writeCount(self.owners.count, countMax: partitionsMax)
+        for owners in self.owners { try buffer.writeNodes(owners) }
+    }
+
+    fileprivate init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        guard let outcome = Outcome(rawValue: try buffer.readFixed()) else { throw .invalid(field: "cut outcome") }
+        self.init(outcome)
+        self.pauseMicroseconds = try buffer.readFixed(as: UInt64.self)
+        self.takenMilliseconds = try buffer.readFixed(as: UInt64.self)
+        self.leastWrites = try buffer.readFixed(as: UInt8.self)
+        for _ in 0..<(try buffer.readCount(countMax: WireLimits.membersMax, elementBytesMin: 16)) {
+            let node = try buffer.readNode()
+            self.views.append(View(node: node, number: try buffer.readFixed(as: UInt64.self)))
+        }
+        self.absent = try buffer.readNodes()
+        self.late = try buffer.readNodes()
+        for _ in 0..<(try buffer.readCount(countMax: partitionsMax, elementBytesMin: 1)) {
+            self.owners.append(try buffer.readNodes())
+        }
+    }
+}
+
+extension CutMessage {
+    private enum Kind: UInt8 {
+        // On the wire; never renumber.
+        case probe = 1
+        case ready = 2
+        case hold = 3
+        case holding = 4
+        case refused = 5
+        case release = 6
+        case released = 7
+        case cancel = 8
+    }
+
+    /// Appends the kind, then the parts in the order of the declaration.
+    func encode(into buffer: inout ByteWriter) {
+        switch self {
+        case .probe(let ring):
+            buffer.writeInteger(Kind.probe.rawValue)
+            buffer.writeInteger(ring.version)
+            buffer.writeInteger(ring.hash)
+        case .ready: buffer.writeInteger(Kind.ready.rawValue)
+        case .hold(let ring, let limit):
+            buffer.writeInteger(Kind.hold.rawValue)
+            buffer.writeInteger(ring.version)
+            buffer.writeInteger(ring.hash)
+            buffer.writeInteger(limit)
+        case .holding(let view, let leastWrites):
+            buffer.writeInteger(Kind.holding.rawValue)
+            buffer.writeInteger(view)
+            buffer.writeInteger(leastWrites)
+        case .refused(let refusal):
+            buffer.writeInteger(Kind.refused.rawValue)
+            buffer.writeInteger(refusal.rawValue)
+        case .release(let view):
+            buffer.writeInteger(Kind.release.rawValue)
+            buffer.writeInteger(view)
+        case .released(let view, let wasHolding, let pause):
+            buffer.writeInteger(Kind.released.rawValue)
+            buffer.writeInteger(view)
+            buffer.writeFlag(wasHolding)
+            buffer.writeInteger(pause)
+        case .cancel: buffer.writeInteger(Kind.cancel.rawValue)
+        }
+    }
+
+    /// Reads what `encode` wrote.
+    init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        switch Kind(rawValue: try buffer.readFixed()) {
+        case .probe: self = try .probe(RingStamp(version: buffer.readFixed(), hash: buffer.readFixed()))
+        case .ready: self = .ready
+        case .hold:
+            let ring = try RingStamp(version: buffer.readFixed(), hash: buffer.readFixed())
+            self = .hold(ring, limitMilliseconds: try buffer.readFixed())
+        case .holding: self = try .holding(view: buffer.readFixed(), leastWrites: buffer.readFixed())
+        case .refused:
+            guard let refusal = Refusal(rawValue: try buffer.readFixed()) else { throw .invalid(field: "cut refusal") }
+            self = .refused(refusal)
+        case .release: self = .release(view: try buffer.readFixed())
+        case .released:
+            self = try .released(
+                view: buffer.readFixed(), wasHolding: buffer.readFlag(), pauseMicroseconds: buffer.readFixed())
+        case .cancel: self = .cancel
+        case nil: throw .invalid(field: "cut message")
+        }
+    }
+}
+
+extension ByteWriter {
+    fileprivate mutating func writeNodes(_ nodes: [NodeID]) throws(DecodeError) {
+        try self.writeCount(nodes.count, countMax: WireLimits.membersMax)
+        for node in nodes { try self.writeNode(node) }
+    }
+
+    fileprivate mutating func writeOptionalNode(_ node: NodeID?) throws(DecodeError) {
+        self.writeFlag(node != nil)
+        if let node { try self.writeNode(node) }
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func readNodes() throws(DecodeError) -> [NodeID] {
+        var nodes: [NodeID] = []
+        for _ in 0..<(try self.readCount(countMax: WireLimits.membersMax, elementBytesMin: 8)) {
+            nodes.append(try self.readNode())
+        }
+        return nodes
+    }
+
+    fileprivate mutating func readOptionalNode() throws(DecodeError) -> NodeID? {
+        try self.readFlag() ? try self.readNode() : nil
+    }
+}
