@@ -1,6 +1,7 @@
 import Crypto
 import GyreBase
 import GyreSystem
+import NIOCore
 import NIOHTTP1
 
 /// AWS Signature Version 4 in the `Authorization` header, with a signed payload.
