@@ -344,7 +344,12 @@ let package = Package(
                 logging, "GyreRing",
             ]
         ),
-        tests("GyreBackupTests", ["GyreBase", "GyreCausality", "GyreClient", "GyreMessages", "GyreBackup", nioCore]),
+        tests(
+            "GyreBackupTests",
+            [
+                "GyreBase", "GyreCausality", "GyreClient", "GyreMerkle", "GyreMessages", "GyreStorage", "GyreBackup",
+                nioCore,
+            ]),
         tests("GyreS3Tests", ["GyreBase", "GyreS3", "GyreSystem", nioCore, nioHTTP1, nioPosix]),
         tests("GyreTablesTests", ["GyreBase", "GyreTables", nioCore]),
         tests("GyreTracingTests", ["GyreBase", "GyreTracing", tracing]),

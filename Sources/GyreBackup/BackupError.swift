@@ -1,15 +1,34 @@
 import Glibc
+import GyreS3
 import GyreSystem
 
 /// Why a backup or a restore cannot go on, in words for a person.
 package struct BackupError: Error, CustomStringConvertible {
+    static let unexpectedResponse = BackupError("a node sent an unexpected response")
+
     package let description: String
+    /// The path in the destination of a file that is missing, truncated or corrupt, if that is the cause.
+    private(set) var damagedFile: String?
+    /// Whether an object store has failed or refused a request. That says nothing about the backups in it.
+    package private(set) var isStoreFailure = false
 
     /// Wraps the explanation.
     package init(_ description: String) { self.description = description }
 
+    /// Explains what is wrong with a file of the destination.
+    init(_ description: String, damagedFile: String) {
+        self.description = description
+        self.damagedFile = damagedFile
+    }
+
     /// Wraps the failure of a file operation.
     init(_ error: FileError) { self.init(error.description) }
+
+    /// Wraps the failure of a request to an object store.
+    init(_ error: S3Error) {
+        self.description = error.description
+        self.isStoreFailure = true
+    }
 
     /// A system call on `path` that failed just now. `action` is a verb.
     init(_ action: String, _ path: String) {

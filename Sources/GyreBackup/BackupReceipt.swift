@@ -6,9 +6,10 @@ import NIOCore
 
 /// What a backup says of itself. Pure value.
 package struct BackupReceipt: Codable, Hashable, Sendable {
-    /// The newest format that this code writes and reads. 2 has records that merge by the rules, 3 streams with groups, 4 long lists,
-    /// 5 records with ballots, and 6 the journals of `FormatVersion.largeValues`. Older programs would restore them wrongly or in part.
-    static let formatVersion = 6
+    /// The format that this code writes, and the newest that it reads. docs/internals/storage-format.md lists the formats.
+    static let formatVersion = 7
+    /// The first format in which partitions share files.
+    private static let firstFormatWithManifest = 7
 
     /// The version of the format.
     package var format = 1
@@ -34,7 +35,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     package var silent: [String] = []
     /// XXH128 of the file `buckets`; older programs wrote none.
     var bucketsHash: String?
-    /// Keys that were seen to change while it ran; nil where nobody has looked.
+    /// Keys that were seen to change while it ran; 0 for a cut, and nil if that is unknown.
     package var keysChanged: UInt64?
     /// Whether the cluster asked for logins: `off`, `audit` or `on`; nil where nobody has asked.
     package var auth: String?
@@ -42,12 +43,31 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     package var users: UInt64?
     /// See `users`.
     var usersHash: String?
+    /// The cluster's ID; nil before format 7, and for a cluster that has none.
+    var clusterID: String?
+    /// XXH128 of the manifest; nil before format 7.
+    var manifestHash: String?
+    /// The longest time for which a node held back writes, rounded up; nil before format 7.
+    package var pauseMilliseconds: UInt64?
+    /// How many attempts the cut took; 0 without a cut, and nil before format 7.
+    package var cutAttempts: UInt64?
+    private var consistent: Bool?
+
+    /// Whether the backup is proven to be a consistent cut.
+    package var isConsistent: Bool {
+        get { self.consistent ?? false }
+        set { self.consistent = newValue }
+    }
+
+    var hasManifest: Bool { self.format >= Self.firstFormatWithManifest }
+    /// What the names of its files begin with.
+    var owner: String { self.clusterID ?? BackupNames.noOwner }
 
     /// What `auth` says. A word of a later version is taken for the strictest.
     var mode: AccessMode? { self.auth.map { AccessMode(text: $0) ?? .on } }
 
     private enum CodingKeys: String, CodingKey {
-        case format, backup, cluster, nodes, keys, bytes, silent, auth, users
+        case format, backup, cluster, nodes, keys, bytes, silent, auth, users, consistent
         case beganMilliseconds = "began_ms"
         case endedMilliseconds = "ended_ms"
         case keysFetched = "keys_fetched"
@@ -55,15 +75,24 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
         case bucketsHash = "buckets_hash"
         case keysChanged = "keys_changed"
         case usersHash = "users_hash"
+        case clusterID = "cluster_id"
+        case manifestHash = "manifest_hash"
+        case pauseMilliseconds = "pause_ms"
+        case cutAttempts = "cut_attempts"
     }
 
     /// For programs, and for the directory of the backup.
     package var json: JSONText {
         let later: [(String, JSONText?)] = [
             ("buckets_hash", self.bucketsHash.map(JSONText.text)),
-            ("keys_changed", self.keysChanged.map(JSONText.unsigned)),
+            ("keys_changed", self.keysChanged.map(JSONText.unsigned) ?? (self.hasManifest ? JSONText.null : nil)),
             ("auth", self.auth.map(JSONText.text)), ("users", self.users.map(JSONText.unsigned)),
             ("users_hash", self.usersHash.map(JSONText.text)),
+            ("consistent", .bool(self.isConsistent)),
+            ("pause_ms", self.pauseMilliseconds.map(JSONText.unsigned)),
+            ("cut_attempts", self.cutAttempts.map(JSONText.unsigned)),
+            ("cluster_id", self.clusterID.map(JSONText.text)),
+            ("manifest_hash", self.manifestHash.map(JSONText.text)),
         ]
         return .object(
             [
@@ -98,6 +127,8 @@ extension BackupReceipt {
         guard let receipt = try? JSONDecoder().decode(Self.self, from: Data(document.readableBytesView)) else {
             return nil
         }
+        // The ID becomes part of file names.
+        if let id = receipt.clusterID, ClusterID(hexadecimal: id) == nil { return nil }
         self = receipt
     }
 }

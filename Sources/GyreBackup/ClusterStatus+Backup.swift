@@ -12,6 +12,9 @@ extension ClusterStatus {
             ?? WallTime.current.milliseconds
     }
 
+    /// The cluster's ID; nil if its members are too old to have one.
+    var clusterID: ClusterID? { self.reports.lazy.compactMap(\.clusterID).first }
+
     /// All nodes, also those that were removed, as a receipt names them.
     var nodeNames: [String] { self.members.map { "\($0.node)" } }
 

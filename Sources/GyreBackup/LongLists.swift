@@ -7,117 +7,106 @@ import GyreMessages
 import GyreReports
 import NIOCore
 
-/// The long lists and the segments among some records of a backup. Pure value.
-struct LongLists: Sendable {
-    private(set) var heads: [ObjectName: [SegmentID]] = [:]
-    private(set) var segments: Set<SegmentID> = []
+/// The long lists and the segments in a backup that is being written.
+struct LongLists {
+    /// How often a list may be found to have dropped a segment before the backup gives up.
+    private static let consumedSegmentsMax = 100
 
-    /// `record` is nil for an object that is gone.
-    mutating func note(_ name: ObjectName, _ record: ByteBuffer?, at now: WallTime) {
-        if name.bucket == SegmentID.bucket, record != nil, let id = SegmentID(key: name.key) {
-            self.segments.insert(id)
+    private let writer: BackupWriter
+    private let now: WallTime
+    private var heads: [ObjectName: [SegmentID]] = [:]
+    private var segments: Set<SegmentID>
+    /// The objects that were fetched again, by partition. Nil stands for one that no longer exists.
+    private var amendments: [Int: [ObjectName: KeptObject?]] = [:]
+
+    /// Reads the heads of the lists that the writer has.
+    init(in writer: BackupWriter, at now: WallTime) throws(BackupError) {
+        let summaries = writer.summaries
+        self.writer = writer
+        self.now = now
+        self.segments = Set(summaries.values.flatMap(\.segments))
+        let partitions = summaries.filter(\.value.hasLongLists).keys.sorted()
+        let indexes = IndexReader(writer.destination, .shared(try writer.flush()), partitions: partitions)
+        var records = RecordCursor(RecordScan(indexes) { _, object in object.kind == .longList })
+        while let entry = try records.next() {
+            self.heads[entry.name.detached] = try entry.restorableSiblings().merged(at: now).versions.segments
         }
-        if !self.heads.isEmpty { self.heads[name] = nil }
-        guard let record, let siblings = try? Siblings(encoded: Siblings.withoutBallots(record)),
-            !siblings.versions.segments.isEmpty
-        else { return }
-        self.heads[name.copied] = siblings.merged(at: now).versions.segments
     }
 
-    mutating func add(_ other: LongLists) {
-        self.heads.merge(other.heads) { $1 }
-        self.segments.formUnion(other.segments)
-    }
-}
-
-extension Backup {
-    /// Partitions are copied one after the other, so a list may name segments that came later or went earlier. Fetches them, or else the list again.
-    func completeLists(_ finished: inout [FinishedPartition], _ shape: MerkleShape, _ receipt: BackupReceipt)
-        async throws
-    {
-        var lists = finished.reduce(into: LongLists()) { $0.add($1.lists) }
-        func take(_ name: ObjectName) async throws -> Bool {
-            let response = try await RestoreRequests(self.client).patiently { try await self.client.stored(name) }
-            let record: ByteBuffer? = if case .found(let record) = response { record } else { nil }
-            let partition = shape.partition(of: name.token)
-            guard let place = finished.firstIndex(where: { $0.partition == partition }) else { return false }
-            let copy = PartitionCopy(partition, self.client, shape, self.directory, of: receipt)
-            finished[place] = try copy.amend(finished[place], name, with: record)
-            lists.note(name, record, at: WallTime(milliseconds: receipt.beganMilliseconds))
-            return record != nil
+    /// Warns of each list that refers to segments that the backup lacks, and returns how many such lists there are.
+    func warnOfIncompleteLists(_ meter: any BackupMeter) -> Int {
+        var incomplete = 0
+        for (name, segments) in self.heads.sorted(by: { $0.key < $1.key }) {
+            let missing = Set(segments).subtracting(self.segments).count
+            guard missing > 0 else { continue }
+            incomplete += 1
+            meter.warn(
+                "the cluster is missing \(countText(missing, "segment")) of \(name.asList), so the list is "
+                    + "incomplete in this backup")
         }
-        for name in lists.heads.keys.sorted() {
-            var (gone, lost) = (Set<SegmentID>(), Set<SegmentID>())
-            while let id = lists.heads[name]?.fromBothEnds.first(where: {
-                !lists.segments.contains($0) && !lost.contains($0)
-            }) {
-                if try await take(id.name) { continue }
-                guard gone.count - lost.count < 100 else {
+        return incomplete
+    }
+
+    // MARK: - Without a cut
+
+    /// Fetches the missing segments from live stores, or the list again if it has dropped them. Returns how many records were fetched.
+    ///
+    /// Live partitions are copied one after another, so a list may refer to segments that were added later or removed earlier.
+    mutating func complete(from client: GyreClient) async throws -> UInt64 {
+        let shape = try MerkleShape(partitionCount: self.writer.summaries.count)
+        for name in self.heads.keys.sorted() {
+            var gone: Set<SegmentID> = []
+            var lost: Set<SegmentID> = []
+            while let id = self.missingSegment(of: name, besides: lost) {
+                if try await self.fetch(id.name, from: client, shape) { continue }
+                guard gone.count - lost.count < Self.consumedSegmentsMax else {
                     throw BackupError("a long list is being consumed faster than it can be copied; try again later")
                 }
-                if gone.insert(id).inserted { _ = try await take(name) } else { lost.insert(id) }
-            }
-            if !lost.isEmpty {
-                self.meter.warn(
-                    "the cluster is missing \(countText(lost.count, "segment")) of \(name.asList), so the "
-                        + "list is incomplete in this backup"
-                )
-            }
-        }
-    }
-}
-
-extension RestoreJob {
-    /// Stores these segments of a list, and then lets `head` write it. Returns how many of them the backup lacks.
-    func restore(_ segments: [SegmentID], of name: ObjectName, head: () async throws -> Void) async throws -> Int {
-        guard !segments.isEmpty else {
-            try await head()
-            return 0
-        }
-        let (directory, client) = (self.backup.directory, self.requests.client)
-        let shape = try MerkleShape(partitionCount: self.backup.indexes.count)
-        let parts = Dictionary(grouping: Set(segments).map(\.name)) { shape.partition(of: $0.token) }
-        var lacking = 0
-        try await client.store(list: name, families: Set(segments.map(\.family)), at: self.now.milliseconds) { writes in
-            try await sideBySide(parts.map { ($0.key, Set($0.value)) }, atOnce: 4) { partition, names in
-                let index = try directory.index(self.backup.indexes[partition])
-                let records = try SelectedRecords(directory, index, where: names.contains)
-                var left = names.count
-                for entry in records.entries {
-                    guard
-                        let value = try records.siblings(of: entry).versions.first.flatMap({ Collection($0) })?
-                            .segmentBytes,
-                        let id = SegmentID(key: entry.name.key)
-                    else { continue }
-                    _ = try await self.requests.patiently {
-                        try await client.call(
-                            id.put(value, self.requests.nextID(), writes: writes), timeout: .seconds(30))
-                    }
-                    left -= 1
+                if gone.insert(id).inserted {
+                    _ = try await self.fetch(name, from: client, shape)
+                } else {
+                    lost.insert(id)
                 }
-                return left
-            } done: {
-                lacking += $0
-            }
-        } head: {
-            try await head()
-        }
-        return lacking
-    }
-
-    /// A list that stays as it is gets back the segments that the cluster has lost. Returns how many of them the backup lacks too.
-    func mend(_ found: Siblings, of name: ObjectName) async throws -> Int {
-        var lost: [SegmentID] = []
-        for id in self.options.isDry ? [] : found.versions.segments {
-            let get = GetRequest(name: id.name, reads: .quorum, headOnly: true)
-            if case .notFound = try await self.requests.client.call(.get(get), timeout: .seconds(30)) {
-                lost.append(id)
             }
         }
-        return try await self.restore(lost, of: name) {}
+        try self.amendIndexes()
+        return UInt64(self.amendments.values.reduce(0) { $0 + $1.count })
     }
-}
 
-extension ObjectName {
-    var asList: String { "the list \(String(buffer: self.key).debugDescription)" }
+    private func missingSegment(of name: ObjectName, besides lost: Set<SegmentID>) -> SegmentID? {
+        self.heads[name]?.fromBothEnds.first { !self.segments.contains($0) && !lost.contains($0) }
+    }
+
+    /// Fetches a head or a segment, and returns whether it exists.
+    private mutating func fetch(_ name: ObjectName, from client: GyreClient, _ shape: MerkleShape) async throws -> Bool
+    {
+        let response = try await RestoreRequests(client).patiently { try await client.stored(name) }
+        var object: KeptObject?
+        self.heads[name] = nil
+        if case .found(let record) = response {
+            let entry = NamedRecord(name: name, record: record)
+            let siblings = try entry.restorableSiblings()
+            object = KeptObject(entry, siblings)
+            object?.place = try self.writer.add([record]).first
+            if name.bucket == SegmentID.bucket, let id = SegmentID(key: name.key) {
+                self.segments.insert(id)
+            } else {
+                self.heads[name] = siblings.merged(at: self.now).versions.segments
+            }
+        }
+        self.amendments[shape.partition(of: name.token), default: [:]].updateValue(object, forKey: name)
+        return object != nil
+    }
+
+    private func amendIndexes() throws(BackupError) {
+        let layout = BackupLayout.shared(try self.writer.flush())
+        var indexes = IndexReader(self.writer.destination, layout, partitions: self.amendments.keys.sorted())
+        while var index = try indexes.next() {
+            let changes = self.amendments[index.partition, default: [:]]
+            index.objects.removeAll { changes.keys.contains($0.name) }
+            for case (let name, let object?) in changes { index.objects.append((name, object)) }
+            index.objects.sort { $0.name < $1.name }
+            try self.writer.add(index)
+        }
+    }
 }

@@ -1,4 +1,3 @@
-import Glibc
 import GyreBase
 import GyreCausality
 import GyreClient
@@ -7,78 +6,64 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Brings what one backup holds of one partition up to what its owners hold.
+/// Brings what a backup holds of one partition up to what its owners hold.
 ///
 /// Each owner is asked in turn for the sums of its hash tree, and only the leaves that differ from what is known by then are listed. So a
 /// partition that has not changed costs one small question an owner, and the second owner of one that is in sync as well. What an earlier
 /// backup had is taken over where the digests are equal. Not `Sendable`; one owner.
 final class PartitionCopy {
-    /// How long one owner may take for an answer, before it counts as gone.
-    private static let patience = Duration.seconds(30)
     private static let recordsMax = 256
 
-    private let client: GyreClient
+    private let source: any BackupSource
+    private let writer: BackupWriter
     private let shape: MerkleShape
     private let salt: MerkleSalt
-    private let partition: Int
-    private let directory: BackupDirectory
-    private let id: String
-    private let beganMilliseconds: UInt64
+    private let earlier: PartitionIndex
 
-    /// What an earlier backup had, by name.
+    /// What the earlier backup had in files that are still intact, by name.
     private var known: [ObjectName: KeptObject] = [:]
-    /// What the owners hold, as far as they were asked, and the sums of that.
+    /// What the owners hold, as far as they were asked. The objects in `staged` have no place yet.
     private var held: [ObjectName: KeptObject] = [:]
+    /// The sums of `held`.
     private var tree = MerkleTree()
-    /// Leaves of which an owner has said what is in them. In the others stands what an earlier backup had.
-    private var isSettled = [Bool](repeating: false, count: MerkleShape.leavesPerPartition)
-
-    /// The owners that have told all they hold, and what the first of them has told.
-    private var witness = Witness()
-    /// Objects with a version that is dated after the backup began.
-    private var changed: Set<Token> = []
-
-    /// The newest format of the records that were written by this backup or by one that it continues.
-    private var recordFormat = FormatVersion.first
-    private var files: [String] = []
-    private var readers: [Int: FileReader] = [:]
-    private var writer: FileWriter?
+    /// Whether an owner has told all that it holds. Until then, `held` may have what only the earlier backup had.
+    private var isSettled = false
+    /// New records that the writer does not have yet.
+    private var staged: [ObjectName: ByteBuffer] = [:]
+    /// The names in `staged` in the order of their arrival, including replaced ones.
+    private var stagedNames: [ObjectName] = []
+    private var stagedBytes = 0
     /// Each bucket once, however many keys it has.
     private var buckets: Set<ByteBuffer> = []
 
-    /// Records that were fetched.
+    /// The number of records that were fetched.
     private(set) var fetched: UInt64 = 0
+    /// The records that an owner has listed and that no owner has sent.
+    private(set) var unreadable: Set<NamedDigest> = []
 
+    /// Begins with the index that an earlier backup has of the partition, which may be empty.
     init(
-        _ partition: Int, _ client: GyreClient, _ shape: MerkleShape, _ directory: BackupDirectory,
-        of receipt: BackupReceipt
+        _ earlier: PartitionIndex, from source: any BackupSource, to writer: BackupWriter, shape: MerkleShape,
+        salt: MerkleSalt
     ) {
-        self.client = client
-        self.partition = partition
+        self.source = source
+        self.writer = writer
         self.shape = shape
-        self.salt = MerkleSalt(cluster: receipt.cluster)
-        self.directory = directory
-        self.id = receipt.backup
-        self.beganMilliseconds = receipt.beganMilliseconds
-    }
-
-    /// Begins with what an earlier backup had, but for the records in `damaged` files; false when its ring was cut otherwise.
-    func begin(with index: PartitionIndex, without damaged: Set<Int>) -> Bool {
-        guard index.partitionCount == self.shape.partitionCount, index.partition == self.partition else { return false }
-        self.files = index.files
-        self.recordFormat = index.recordFormat
-        for (name, object) in index.objects where !(object.place.map { damaged.contains($0.file) } ?? false) {
+        self.salt = salt
+        self.earlier = earlier
+        for (name, object) in earlier.objects where object.place.map({ earlier.files[$0.file] != nil }) ?? true {
             self.set(name, object)
         }
         self.known = self.held
-        return true
     }
+
+    private var partition: Int { self.earlier.partition }
 
     /// Takes in what `owner` holds.
     func take(from owner: NodeID) async throws {
         let differing = try await self.differingLeaves(of: owner)
-        let replaced = Set(differing.filter { !self.isSettled[$0] })
-        if !replaced.isEmpty {
+        if !self.isSettled, !differing.isEmpty {
+            let replaced = Set(differing)
             for name in self.held.keys where replaced.contains(self.shape.leaf(of: name.token)) { self.remove(name) }
         }
         for leaves in differing.runs {
@@ -89,39 +74,32 @@ final class PartitionCopy {
                 try await self.takeAll(in: leaves, from: owner)
             }
         }
-        self.isSettled = self.isSettled.map { _ in true }
-        if self.witness.owners.isEmpty { self.witness.root = self.tree.root }
-        self.witness.owners.append(owner)
+        self.isSettled = true
     }
 
-    /// The objects that `owner` has otherwise than when the partition was copied. Only digests are fetched.
-    func changes(since finished: FinishedPartition, at owner: NodeID) async throws -> Set<Token> {
-        if case .same = try await self.ask(.root(finished.witness.root), owner) { return [] }
-        _ = self.begin(with: try self.directory.index(finished.index), without: [])
-        let differing = try await self.differingLeaves(of: owner)
-        let (leaves, told) = (Set(differing), finished.witness.digests)
-        // What is not listed was deleted, and its tombstone collected.
-        var changed = Set(
-            self.held.filter { name, object in
-                object.place != nil && told[name.token] != 0 && leaves.contains(self.shape.leaf(of: name.token))
-            }.keys.map(\.token))
-        for run in differing.runs {
-            try await self.list(run, of: owner) { page in
-                for entry in page {
-                    let token = entry.name.token
-                    if entry.digest == self.held[entry.name]?.digest || entry.digest == told[token] {
-                        changed.remove(token)
-                    } else {
-                        changed.insert(token)
-                    }
-                }
-            }
-        }
-        return changed
+    /// Takes in the hints and prepared records of the source.
+    func takeAdditions() async throws {
+        precondition(self.isSettled, "the first owner would replace the additions")
+        try await self.source.forEachAddition(in: self.partition) { try self.merge($0) }
     }
+
+    /// Gives the writer the index, and returns the number of keys. `place` locates the earlier index, which is kept if nothing has changed.
+    func finish(earlierAt place: Manifest.Index?) throws(BackupError) -> UInt64 {
+        try self.writeStaged()
+        if let place, self.known.count == self.earlier.objects.count, self.held == self.known {
+            self.writer.keep(self.earlier, at: place)
+        } else {
+            var index = PartitionIndex(partitionCount: self.shape.partitionCount, partition: self.partition)
+            index.objects = self.held.sorted { $0.key < $1.key }.map { (name: $0.key, object: $0.value) }
+            try self.writer.add(index)
+        }
+        return UInt64(self.held.count { $0.value.hasValue && $0.key.bucket != SegmentID.bucket })
+    }
+
+    // MARK: - Asking an owner
 
     private func ask(_ question: ExchangeQuestion, _ owner: NodeID) async throws(GyreError) -> ExchangeAnswer {
-        try await self.client.compare(self.partition, question, at: owner, timeout: Self.patience)
+        try await self.source.ask(question, about: self.partition, at: owner)
     }
 
     private func differingLeaves(of owner: NodeID) async throws -> [Int] {
@@ -156,7 +134,7 @@ final class PartitionCopy {
             guard case .objects(let page, let isComplete) = try await self.ask(question, owner) else {
                 throw BackupError.unexpectedResponse
             }
-            try await self.merge(page)
+            try self.merge(page)
             guard !isComplete else { return }
             guard let last = page.last?.name, after.map({ $0 < last }) ?? true else {
                 throw BackupError.unexpectedResponse
@@ -167,15 +145,16 @@ final class PartitionCopy {
 
     private func takeChanges(in leaves: Range<Int>, from owner: NodeID) async throws {
         try await self.list(leaves, of: owner) { page in
-            var wanted: [ObjectName] = []
+            var wanted: [NamedDigest] = []
             for entry in page where self.held[entry.name]?.digest != entry.digest {
                 if self.held[entry.name] == nil, let object = self.known[entry.name], object.digest == entry.digest {
                     self.set(self.kept(entry.name), object)
+                    if !self.unreadable.isEmpty { self.unreadable.remove(entry) }
                 } else {
-                    wanted.append(entry.name)
+                    wanted.append(entry)
                 }
             }
-            try await self.fetch(wanted, from: owner) { try await self.merge($0) }
+            try await self.fetch(wanted, from: owner)
         }
     }
 
@@ -197,65 +176,81 @@ final class PartitionCopy {
         }
     }
 
-    private func fetch(_ names: [ObjectName], from owner: NodeID, _ take: ([NamedRecord]) async throws -> Void)
-        async throws
-    {
-        var rest = names[...]
+    private func fetch(_ entries: [NamedDigest], from owner: NodeID) async throws {
+        var rest = entries[...]
         while !rest.isEmpty {
-            guard case .records(let records) = try await self.ask(.records(Array(rest.prefix(Self.recordsMax))), owner),
-                !records.isEmpty
-            else { throw BackupError.unexpectedResponse }
-            // An empty record is one that is gone since, or that the node cannot read: another owner has it.
-            try await take(records.filter { $0.record.readableBytes > 0 })
+            let names = rest.prefix(Self.recordsMax).map(\.name)
+            guard case .records(let records) = try await self.ask(.records(names), owner), !records.isEmpty else {
+                throw BackupError.unexpectedResponse
+            }
+            // An empty record is one that the node cannot read, or that a live store has dropped since.
+            for (entry, answer) in zip(rest, records) where answer.record.readableBytes == 0 {
+                self.unreadable.insert(NamedDigest(name: self.kept(entry.name), digest: entry.digest))
+            }
+            try self.merge(records.filter { $0.record.readableBytes > 0 })
             rest = rest.dropFirst(records.count)
         }
     }
 
     // MARK: - What is held
 
-    /// Takes records in. Of a tombstone only the digest is held, so its owner is asked again for what it has deleted: a record may come from
-    /// an owner that missed the delete.
-    private func merge(_ entries: [NamedRecord]) async throws {
-        let deleted = entries.filter { entry in
-            guard let object = self.held[entry.name], object.place == nil else { return false }
-            return object.digest != RecordDigest(of: entry.record, name: entry.name).rawValue
+    /// Merges records of different objects with what is held of them, tombstones included.
+    private func merge(_ entries: [NamedRecord]) throws {
+        self.fetched += UInt64(entries.count)
+        var incoming: [(entry: NamedRecord, siblings: Siblings, object: KeptObject)] = []
+        var conflicts: [RecordEntry] = []
+        for entry in entries {
+            let siblings = try Siblings(encoded: entry.record)
+            let object = KeptObject(entry, siblings)
+            if !self.unreadable.isEmpty { self.unreadable.remove(NamedDigest(name: entry.name, digest: object.digest)) }
+            let held = self.held[entry.name]
+            guard held?.digest != object.digest else { continue }
+            incoming.append((entry, siblings, object))
+            if let held, let conflict = RecordEntry(entry.name, held) { conflicts.append(conflict) }
         }
-        var tombstones: [ObjectName: Siblings] = [:]
-        for owner in self.witness.owners {
-            try await self.fetch(deleted.map(\.name), from: owner) { records in
-                for entry in records {
-                    tombstones[entry.name, default: Siblings()].merge(try Siblings(encoded: entry.record))
-                }
+        let written = try self.writer.records(of: conflicts)
+        for (entry, siblings, object) in incoming {
+            guard let other = self.staged[entry.name] ?? written[entry.name] else {
+                self.stage(entry, as: object)
+                continue
             }
+            var siblings = siblings
+            siblings.merge(try Siblings(encoded: other))
+            let merged = NamedRecord(name: entry.name, record: siblings.encoded)
+            self.stage(merged, as: KeptObject(merged, siblings))
         }
-        for entry in entries { try self.merge(entry, tombstone: tombstones[entry.name]) }
+        if self.stagedBytes >= self.writer.runBytes { try self.writeStaged() }
     }
 
-    /// Takes a record in, beside what other owners have of the object.
-    private func merge(_ entry: NamedRecord, tombstone: Siblings?) throws {
-        var siblings = try Siblings(encoded: entry.record)
-        var record = entry.record
-        self.fetched += 1
-        if siblings.versions.contains(where: { $0.writtenMilliseconds > self.beganMilliseconds }) {
-            self.changed.insert(entry.name.token)
+    private func stage(_ entry: NamedRecord, as object: KeptObject) {
+        guard self.held[entry.name]?.digest != object.digest else { return }
+        let name = self.kept(entry.name)
+        if let known = self.known[name], known.digest == object.digest {
+            self.staged[name] = nil
+            return self.set(name, known)
         }
-        if let object = self.held[entry.name] {
-            guard object.digest != RecordDigest(of: record, name: entry.name).rawValue else { return }
-            if let other = try object.place.map({ try Siblings(encoded: try self.read($0)) }) ?? tombstone {
-                siblings.merge(other)
-                record = siblings.encoded
-            }
+        self.set(name, object)
+        guard object.kind != .omitted else { return }
+        self.staged[name] = entry.record
+        self.stagedNames.append(name)
+        self.stagedBytes += entry.record.readableBytes
+    }
+
+    private func writeStaged() throws(BackupError) {
+        var names: [ObjectName] = []
+        var records: [ByteBuffer] = []
+        for name in self.stagedNames {
+            guard let record = self.staged.removeValue(forKey: name) else { continue }
+            names.append(name)
+            records.append(record)
         }
-        var object = KeptObject(digest: RecordDigest(of: record, name: entry.name).rawValue)
-        if !siblings.isDroppable, !RestoreNote.isPage(entry.name) { object.place = try self.write(record) }
-        self.set(self.kept(entry.name), object)
+        self.stagedNames = []
+        self.stagedBytes = 0
+        for (name, place) in zip(names, try self.writer.add(records)) { self.held[name]?.place = place }
     }
 
     private func set(_ name: ObjectName, _ object: KeptObject) {
         let old = self.held.updateValue(object, forKey: name)
-        if !self.witness.owners.isEmpty, self.witness.digests[name.token] == nil {
-            self.witness.digests[name.token] = old?.digest ?? 0
-        }
         self.tree.replace(
             self.shape.leaf(of: name.token), old: self.salt.element(name.token, digest: old?.digest),
             new: self.salt.element(name.token, digest: object.digest))
@@ -263,147 +258,19 @@ final class PartitionCopy {
 
     private func remove(_ name: ObjectName) {
         guard let old = self.held.removeValue(forKey: name) else { return }
+        self.staged[name] = nil
         self.tree.replace(
             self.shape.leaf(of: name.token), old: self.salt.element(name.token, digest: old.digest), new: 0)
     }
 
     /// The name in memory of its own: one that came with an answer keeps all of the answer alive.
     private func kept(_ name: ObjectName) -> ObjectName {
-        let bucket = self.buckets.insert(name.bucket).memberAfterInsert
+        let bucket = self.buckets.firstIndex(of: name.bucket).map { self.buckets[$0] } ?? self.addBucket(name.bucket)
         return (try? ObjectName(bucket: bucket, key: ByteBuffer(bytes: name.key.readableBytesView))) ?? name
     }
 
-    private func read(_ place: RecordPlace) throws -> ByteBuffer {
-        if place.file == self.files.count, let writer = self.writer {
-            return try writer.read(at: place.offset, length: place.length)
-        }
-        let reader = try self.readers[place.file] ?? FileReader(self.directory.file(self.files[place.file]))
-        self.readers[place.file] = reader
-        return try reader.read(at: place.offset, length: place.length)
-    }
-
-    private func write(_ record: ByteBuffer) throws -> RecordPlace {
-        let writer = try self.writer ?? FileWriter(self.directory.file("\(self.id)-\(self.partition).records"))
-        self.writer = writer
-        self.recordFormat = max(self.recordFormat, Siblings.requiredFormat(of: record))
-        let offset = try writer.append(record)
-        return RecordPlace(file: self.files.count, offset: offset, length: record.readableBytes)
-    }
-
-    // MARK: - The end
-
-    /// Writes what is new, and the index unless nothing has changed since `earlier`, whose name is given back then.
-    func finish(earlier: String?) throws -> FinishedPartition {
-        try self.rewriteSparseFiles()
-        var index = PartitionIndex(partitionCount: self.shape.partitionCount, partition: self.partition)
-        index.recordFormat = self.recordFormat
-        let used = Set(self.held.values.compactMap(\.place?.file)).sorted()
-        for file in used where file < self.files.count { index.files.append(self.files[file]) }
-        if used.last == self.files.count, let writer = self.writer {
-            index.files.append(try writer.finish(self.directory.files, self.name, ".records"))
-        } else {
-            // All that was fetched says that something was deleted.
-            self.writer?.discard()
-        }
-        let places = Dictionary(uniqueKeysWithValues: used.enumerated().map { ($0.element, $0.offset) })
-        index.objects = self.held.sorted { $0.key < $1.key }.map { name, object in
-            var object = object
-            object.place = object.place.map {
-                RecordPlace(file: places[$0.file] ?? 0, offset: $0.offset, length: $0.length)
-            }
-            return (name, object)
-        }
-        var finished = FinishedPartition(
-            partition: self.partition, files: index.files, fetched: self.fetched, written: self.writer?.bytes ?? 0,
-            witness: self.witness, changed: self.changed)
-        finished.recordFormat = self.recordFormat
-        for (name, object) in index.objects {
-            guard let place = object.place else { continue }
-            if name.bucket == SegmentID.bucket { finished.hasSegments = true } else { finished.keys += 1 }
-            finished.bytes += UInt64(place.length)
-        }
-        if let earlier, self.held == self.known {
-            finished.index = earlier
-        } else {
-            let writer = try FileWriter(self.directory.file("\(self.id)-\(self.partition).keys"))
-            try writer.append(index.encoded)
-            finished.index = try writer.finish(self.directory.files, self.name, ".keys")
-            finished.written += writer.bytes
-        }
-        return finished
-    }
-
-    /// The same partition with another record of one object, or none.
-    func amend(_ old: FinishedPartition, _ name: ObjectName, with record: ByteBuffer?) throws -> FinishedPartition {
-        _ = self.begin(with: try self.directory.index(old.index), without: [])
-        self.remove(name)
-        (self.witness, self.changed, self.fetched) = (old.witness, old.changed, old.fetched)
-        if let record { try self.merge(NamedRecord(name: name, record: record), tombstone: nil) }
-        var new = try self.finish(earlier: old.index)
-        (new.silent, new.written) = (old.silent, old.written + new.written)
-        _ = try self.directory.wholeIndex(new.index)
-        return new
-    }
-
-    /// Files sort by partition, then by age.
-    private var name: String { "\(BackupNames.start(of: self.partition))\(self.id)" }
-
-    /// Copies what is left of files that hold more that is outdated than not, so that old backups can be removed and their room with them.
-    private func rewriteSparseFiles() throws {
-        var live: [Int: UInt64] = [:]
-        for place in self.held.values.lazy.compactMap(\.place) where place.file < self.files.count {
-            live[place.file, default: 0] += UInt64(place.length)
-        }
-        let sparse = try Set(
-            live.keys.filter { file in
-                let bytes = try FileReader(self.directory.file(self.files[file])).bytes
-                return live[file, default: 0] < bytes / 2
-            })
-        guard !sparse.isEmpty else { return }
-        for name in self.held.keys.sorted() {
-            guard let place = self.held[name]?.place, sparse.contains(place.file) else { continue }
-            self.held[name]?.place = try self.write(try self.read(place))
-        }
-    }
-}
-
-/// What a backup has of one partition.
-struct FinishedPartition: Sendable {
-    let partition: Int
-    /// The name of the index, and of the files with its records.
-    var index = ""
-    let files: [String]
-    var keys: UInt64 = 0
-    /// Bytes of all records.
-    var bytes: UInt64 = 0
-    /// Records that were fetched from nodes, and bytes that were written.
-    let fetched: UInt64
-    var written: UInt64
-    /// Whether it has anything of the bucket of segments, which counts as no key.
-    var hasSegments = false
-    /// The newest format that one of its records may require.
-    var recordFormat = FormatVersion.first
-    var lists = LongLists()
-    /// Owners that did not answer.
-    var silent: [NodeID] = []
-    let witness: Witness
-    /// Objects that were written between the beginning of the backup and their copy, as far as dates tell.
-    let changed: Set<Token>
-}
-
-/// What the first owner of a partition held when it was asked. Against that, a change can be told from what the owner had only missed.
-struct Witness: Sendable {
-    /// It, and the others that have answered.
-    var owners: [NodeID] = []
-    var root: UInt64 = 0
-    /// Its digests where the backup has others; 0 where it had no record.
-    var digests: [Token: UInt64] = [:]
-}
-
-extension Version {
-    /// When it was written, as far as its date tells. A write that has read its key is dated back, or else one step after what it has read.
-    fileprivate var writtenMilliseconds: UInt64 {
-        self.time.wall.milliseconds + (self.isSet || self.time.logical > 0 ? 0 : RestoreRule.datedBackMax)
+    private func addBucket(_ bucket: ByteBuffer) -> ByteBuffer {
+        self.buckets.insert(ByteBuffer(bytes: bucket.readableBytesView)).memberAfterInsert
     }
 }
 
@@ -420,8 +287,4 @@ extension [Int] {
         }
         return runs
     }
-}
-
-extension BackupError {
-    static let unexpectedResponse = BackupError("a node sent an unexpected response")
 }

@@ -1,40 +1,93 @@
 import GyreBase
 import GyreCausality
+import GyreData
+import GyreMessages
+import GyreStorage
 import NIOCore
 
-/// Where a record lies: in which of the files that an index names, from where on, and how long.
+/// A range of bytes in a data file, which is identified by its number.
 struct RecordPlace: Hashable, Sendable {
+    private static let bytesMax: UInt64 = 1 << 31
+    private static let offsetMax: UInt64 = 1 << 62
+
     var file: Int
     var offset: UInt64
     var length: Int
+
+    var end: UInt64 { self.offset + UInt64(self.length) }
+
+    /// File, offset and length, as varints.
+    func encode(into out: inout ByteWriter) {
+        out.writeVarint(UInt64(self.file))
+        out.writeVarint(self.offset)
+        out.writeVarint(UInt64(self.length))
+    }
+
+    /// Reads what `encode` wrote, or a single 0, which stands for no place.
+    static func decode(from reader: inout ByteReader) throws(DecodeError) -> RecordPlace? {
+        let file = try reader.readVarint()
+        guard file > 0 else { return nil }
+        let offset = try reader.readVarint()
+        let length = try reader.readVarint()
+        guard file <= UInt64(UInt32.max), offset <= Self.offsetMax, length <= Self.bytesMax else {
+            throw .invalid(field: "place")
+        }
+        return RecordPlace(file: Int(file), offset: offset, length: Int(length))
+    }
 }
 
 /// An object of a partition as a backup knows it.
 struct KeptObject: Hashable, Sendable {
+    enum Kind: UInt8 {
+        /// Only the digest is kept: a page of restore notes, or a deleted object in formats 1 to 6.
+        case omitted = 0
+        case value = 1
+        /// The record of a deleted object. It is kept so that merging it with a stale replica never brings the value back.
+        case tombstone = 2
+        /// A value that refers to the segments of a long list.
+        case longList = 3
+    }
+
+    var kind: Kind
     /// The digest of its record.
     var digest: UInt64
-    /// Where the record lies; nil for one that says nothing but that the object was deleted, and for the notes of restores.
+    /// Where the record is; nil if it is omitted.
     var place: RecordPlace?
+
+    /// Whether a restore writes it.
+    var hasValue: Bool { self.kind == .value || self.kind == .longList }
 }
 
-/// What one partition held: each object with the digest and the place of its record. Frozen bytes; docs/internals/storage-format.md has them.
-struct PartitionIndex: Sendable {
-    /// "GYRB", then the version of the format.
-    static let magic: UInt32 = 0x4759_5242
-    /// The `recordFormat` of each version of the index, starting with version 1. The layout is the same in all of them, but an older
-    /// program must not continue an incremental backup from records that it cannot read.
-    private static let recordFormats: [FormatVersion] = [.first, .ballots, .largeValues]
-    private static let fileNameBytesMax = 255
-    private static let filesMax = 1 << 20
-    private static let recordBytesMax: UInt64 = 1 << 31
+extension KeptObject {
+    /// Describes a record that has no place yet. `siblings` is its decoded form.
+    init(_ entry: NamedRecord, _ siblings: Siblings) {
+        self.digest = RecordDigest(of: entry.record, name: entry.name).rawValue
+        if RestoreNote.isPage(entry.name) {
+            self.kind = .omitted
+        } else if siblings.isDroppable {
+            self.kind = .tombstone
+        } else {
+            self.kind = siblings.versions.segments.isEmpty ? .value : .longList
+        }
+    }
+}
 
-    /// Q of the cluster, and the partition.
+/// What one partition held: each object with the digest and the place of its record. docs/internals/storage-format.md specifies the bytes.
+struct PartitionIndex: Sendable {
+    /// "GYRB".
+    private static let magic: UInt32 = 0x4759_5242
+    private static let version: UInt8 = 4
+    /// The versions of backup formats 1 to 6, in which each index has its own file. They all have the same layout.
+    private static let separateVersions: ClosedRange<UInt8> = 1...3
+    private static let filesMax = 1 << 20
+    /// The fewest bytes of an encoded object.
+    private static let objectBytesMin = 13
+
+    /// Q of the cluster.
     let partitionCount: Int
     let partition: Int
-    /// The newest format that one of the records may require.
-    var recordFormat = FormatVersion.first
-    /// The names of the files with the records.
-    var files: [String] = []
+    /// The data files that the places refer to, by number. They are not part of the encoded index, but come from the manifest.
+    var files: [Int: Manifest.File] = [:]
     /// In storage order.
     var objects: [(name: ObjectName, object: KeptObject)] = []
 
@@ -43,67 +96,81 @@ struct PartitionIndex: Sendable {
         self.partition = partition
     }
 
-    /// Magic, version, Q and partition (4 each), names of files, then the objects: name, digest, 0 for a deleted one or else 1 and the
-    /// number of its file, offset, length.
     var encoded: ByteBuffer {
         var out = ByteWriter()
         out.writeInteger(Self.magic)
-        out.writeInteger(UInt8(Self.recordFormats.count { $0 <= self.recordFormat }))
+        out.writeInteger(Self.version)
         out.writeInteger(UInt32(self.partitionCount))
         out.writeInteger(UInt32(self.partition))
-        out.writeVarint(UInt64(self.files.count))
-        for file in self.files { out.writeCounted(file) }
         out.writeVarint(UInt64(self.objects.count))
         for (name, object) in self.objects {
+            precondition((object.kind == .omitted) == (object.place == nil), "a record without a place")
             name.encode(into: &out)
             out.writeInteger(object.digest)
-            guard let place = object.place else {
-                out.writeVarint(0)
-                continue
-            }
-            out.writeVarint(UInt64(place.file + 1))
-            out.writeVarint(place.offset)
-            out.writeVarint(UInt64(place.length))
+            out.writeInteger(object.kind.rawValue)
+            object.place?.encode(into: &out)
         }
         return out.finish()
     }
 
-    /// Reads what `encoded` is, or only up to the names of the files.
-    init(decoding buffer: ByteBuffer, withObjects: Bool = true) throws(DecodeError) {
+    /// Reads what `encoded` is.
+    init(decoding buffer: ByteBuffer) throws(DecodeError) {
         var reader = ByteReader(buffer)
-        guard try reader.readFixed(as: UInt32.self) == Self.magic else { throw .invalid(field: "magic") }
-        let version = Int(try reader.readFixed(as: UInt8.self))
-        guard Self.recordFormats.indices.contains(version - 1) else { throw .invalid(field: "version") }
-        self.recordFormat = Self.recordFormats[version - 1]
-        self.partitionCount = Int(try reader.readFixed(as: UInt32.self))
-        self.partition = Int(try reader.readFixed(as: UInt32.self))
-        let fileCount = try reader.readVarint()
-        guard fileCount <= UInt64(Self.filesMax) else { throw .invalid(field: "files") }
-        for _ in 0..<fileCount {
-            let name = try reader.readCountedString(bytesMax: Self.fileNameBytesMax)
-            // It is put behind the name of a directory.
-            guard !name.contains("/"), !name.hasPrefix(".") else { throw .invalid(field: "file") }
-            self.files.append(name)
-        }
-        guard withObjects else { return }
-        let count = try reader.readVarint()
-        guard count <= UInt64(reader.readableBytes / 13) else { throw .truncated }
-        self.objects.reserveCapacity(Int(count))
-        for _ in 0..<count {
-            let name = try ObjectName(decoding: &reader)
-            if let last = self.objects.last, last.name >= name { throw .invalid(field: "order") }
-            var object = KeptObject(digest: try reader.readFixed(as: UInt64.self))
-            let file = try reader.readVarint()
-            if file > 0 {
-                let offset = try reader.readVarint()
-                let length = try reader.readVarint()
-                guard file <= fileCount, length <= Self.recordBytesMax, offset <= UInt64(Int64.max) else {
-                    throw .invalid(field: "place")
-                }
-                object.place = RecordPlace(file: Int(file) - 1, offset: offset, length: Int(length))
+        try self.init(header: &reader, versions: Self.version...Self.version)
+        for _ in 0..<(try self.reserveObjects(countedBy: &reader)) {
+            let name = try self.nextName(from: &reader)
+            let digest = try reader.readFixed(as: UInt64.self)
+            guard let kind = KeptObject.Kind(rawValue: try reader.readFixed(as: UInt8.self)) else {
+                throw .invalid(field: "kind")
+            }
+            var object = KeptObject(kind: kind, digest: digest)
+            if kind != .omitted {
+                guard let place = try RecordPlace.decode(from: &reader) else { throw .invalid(field: "place") }
+                object.place = place
             }
             self.objects.append((name, object))
         }
         try reader.requireEnd()
+    }
+
+    /// Reads an index of formats 1 to 6, or only the names of its files. These formats do not record the sizes of files.
+    init(decodingSeparate buffer: ByteBuffer, withObjects: Bool = true) throws(DecodeError) {
+        var reader = ByteReader(buffer)
+        try self.init(header: &reader, versions: Self.separateVersions)
+        let fileCount = try reader.readVarint()
+        guard fileCount <= UInt64(Self.filesMax) else { throw .invalid(field: "files") }
+        for position in 0..<Int(fileCount) {
+            self.files[position + 1] = Manifest.File(name: try Manifest.File.name(decoding: &reader), bytes: 0)
+        }
+        guard withObjects else { return }
+        for _ in 0..<(try self.reserveObjects(countedBy: &reader)) {
+            let name = try self.nextName(from: &reader)
+            let digest = try reader.readFixed(as: UInt64.self)
+            let place = try RecordPlace.decode(from: &reader)
+            if let place, self.files[place.file] == nil { throw .invalid(field: "place") }
+            self.objects.append(
+                (name, KeptObject(kind: place == nil ? .omitted : .value, digest: digest, place: place)))
+        }
+        try reader.requireEnd()
+    }
+
+    private init(header reader: inout ByteReader, versions: ClosedRange<UInt8>) throws(DecodeError) {
+        guard try reader.readFixed(as: UInt32.self) == Self.magic else { throw .invalid(field: "magic") }
+        guard versions.contains(try reader.readFixed(as: UInt8.self)) else { throw .invalid(field: "version") }
+        self.partitionCount = Int(try reader.readFixed(as: UInt32.self))
+        self.partition = Int(try reader.readFixed(as: UInt32.self))
+    }
+
+    private mutating func reserveObjects(countedBy reader: inout ByteReader) throws(DecodeError) -> Int {
+        let count = try reader.readVarint()
+        guard count <= UInt64(reader.readableBytes / Self.objectBytesMin) else { throw .truncated }
+        self.objects.reserveCapacity(Int(count))
+        return Int(count)
+    }
+
+    private func nextName(from reader: inout ByteReader) throws(DecodeError) -> ObjectName {
+        let name = try ObjectName(decoding: &reader)
+        if let last = self.objects.last, last.name >= name { throw .invalid(field: "order") }
+        return name
     }
 }

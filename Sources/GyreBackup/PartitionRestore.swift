@@ -9,7 +9,8 @@ import NIOCore
 /// it is about to write, and writes it. In this order a restore that is killed anywhere leaves no key without its note.
 struct PartitionRestore: Sendable {
     let job: RestoreJob
-    let index: PartitionIndex
+    /// The records of the keys that the options select.
+    let records: SelectedRecords
 
     private var requests: RestoreRequests { self.job.requests }
     private var options: RestoreOptions { self.job.options }
@@ -39,7 +40,7 @@ struct PartitionRestore: Sendable {
                 try report.add($0.outcome)
             }
         }
-        let pages = try await NotePages(self.requests, partition: self.index.partition)
+        let pages = try await NotePages(self.requests, partition: self.records.index.partition)
         var notes = Dictionary(grouping: pages.notes, by: \.name)
         var second = Pass(isDry: false, notes: notes)
         var absent = Set(notes.keys.filter(selection.has))
@@ -79,17 +80,20 @@ struct PartitionRestore: Sendable {
     private func restore(
         where isChosen: (ObjectName) -> Bool, _ pass: Pass, done: (Comparison) throws -> Void
     ) async throws {
-        let records = try SelectedRecords(self.job.backup.directory, self.index, where: isChosen)
-        try await sideBySide(records.entries) { entry -> Comparison in
-            let kept = try records.siblings(of: entry)
-            let name = try self.options.into.map { try ObjectName(bucket: $0, key: entry.name.key) } ?? entry.name
-            do {
-                return try await self.requests.patiently { try await self.restore(entry.name, as: name, kept, pass) }
-            } catch let error as GyreError {
-                return Comparison(name: name, outcome: .failed(name, error))
+        for batch in self.records.batches(where: isChosen) {
+            try await sideBySide(try self.records.records(of: batch)) { entry -> Comparison in
+                let kept = try entry.restorableSiblings()
+                let name = try self.options.into.map { try ObjectName(bucket: $0, key: entry.name.key) } ?? entry.name
+                do {
+                    return try await self.requests.patiently {
+                        try await self.restore(entry.name, as: name, kept, pass)
+                    }
+                } catch let error as GyreError {
+                    return Comparison(name: name, outcome: .failed(name, error))
+                }
+            } done: {
+                try done($0)
             }
-        } done: {
-            try done($0)
         }
     }
 

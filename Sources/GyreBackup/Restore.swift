@@ -12,16 +12,16 @@ import NIOCore
 /// it was interrupted, and takes nothing along that belongs to the nodes of the old cluster.
 package struct Restore: Sendable {
     private let client: GyreClient
-    private let directory: BackupDirectory
+    private let destination: BackupDestination
     private let options: RestoreOptions
     private let meter: any BackupMeter
 
     /// Joins the parts.
     package init(
-        _ client: GyreClient, _ directory: BackupDirectory, _ options: RestoreOptions, _ meter: any BackupMeter
+        _ client: GyreClient, _ destination: BackupDestination, _ options: RestoreOptions, _ meter: any BackupMeter
     ) {
         self.client = client
-        self.directory = directory
+        self.destination = destination
         self.options = options
         self.meter = meter
     }
@@ -29,16 +29,16 @@ package struct Restore: Sendable {
     /// Restores, and says what came of it.
     /// - Throws: `NotInBackup` when a bucket, a key or a prefix that was named leads to nothing.
     package func run() async throws -> RestoreReport {
-        let (backup, kept) = try self.checked(try self.directory.chosen(self.options.backup))
+        let (backup, kept) = try self.checked(try self.destination.chosen(self.options.backup))
         let status = try await self.client.gatherStatus()
         try status.requireBackups()
-        guard backup.receipt.format < 3 || status.allRead(.streams) else {
+        guard backup.requiredFormat < .streams || status.allRead(.streams) else {
             throw BackupError(
                 "the backup is from Gyre 0.8.0 or later and may contain streams, which older nodes cannot read "
                     + "correctly; upgrade all nodes first"
             )
         }
-        guard backup.receipt.format < 4 || status.allRead(.segments) else {
+        guard backup.requiredFormat < .segments || status.allRead(.segments) else {
             throw BackupError(
                 "the backup contains long lists, which nodes older than 0.9.0 cannot read "
                     + "correctly; upgrade all nodes first"
@@ -60,9 +60,12 @@ package struct Restore: Sendable {
         }
         if !self.options.picksKeys { try await BucketRestore(job: job).run(&report) }
         if !status.allRead(.inquiries) { job.expiringBuckets = try await self.expiringBuckets(job) }
-        var progress = BackupProgress(planned: backup.indexes.count)
-        for name in backup.indexes {
-            try await PartitionRestore(job: job, index: try self.directory.index(name)).run(&report)
+        let selection = self.options.selection
+        let partitions = backup.partitions(of: selection)
+        var progress = BackupProgress(planned: partitions?.count ?? backup.layout.partitionCount)
+        var scan = backup.scan(partitions: partitions) { selection.has($0) }
+        while let records = try scan.next() {
+            try await PartitionRestore(job: job, records: records).run(&report)
             progress.done += 1
             progress.keys = report.all
             self.meter.show(progress)
@@ -80,20 +83,19 @@ package struct Restore: Sendable {
     private func checked(_ name: String) throws -> (StoredBackup, users: [UserRecord]?) {
         self.meter.say("verifying the files of backup \(name)")
         do {
-            let backup = try StoredBackup(self.directory, name)
+            let backup = try StoredBackup(self.destination, name)
             if self.options.backup == nil, let doubt = backup.doubt { self.meter.warn(doubt) }
             guard self.options.isWhole else {
                 // A bucket without keys may still have properties, or keys of an earlier restore to remove.
                 _ = try backup.bucket(of: self.options.selection, mayBeEmpty: !self.options.picksKeys)
                 return (backup, nil)
             }
-            var sound: [String: UInt64] = [:]
-            try backup.checkKeys(sound: &sound)
+            try backup.checkKeys()
             return (backup, self.options.wantsUsers ? try backup.users() : nil)
         } catch let error as BackupError {
             throw BackupError(
                 "\(error); nothing was restored. List the other backups with 'gyre backup --list "
-                    + "\(self.directory.path)', and choose one with --backup NAME."
+                    + "\(self.destination.path)', and choose one with --backup NAME."
             )
         }
     }
@@ -117,7 +119,7 @@ package struct Restore: Sendable {
     private func requireNoRemovals(by newest: StoredBackup, besides fuller: BackupReceipt) async throws {
         var options = self.options
         (options.backup, options.isDry) = (newest.name, true)
-        let removed = try await Restore(self.client, self.directory, options, self.meter).run().removed
+        let removed = try await Restore(self.client, self.destination, options, self.meter).run().removed
         guard removed > 0 else { return }
         throw BackupError(
             "nothing was restored, because the newest backup would delete \(countText(removed, "key")) that an "
@@ -130,8 +132,8 @@ package struct Restore: Sendable {
     private func requireMeant(_ newest: StoredBackup, for status: ClusterStatus) throws(BackupError) {
         let (cluster, nodes) = (status.reports[0].cluster, status.nodeNames)
         guard !newest.receipt.isOf(cluster: cluster, nodes: nodes) else { return }
-        let own = try self.directory.backups().last { backup in
-            (try? self.directory.receipt(of: backup))?.isOf(cluster: cluster, nodes: nodes) ?? false
+        let own = try self.destination.backups().last { backup in
+            (try? self.destination.receipt(of: backup))?.isOf(cluster: cluster, nodes: nodes) ?? false
         }
         guard let own else { return }
         throw BackupError(

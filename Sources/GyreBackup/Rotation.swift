@@ -1,69 +1,111 @@
-import Glibc
 import GyreReports
 
-/// What goes from a directory after a backup: older backups of the same cluster, and files that no backup needs.
+/// What is removed from a destination after a backup: older backups of the same cluster, and its files that no backup needs.
 ///
 /// All is worked out before anything is removed, and there is no plan while something that may be a backup cannot be understood.
 struct Rotation {
-    private let directory: BackupDirectory
+    /// How many files are removed before the lease is confirmed again.
+    private static let batchCount = 16
+
+    /// A folder that has a receipt.
+    private struct Finished {
+        let name: String
+        let receipt: BackupReceipt
+    }
+
+    private let destination: BackupDestination
+    /// The cluster's ID, and `noOwner`. Files without an owner are written only under the lock of a directory, so any cluster may remove them.
+    private let owners: [String]
+    /// The folders of outdated backups, and of backups that were abandoned before they had a receipt.
     private var backups: [String] = []
     private var files: [String] = []
     /// What stays although somebody may expect it to go, in words.
     private(set) var remarks: [String] = []
 
     /// Plans that `count` backups of the cluster of `made` stay, itself among them; nil for all.
-    init(_ directory: BackupDirectory, after made: BackupReceipt, keep count: Int?) throws(BackupError) {
-        self.directory = directory
-        var finished: [String] = []
-        var older: [BackupReceipt] = []
+    init(_ destination: BackupDestination, after made: BackupReceipt, keep count: Int?) throws(BackupError) {
+        self.destination = destination
+        let owners = [made.owner, BackupNames.noOwner]
+        self.owners = owners
+        var finished: [Finished] = []
         var needed: Set<String> = []
-        var foreign = 0
-        for name in try BackupDirectory.names(in: directory.path) where name != "lost+found" {
-            guard try directory.has(BackupDirectory.receiptName, in: name) else {
+        for folder in try destination.store.folders() where !["lost+found", BackupNames.files].contains(folder.name) {
+            let name = folder.name
+            if try destination.store.has(BackupNames.receipt, inListed: folder) {
+                finished.append(Finished(name: name, receipt: try destination.receipt(of: name)))
+            } else if try self.isAbandoned(folder) {
+                self.backups.append(name)
+            } else if try destination.store.has(BackupNames.checksums, inListed: folder) {
                 // It may be on its way here, or have lost only its receipt.
-                guard try directory.has(BackupDirectory.checksumsName, in: name) else { continue }
-                needed.formUnion(try directory.listedFiles(of: name))
+                needed.formUnion(try destination.listedFiles(of: name))
                 self.remarks.append(
-                    "\(directory.path)/\(name) has no receipt.json, so it is not a complete backup; its files "
+                    "\(destination.path)/\(name) has no receipt.json, so it is not a complete backup; its files "
                         + "are kept until you delete the directory"
                 )
-                continue
             }
-            let receipt = try directory.receipt(of: name)
-            finished.append(name)
-            if !receipt.isOf(cluster: made.cluster, nodes: made.nodes) {
+        }
+        self.chooseBackups(among: finished, after: made, keep: count)
+        let outdated = Set(self.backups)
+        let staying = finished.filter { !outdated.contains($0.name) && owners.contains($0.receipt.owner) }
+        for backup in staying {
+            needed.formUnion(try destination.listedFiles(of: backup.name))
+            guard backup.receipt.hasManifest else { continue }
+            needed.formUnion(try destination.manifest(of: backup.name, backup.receipt).files.values.map(\.name))
+        }
+        let unneeded = try destination.dataFiles().keys.filter { name in
+            BackupNames.owner(ofFile: name).map(owners.contains) ?? false && !needed.contains(name)
+                && !destination.store.isLink(BackupNames.path(ofDataFile: name))
+        }
+        // A checkpoint must go before the files that it lists.
+        let checkpoints = owners.map(BackupNames.checkpoint)
+        self.files = unneeded.filter(checkpoints.contains) + unneeded.filter { !checkpoints.contains($0) }.sorted()
+        if !self.backups.isEmpty || self.files.contains(where: { BackupNames.partition(ofFile: $0) != nil }) {
+            try self.spareFiles(of: staying.filter { !$0.receipt.hasManifest }.map(\.name))
+        }
+    }
+
+    /// Whether a folder without a receipt was left by a backup of this cluster. No other such backup can be running now.
+    private func isAbandoned(_ folder: BackupFolder) throws(BackupError) -> Bool {
+        let store = self.destination.store
+        guard BackupNames.isBackup(folder.name), !store.isLink(folder.name) else { return false }
+        for owner in self.owners {
+            if try store.has(BackupNames.marker(of: owner), inListed: folder) { return true }
+        }
+        return false
+    }
+
+    private mutating func chooseBackups(among finished: [Finished], after made: BackupReceipt, keep count: Int?) {
+        var older: [BackupReceipt] = []
+        var foreign = 0
+        for backup in finished {
+            let receipt = backup.receipt
+            let hasOtherID = receipt.clusterID != nil && receipt.clusterID != made.clusterID
+            if hasOtherID || !receipt.isOf(cluster: made.cluster, nodes: made.nodes) {
                 foreign += 1
             } else if receipt.backup > made.backup {
                 self.remarks.append(
-                    "keeping backup \(name), whose timestamp is later than the new backup's; check the clocks")
-            } else if name == receipt.backup, name != made.backup, Self.isKind(S_IFDIR, "\(directory.path)/\(name)") {
+                    "keeping backup \(backup.name), whose timestamp is later than the new backup's; check the clocks")
+            } else if backup.name == receipt.backup, backup.name != made.backup,
+                !self.destination.store.isLink(backup.name)
+            {
                 // One that was renamed or linked was put aside by somebody.
                 older.append(receipt)
             }
         }
-        if let count {
-            let spared: [BackupReceipt]
-            (self.backups, spared) = Self.outdated(of: older + [made], keep: max(1, count))
-            self.remarks += spared.map { receipt in
+        guard let count else { return }
+        let (gone, spared) = Self.outdated(of: older + [made], keep: max(1, count))
+        self.backups += gone
+        for receipt in spared {
+            self.remarks.append(
                 "most keys have disappeared: backup \(receipt.backup) has \(countText(receipt.keys, "key")), but "
                     + "the new backup has \(made.keys). The older backup is kept despite --keep. To restore its keys, "
-                    + "run: gyre restore \(directory.path)/\(receipt.backup)"
-            }
-            if foreign > 0 {
-                self.remarks.append(
-                    "keeping \(countText(foreign, "backup")) of other clusters; --keep applies "
-                        + "only to this cluster's backups"
-                )
-            }
+                    + "run: gyre restore \(self.destination.path)/\(receipt.backup)")
         }
-        let outdated = Set(self.backups)
-        let staying = finished.filter { !outdated.contains($0) }
-        for backup in staying { needed.formUnion(try directory.listedFiles(of: backup)) }
-        self.files = try BackupDirectory.names(in: directory.files).filter { name in
-            BackupNames.partition(ofFile: name) != nil && !needed.contains(name)
-                && Self.isKind(S_IFREG, directory.file(name))
+        if foreign > 0 {
+            self.remarks.append(
+                "keeping \(countText(foreign, "backup")) of other clusters; --keep applies only to this cluster's backups"
+            )
         }
-        if !self.files.isEmpty || !self.backups.isEmpty { try self.spareFiles(of: staying) }
     }
 
     /// Which of the backups, oldest first, go when `count` are kept, and which stay beyond that: one with more than twice the keys of every later
@@ -82,50 +124,41 @@ struct Rotation {
         return (gone.reversed(), spared)
     }
 
-    /// A list of files has no checksum of its own, so the indexes have the last word on what a backup needs.
+    /// In formats 1 to 6, the list of files has no checksum of its own, so the indexes have the last word on what a backup needs.
     private mutating func spareFiles(of backups: [String]) throws(BackupError) {
         var heads: [String: PartitionIndex] = [:]
         var seen: Set<String> = []
-        var unknown: Set<Int?> = []
+        var unknown: Set<Int> = []
         for backup in backups {
-            let listed = try self.directory.listedFiles(of: backup)
+            let listed = try self.destination.listedFiles(of: backup)
             let indexes = listed.filter { $0.hasSuffix(".keys") }
             for name in indexes where seen.insert(name).inserted {
-                heads[name] = try? self.directory.index(name, withObjects: false)
+                heads[name] = try? self.destination.separateIndex(name, withObjects: false)
                 // Any file of its partition may be what it names.
-                if heads[name] == nil { unknown.insert(BackupNames.partition(ofFile: name)) }
+                if heads[name] == nil, let partition = BackupNames.partition(ofFile: name) { unknown.insert(partition) }
             }
             let partitionCount = indexes.compactMap { heads[$0]?.partitionCount }.first ?? 0
-            _ = try self.directory.indexes(of: backup, listed: listed, partitionCount: partitionCount)
+            _ = try self.destination.separateIndexes(of: backup, listed: listed, partitionCount: partitionCount)
         }
-        let named = Set(heads.values.flatMap(\.files))
-        self.files.removeAll { named.contains($0) || unknown.contains(BackupNames.partition(ofFile: $0)) }
+        let named = Set(heads.values.flatMap { $0.files.values.map(\.name) })
+        self.files.removeAll { named.contains($0) || BackupNames.partition(ofFile: $0).map(unknown.contains) ?? false }
     }
 
-    /// Removes what was planned.
-    func carryOut() throws(BackupError) {
+    /// Removes what was planned. `confirmLease` fails once another backup of this cluster may have begun.
+    func carryOut(confirmLease: () async throws -> Void) async throws {
+        let store = self.destination.store
+        // Without its receipt a folder is no backup any more. The marker goes last, so that an abandoned folder stays recognizable.
+        let names =
+            [BackupNames.receipt, BackupNames.checksums, BackupNames.manifest, BackupNames.buckets, BackupNames.users]
+            + self.owners.map(BackupNames.marker)
         for backup in self.backups {
-            let path = "\(self.directory.path)/\(backup)"
-            // Without its receipt it is no backup any more, whatever comes in between.
-            for name in [
-                BackupDirectory.receiptName, BackupDirectory.checksumsName, BackupDirectory.bucketsName,
-                BackupDirectory.usersName,
-            ] {
-                try Self.remove("\(path)/\(name)")
-            }
-            try BackupDirectory.sync(path)
-            // What somebody else has put there stays, and the directory with it.
-            guard rmdir(path) == 0 || errno == ENOTEMPTY else { throw BackupError("remove the directory", path) }
+            try await confirmLease()
+            for name in names { try store.remove("\(backup)/\(name)") }
+            try store.removeFolder(backup)
         }
-        for name in self.files { try Self.remove(self.directory.file(name)) }
-    }
-
-    private static func remove(_ path: String) throws(BackupError) {
-        guard unlink(path) == 0 || errno == ENOENT else { throw BackupError("remove", path) }
-    }
-
-    private static func isKind(_ kind: mode_t, _ path: String) -> Bool {
-        var status = stat()
-        return lstat(path, &status) == 0 && status.st_mode & S_IFMT == kind
+        for (position, name) in self.files.enumerated() {
+            if position.isMultiple(of: Self.batchCount) { try await confirmLease() }
+            try store.remove(BackupNames.path(ofDataFile: name))
+        }
     }
 }

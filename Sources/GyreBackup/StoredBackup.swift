@@ -1,42 +1,59 @@
 package import GyreBase
 package import GyreCausality
 import GyreClient
+import GyreMerkle
 import GyreMessages
 import GyreReports
 package import NIOCore
 
 /// One finished backup, read without a cluster. Whatever is read is compared with its hash first. Safe from any thread.
 package struct StoredBackup: Sendable {
-    let directory: BackupDirectory
+    let destination: BackupDestination
     /// The name of its folder.
     package let name: String
     /// What it says of itself.
     package let receipt: BackupReceipt
-    /// The names of its indexes, in the order of the partitions.
-    let indexes: [String]
+    /// Where its indexes are.
+    let layout: BackupLayout
     /// The properties of its buckets.
     let buckets: [BucketRecord]
 
     /// Opens the backup of that name, or the newest.
-    package init(_ directory: BackupDirectory, _ name: String?) throws(BackupError) {
-        self.directory = directory
-        self.name = try directory.chosen(name)
-        self.receipt = try directory.receipt(of: self.name)
-        let listed = try directory.listedFiles(of: self.name)
-        var partitionCount = 0
-        if let first = listed.first(where: { $0.hasSuffix(".keys") }) {
-            partitionCount = try directory.index(first, withObjects: false).partitionCount
+    package init(_ destination: BackupDestination, _ name: String?) throws(BackupError) {
+        self.destination = destination
+        self.name = try destination.chosen(name)
+        self.receipt = try destination.receipt(of: self.name)
+        if self.receipt.hasManifest {
+            let manifest = try destination.manifest(of: self.name, self.receipt)
+            guard !manifest.indexes.contains(nil) else {
+                throw BackupError(
+                    "\(destination.path)/\(self.name) is damaged: its manifest does not list every partition")
+            }
+            self.layout = .shared(manifest)
+        } else {
+            let listed = try destination.listedFiles(of: self.name)
+            var count = 0
+            if let first = listed.first(where: { $0.hasSuffix(DataFileKind.keys.suffix) }) {
+                count = try destination.separateIndex(first, withObjects: false).partitionCount
+            }
+            self.layout = .separate(
+                try destination.separateIndexes(of: self.name, listed: listed, partitionCount: count))
         }
-        self.indexes = try directory.indexes(of: self.name, listed: listed, partitionCount: partitionCount)
-        self.buckets = try directory.part(BackupDirectory.bucketsName, of: self.name, hash: self.receipt.bucketsHash) {
+        self.buckets = try destination.part(BackupNames.buckets, of: self.name, hash: self.receipt.bucketsHash) {
             try BucketRecord.list(decoding: &$0)
         }
     }
 
+    /// The format that all members of a cluster must read before the backup can be restored into it.
+    var requiredFormat: FormatVersion {
+        if let manifest = self.layout.manifest { return manifest.requiredFormat }
+        return self.receipt.format >= 4 ? .segments : self.receipt.format == 3 ? .streams : .first
+    }
+
     /// An earlier backup with far more keys: then this one may have been made after the accident.
     var fuller: BackupReceipt? {
-        let receipts = ((try? self.directory.backups()) ?? []).reversed().lazy.compactMap {
-            try? self.directory.receipt(of: $0)
+        let receipts = ((try? self.destination.backups()) ?? []).reversed().lazy.compactMap {
+            try? self.destination.receipt(of: $0)
         }
         return receipts.first {
             $0.backup < self.receipt.backup && $0.isOf(cluster: self.receipt.cluster, nodes: self.receipt.nodes)
@@ -55,32 +72,56 @@ package struct StoredBackup: Sendable {
     /// Its users, removed ones too; nil when it was made without them.
     func users() throws(BackupError) -> [UserRecord]? {
         guard let hash = self.receipt.usersHash else { return nil }
-        return try self.directory.part(BackupDirectory.usersName, of: self.name, hash: hash) {
+        return try self.destination.part(BackupNames.users, of: self.name, hash: hash) {
             try UsersFile.users(decoding: &$0)
         }
     }
 
-    /// Checks every file and record of its keys. `sound` has the number of keys of each index that has passed, since backups share them.
-    func checkKeys(sound: inout [String: UInt64]) throws(BackupError) {
-        for name in self.indexes where sound[name] == nil {
-            sound[name] = UInt64(
-                try self.directory.wholeIndex(name).objects.count {
-                    $0.object.place != nil && $0.name.bucket != SegmentID.bucket
-                })
+    // MARK: - Checks
+
+    /// Checks every index, and every record except those in the data files that `checked` names. Returns the files that it uses.
+    @discardableResult
+    func checkKeys(except checked: Set<String> = []) throws(BackupError) -> Set<String> {
+        var used: Set<String> = []
+        var keys: UInt64 = 0
+        var scan = RecordScan(IndexReader(self.destination, self.layout)) { _, _ in true }
+        if let files = self.layout.manifest?.files {
+            let skipped = Set(files.filter { checked.contains($0.value.name) }.keys)
+            used = Set(files.values.map(\.name))
+            scan = RecordScan(IndexReader(self.destination, self.layout)) { _, object in
+                object.place.map { !skipped.contains($0.file) } ?? false
+            }
         }
-        let keys = self.indexes.reduce(0) { $0 + sound[$1, default: 0] }
+        while let partition = try scan.next() {
+            for batch in partition.batches() { _ = try partition.records(of: batch) }
+            keys += UInt64(partition.index.objects.count { $0.object.hasValue && $0.name.bucket != SegmentID.bucket })
+            if self.layout.manifest == nil { used.formUnion(partition.index.files.values.map(\.name)) }
+        }
         guard keys == self.receipt.keys else {
             throw BackupError(
-                "\(self.directory.path)/\(self.name) is damaged: it contains \(countText(keys, "key")), but its "
+                "\(self.destination.path)/\(self.name) is damaged: it contains \(countText(keys, "key")), but its "
                     + "receipt lists \(self.receipt.keys)"
             )
         }
+        return used
     }
 
-    /// Checks all that a restore reads; see `checkKeys`.
-    package func verify(sound: inout [String: UInt64]) throws(BackupError) {
-        try self.checkKeys(sound: &sound)
+    /// Checks all that a restore reads, and the hash of every file. `intact` names the data files that have passed, since backups share them.
+    package func verify(intact: inout Set<String>) throws(BackupError) {
         _ = try self.users()
+        let present = try self.destination.dataFiles()
+        if let manifest = self.layout.manifest {
+            for file in manifest.distinctFiles { try self.destination.checkSize(of: file, in: present) }
+            let checksums = "\(self.name)/\(BackupNames.checksums)"
+            guard try self.destination.store.read(checksums, range: nil) == manifest.checksums else {
+                throw self.destination.store.damage(of: checksums)
+            }
+        }
+        let used = try self.checkKeys(except: intact)
+        for name in used.subtracting(intact).sorted() {
+            try self.destination.checkHash(of: Manifest.File(name: name, bytes: present[name] ?? 0))
+            intact.insert(name)
+        }
     }
 
     // MARK: - Keys
@@ -91,17 +132,33 @@ package struct StoredBackup: Sendable {
         return rule ?? .standard(of: bucket) == .lastWriteWins
     }
 
+    /// Reads the chosen records that have a value, in `partitions` or in all.
+    func scan(partitions: [Int]?, where isChosen: @escaping (ObjectName) -> Bool) -> RecordScan {
+        RecordScan(IndexReader(self.destination, self.layout, partitions: partitions)) { name, object in
+            object.hasValue && isChosen(name)
+        }
+    }
+
+    /// The partitions that the selected keys can be in; nil for all.
+    func partitions(of selection: KeySelection) -> [Int]? {
+        guard !selection.keys.isEmpty, selection.prefixes.isEmpty,
+            let buckets = selection.bucket.map({ Set([$0]) }) ?? self.layout.manifest?.buckets,
+            let shape = try? MerkleShape(partitionCount: self.layout.partitionCount)
+        else { return nil }
+        let partitions = buckets.flatMap { bucket in
+            selection.keys.map { shape.partition(of: Token(bucket: bucket, key: $0)) }
+        }
+        return Set(partitions).sorted()
+    }
+
     /// Calls `body` with each selected key that has a value, as a get would have shown it when the backup began.
     package func forEach(_ selection: KeySelection, _ body: (ObjectName, Siblings) throws -> Void) throws {
         let began = WallTime(milliseconds: self.receipt.beganMilliseconds)
-        for name in self.indexes {
-            let records = try SelectedRecords(self.directory, try self.directory.index(name), where: selection.has)
-            for entry in records.entries {
-                let kept = try records.siblings(of: entry)
-                let shown =
-                    self.showsOne(in: entry.name.bucket) ? kept.merged(at: began) : kept.hidingExpired(at: began)
-                if !shown.versions.isEmpty { try body(entry.name, shown.withoutJournals()) }
-            }
+        var records = RecordCursor(self.scan(partitions: self.partitions(of: selection)) { selection.has($0) })
+        while let entry = try records.next() {
+            let kept = try entry.restorableSiblings()
+            let shown = self.showsOne(in: entry.name.bucket) ? kept.merged(at: began) : kept.hidingExpired(at: began)
+            if !shown.versions.isEmpty { try body(entry.name, shown.withoutJournals()) }
         }
     }
 
@@ -132,11 +189,10 @@ package struct StoredBackup: Sendable {
 
     /// Says that it has none of these keys, and which buckets it has if the bucket is none of them.
     package func lack(of selection: KeySelection) throws(BackupError) -> NotInBackup {
-        var buckets: Set<ByteBuffer> = []
-        for name in self.indexes {
-            for (name, object) in try self.directory.index(name).objects where object.place != nil {
-                if !buckets.contains(name.bucket) { buckets.insert(ByteBuffer(bytes: name.bucket.readableBytesView)) }
-            }
+        var buckets = self.layout.manifest?.buckets ?? []
+        if self.layout.manifest?.buckets == nil {
+            var indexes = IndexReader(self.destination, self.layout)
+            while let index = try indexes.next() { buckets.formUnion(index.buckets) }
         }
         func quoted(_ bytes: ByteBuffer) -> String { "'\(String(buffer: bytes))'" }
         let wanted = selection.keys.map(quoted) + selection.prefixes.map { "that starts with \(quoted($0))" }
@@ -148,45 +204,5 @@ package struct StoredBackup: Sendable {
             }
         }
         return NotInBackup(description: text)
-    }
-}
-
-/// Some records of one partition, with the files that they lie in and no others. Safe from any thread.
-struct SelectedRecords: Sendable {
-    struct Entry {
-        let name: ObjectName
-        let digest: UInt64
-        let place: RecordPlace
-    }
-
-    private let directory: BackupDirectory
-    private let files: [String]
-    private var readers: [Int: FileReader] = [:]
-    /// In storage order.
-    let entries: [Entry]
-
-    init(_ directory: BackupDirectory, _ index: PartitionIndex, where isChosen: (ObjectName) -> Bool)
-        throws(BackupError)
-    {
-        self.directory = directory
-        self.files = index.files
-        self.entries = index.objects.compactMap { name, object in
-            isChosen(name) ? object.place.map { Entry(name: name, digest: object.digest, place: $0) } : nil
-        }
-        for file in Set(self.entries.map(\.place.file)).sorted() {
-            self.readers[file] = try FileReader(directory.file(index.files[file]))
-        }
-    }
-
-    /// The record of one of `entries`, without its ballots. They order writes only within the cluster that issued them.
-    func siblings(of entry: Entry) throws(BackupError) -> Siblings {
-        guard let reader = self.readers[entry.place.file] else { preconditionFailure("an entry of another selection") }
-        let file = self.files[entry.place.file]
-        let record = try self.directory.record(
-            of: entry.name, digest: entry.digest, at: entry.place, in: reader, named: file)
-        guard let siblings = try? Siblings(encoded: Siblings.withoutBallots(record)) else {
-            throw BackupError("\(self.directory.file(file)) was written by a newer version of Gyre")
-        }
-        return siblings
     }
 }

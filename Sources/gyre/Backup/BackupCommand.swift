@@ -3,20 +3,23 @@ import GyreBackup
 import GyreClient
 import GyreReports
 
-/// Copies all keys of a running cluster into a directory, and shows what is in there.
+/// Copies all keys of a running cluster to a directory or to S3, and shows what is in there.
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Back up a running cluster to a directory, or inspect existing backups.",
+        abstract: "Back up a running cluster to a directory or S3, or inspect existing backups.",
         discussion: """
-            The first backup in a directory copies all keys. Later backups copy only the keys that have changed. If a \
-            backup is interrupted, run the command again to resume it. Use 'gyre restore DIR' to restore a backup \
+            The first backup to a destination copies all keys. Later backups copy only the keys that have changed. If \
+            a backup is interrupted, run the command again to resume it. Use 'gyre restore DIR' to restore a backup \
             into any cluster.
 
-            If all nodes are up, a backup contains every write that was acknowledged before it started. Each key is \
-            copied whole, but different keys are copied at different times, so a backup is not a point-in-time \
-            snapshot. User accounts are included if you connect through admin.sock, or log in as a user with the admin \
-            permission on all buckets (admin:*).
+            A backup is a consistent snapshot of the cluster: it contains every write that was acknowledged before it \
+            started, and each transaction entirely or not at all. Writes pause briefly while the snapshot is taken. If \
+            too many nodes are down to guarantee consistency, the command prints a warning. User accounts are included \
+            if you connect through admin.sock, or log in as a user with the admin permission on all buckets (admin:*).
+
+            For s3://BUCKET/PREFIX, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. For a store other \
+            than Amazon S3, also set AWS_ENDPOINT_URL.
 
             The options --list, --verify, --keys and --get inspect existing backups. They do not create a backup or \
             connect to a cluster.
@@ -25,7 +28,8 @@ struct BackupCommand: AsyncParsableCommand {
 
     @OptionGroup var cluster: ClusterOptions
     @Argument(
-        help: "Directory that holds the backups. To inspect one backup, you can also give its subdirectory.",
+        help:
+            "Directory or s3://BUCKET/PREFIX that holds the backups. To inspect one backup, you can also give its subdirectory.",
         completion: .directory)
     var directory: String
     @Option(
@@ -35,6 +39,20 @@ struct BackupCommand: AsyncParsableCommand {
             """
     )
     var keep: Int?
+    @Option(
+        help: """
+            Report the backups to this destination as overdue when the last successful one is older than this, for \
+            example 26h. The limit stays in effect until you change it or use --forget.
+            """
+    )
+    var maxAge: TimeText?
+    @Flag(
+        help: """
+            Stop monitoring this destination: clear its --max-age limit and its recorded results. No backup is created \
+            or deleted.
+            """
+    )
+    var forget = false
     @Flag(help: "Do not back up user accounts.") var noUsers = false
     @Flag(help: "List the backups in the directory.") var list = false
     @Flag(help: "Check that the backups are intact and can be restored.") var verify = false
@@ -57,11 +75,16 @@ struct BackupCommand: AsyncParsableCommand {
 
     func validate() throws {
         if let keep = self.keep, keep < 1 { throw ValidationError("--keep must be at least 1") }
-        let faults = [
+        let hasBackupOptions = self.keep != nil || self.noUsers || self.maxAge != nil
+        let faults: [(Bool, String)] = [
+            (
+                self.forget && (hasBackupOptions || self.viewCount > 0),
+                "--forget cannot be used with other backup options"
+            ),
             (self.viewCount > 1, "use only one of --list, --verify, --keys and --get"),
             (
-                (self.keep != nil || self.noUsers) && self.viewCount > 0 && !self.list,
-                "--keep and --no-users apply when creating a backup, so they cannot be used "
+                hasBackupOptions && self.viewCount > 0 && !self.list,
+                "--keep, --max-age and --no-users apply when creating a backup, so they cannot be used "
                     + "with --verify, --keys or --get"
             ),
             (self.backup != nil && self.viewCount == 0, "--backup requires --list, --verify, --keys or --get"),
@@ -79,13 +102,26 @@ struct BackupCommand: AsyncParsableCommand {
         guard self.viewCount == 0 else {
             return try await reportingFailures(json: self.cluster.json) { try await reportingLack(self.show) }
         }
+        guard !self.forget else { return try await self.stopMonitoring() }
         let meter = WorkMeter(isQuiet: self.cluster.json)
+        var options = BackupOptions()
+        options.keep = self.keep
+        options.wantsUsers = !self.noUsers
+        options.maxAge = self.maxAge?.duration
         try await self.cluster.withClient { client in
-            let backup = Backup(client, BackupDirectory(self.directory), meter)
-            let receipt = try await backup.run(keep: self.keep, wantsUsers: !self.noUsers)
+            let receipt = try await Backup(client, try BackupLocation(self.directory), options, meter).run()
             meter.end()
             if self.cluster.json { return StandardStreams.writeLine(receipt.json.line) }
             for line in receipt.lines { StandardStreams.writeLine(line) }
+        }
+    }
+
+    private func stopMonitoring() async throws {
+        try await self.cluster.withClient { client in
+            let name = try BackupLocation(self.directory).canonicalName
+            try await BackupRun.forget(client, destination: name)
+            let json = JSONText.object([("forgotten", .text(name))])
+            StandardStreams.writeLine(self.cluster.json ? json.line : "backups to \(name) are no longer monitored")
         }
     }
 
@@ -100,6 +136,11 @@ struct BackupCommand: AsyncParsableCommand {
 }
 
 extension BackupReceipt {
+    /// Whether the backup is a consistent cut, in words.
+    var consistencyText: String {
+        self.isConsistent ? "consistent" : "not consistent: the backup may contain parts of transactions"
+    }
+
     /// For people.
     var lines: [String] {
         let seconds = Double(self.endedMilliseconds &- self.beganMilliseconds) / 1_000
@@ -110,9 +151,8 @@ extension BackupReceipt {
             "users    \(self.users.map { "\($0)" } ?? "not included")",
             "copied   \(countText(self.keysFetched, "key")), \(byteText(self.bytesWritten)) written in \(seconds) s",
         ]
-        let changed = self.keysChanged.map { countText($0, "key") } ?? "an unknown number of keys"
-        let caveat = self.keysChanged == 0 ? "" : "; the backup is not a point-in-time snapshot"
-        lines.append("changed  \(changed) modified by clients during the backup\(caveat)")
+        let pause = self.isConsistent ? "; writes paused for up to \(self.pauseMilliseconds ?? 0) ms" : ""
+        lines.append("cut      \(self.consistencyText)\(pause)")
         if !self.silent.isEmpty {
             let names = self.silent.joined(separator: ", ")
             lines.append("silent   \(names) did not respond, but a majority of the replicas of every key did")

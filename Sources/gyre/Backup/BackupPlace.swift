@@ -1,31 +1,28 @@
 import GyreBackup
 
-/// Which backups a command line means: a directory of them, with the name of one or without, or the folder of one.
+/// Which backups a command line means: a destination, with the name of one or without, or the folder of one.
 struct BackupPlace {
-    let directory: BackupDirectory
+    let destination: BackupDestination
     /// Nil where none was named.
     let backup: String?
 
     /// `backup` may be a path too, as a shell completes it.
-    init(_ path: String, backup: String?) throws(CommandFailure) {
+    init(_ path: String, backup: String?) throws {
         let named = backup.map { $0.split(separator: "/").last.map(String.init) ?? $0 }
-        let given = BackupDirectory(path)
-        guard let (directory, folder) = given.enclosing else {
-            (self.directory, self.backup) = (given, named)
-            return
-        }
-        guard named ?? folder == folder else {
+        let (destination, folder) = try BackupLocation(path).open()
+        if let named, let folder, named != folder {
             throw CommandFailure(
                 .usage,
                 "\(path) is the directory of backup \(folder), but --backup names a different backup; omit --backup")
         }
-        (self.directory, self.backup) = (directory, folder)
+        self.destination = destination
+        self.backup = folder ?? named
     }
 
     /// The named backup, or else all of them, oldest first.
     func all() throws(BackupError) -> [String] {
-        guard let backup = self.backup else { return try self.directory.backups() }
-        return [try self.directory.chosen(backup)]
+        guard let backup = self.backup else { return try self.destination.backups() }
+        return [try self.destination.chosen(backup)]
     }
 }
 

@@ -12,22 +12,23 @@ struct BackupViews {
     let json: Bool
 
     private func open() throws -> StoredBackup {
-        let backup = try StoredBackup(self.place.directory, self.place.backup)
+        let backup = try StoredBackup(self.place.destination, self.place.backup)
         if self.place.backup == nil, let doubt = backup.doubt { StandardStreams.writeError("gyre: \(doubt)") }
         return backup
     }
 
     func printList() throws {
-        let directory = self.place.directory
-        let receipts = try self.place.all().map { name in (name, Result { try directory.receipt(of: name) }) }
+        let destination = self.place.destination
+        let receipts = try self.place.all().map { name in (name, Result { try destination.receipt(of: name) }) }
         if self.json { return StandardStreams.writeLine(JSONText.list(try receipts.map { try $0.1.get().json }).line) }
         var table = TextTable([
             .init("BACKUP"), .init("CLUSTER"), .init("KEYS", isNumber: true), .init("BYTES", isNumber: true),
-            .init("USERS", isNumber: true),
+            .init("USERS", isNumber: true), .init("CONSISTENT"),
         ])
         for case (let name, .success(let receipt)) in receipts {
             let users = receipt.users.map { "\($0)" } ?? "-"
-            table.add([name, receipt.cluster, "\(receipt.keys)", byteText(receipt.bytes), users])
+            let consistent = receipt.isConsistent ? "yes" : "no"
+            table.add([name, receipt.cluster, "\(receipt.keys)", byteText(receipt.bytes), users, consistent])
         }
         for line in table.lines { StandardStreams.writeLine(line) }
         // One that cannot be read does not hide the others.
@@ -36,13 +37,14 @@ struct BackupViews {
 
     func verify() throws {
         // A directory without a backup is not sound.
-        _ = try self.place.directory.chosen(self.place.backup)
-        var sound: [String: UInt64] = [:]
+        _ = try self.place.destination.chosen(self.place.backup)
+        var intact: Set<String> = []
         var documents: [JSONText] = []
         var damaged: [String] = []
         for name in try self.place.all() {
             var fault: String?
-            do throws(BackupError) { try StoredBackup(self.place.directory, name).verify(sound: &sound) } catch {
+            do throws(BackupError) { try StoredBackup(self.place.destination, name).verify(intact: &intact) } catch {
+                guard !error.isStoreFailure else { throw error }
                 fault = "\(error)"
                 damaged.append(name)
             }

@@ -29,7 +29,9 @@ struct RestoreCommand: AsyncParsableCommand {
     )
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "Directory that holds the backups, or the subdirectory of one backup.", completion: .directory)
+    @Argument(
+        help: "Directory or s3://BUCKET/PREFIX that holds the backups, or the subdirectory of one backup.",
+        completion: .directory)
     var directory: String
     @Option(help: "Name of the backup to restore, as shown by 'gyre backup --list DIR'. Default: the newest.")
     var backup: String?
@@ -79,7 +81,7 @@ struct RestoreCommand: AsyncParsableCommand {
         options.wantsUsers = !self.noUsers
         options.isDry = self.dryRun
         let meter = WorkMeter(isQuiet: self.cluster.json)
-        let report = try await Restore(client, place.directory, options, meter).run()
+        let report = try await Restore(client, place.destination, options, meter).run()
         meter.end()
         let text = RestoreText(report: report, into: self.into, isDry: self.dryRun)
         for line in self.cluster.json ? [text.json.line] : text.lines { StandardStreams.writeLine(line) }

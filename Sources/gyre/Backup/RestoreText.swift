@@ -25,7 +25,7 @@ struct RestoreText {
                 ("written", .unsigned(report.written)), ("same", .unsigned(report.same)),
                 ("newer", .unsigned(report.newer)),
                 ("expired", .unsigned(report.expired)), ("removed", .unsigned(report.removed)),
-                ("dry_run", .bool(self.isDry)),
+                ("dry_run", .bool(self.isDry)), ("consistent", .bool(report.receipt.isConsistent)),
                 ("newer_keys", .list(newer)), ("buckets_set", names(report.setBuckets)),
                 ("buckets_newer", names(report.newerBuckets)), ("users", report.users?.json ?? .null),
             ] + report.failures.jsonFields)
@@ -37,6 +37,7 @@ struct RestoreText {
         var lines = [
             "backup   \(report.receipt.backup) of cluster \(report.receipt.cluster)"
                 + (self.isDry ? "; dry run: the following lines show what a restore would do" : ""),
+            "cut      \(report.receipt.consistencyText)",
             "written  \(countText(report.written, "key"))" + (self.into.map { " into bucket \($0)" } ?? ""),
             "same     \(countText(report.same, "key")) already matched the backup",
         ]

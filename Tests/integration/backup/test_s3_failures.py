@@ -90,7 +90,7 @@ def test_a_backup_that_is_killed_during_an_upload(cluster, bucket):
     assert abandoned
     assert receipts(bucket) == []
     target = single(cluster, "t")
-    assert "no backup" in destination.restore(target, code=74).stderr
+    assert "no completed backup" in destination.restore(target, code=74).stderr
 
     # This waits until the lease of the killed backup has expired.
     site.fill(KEYS, "new")

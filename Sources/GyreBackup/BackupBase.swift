@@ -1,0 +1,61 @@
+/// What an incremental backup builds on: the checkpoint of an interrupted backup, or else the cluster's newest backup.
+struct BackupBase {
+    let destination: BackupDestination
+    let owner: String
+    let meter: any BackupMeter
+
+    /// The manifest of the base without its damaged files; an empty one if there is no base. `now` is the cluster's time.
+    func load(partitionCount: Int, at now: UInt64) throws(BackupError) -> Manifest {
+        let present = try self.destination.dataFiles()
+        var base = try self.checkpoint(among: present)
+        if base == nil { base = try self.newestManifest(upTo: BackupNames.backup(at: now)) }
+        guard var manifest = base, manifest.partitionCount == partitionCount else {
+            return Manifest(partitionCount: partitionCount)
+        }
+        for file in manifest.distinctFiles {
+            do throws(BackupError) {
+                try self.destination.checkSize(of: file, in: present)
+                if self.destination.store.isLocal { try self.destination.checkHash(of: file) }
+            } catch {
+                self.warn(ofDamage: error)
+                manifest.drop(BackupNames.path(ofDataFile: file.name))
+            }
+        }
+        return manifest
+    }
+
+    /// Damage to an earlier backup is no reason not to make a new one.
+    func warn(ofDamage error: BackupError) {
+        self.meter.warn(
+            "\(error). Its keys are being copied again. Older backups that need this file cannot be restored.")
+    }
+
+    private func checkpoint(among present: [String: UInt64]) throws(BackupError) -> Manifest? {
+        let name = BackupNames.checkpoint(of: self.owner)
+        guard present[name] != nil else { return nil }
+        let path = BackupNames.path(ofDataFile: name)
+        do throws(BackupError) {
+            let bytes = try self.destination.store.read(path, range: nil)
+            guard let manifest = try? Manifest(decoding: bytes) else { throw self.destination.store.damage(of: path) }
+            return manifest
+        } catch {
+            guard !error.isStoreFailure else { throw error }
+            self.meter.warn("cannot resume the interrupted backup: \(error)")
+            return nil
+        }
+    }
+
+    private func newestManifest(upTo latest: String) throws(BackupError) -> Manifest? {
+        for name in try self.destination.backups().reversed() where BackupNames.isBackup(name) && name <= latest {
+            do throws(BackupError) {
+                let receipt = try self.destination.receipt(of: name)
+                guard receipt.hasManifest, receipt.owner == self.owner else { continue }
+                return try self.destination.manifest(of: name, receipt)
+            } catch {
+                // An older backup serves as well, and the rotation reports the backups that cannot be read.
+                guard !error.isStoreFailure else { throw error }
+            }
+        }
+        return nil
+    }
+}

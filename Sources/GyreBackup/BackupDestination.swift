@@ -1,0 +1,148 @@
+import GyreBase
+import NIOCore
+
+/// The place where backups are kept.
+///
+/// Each backup has a folder with its receipt, its manifest, the bucket properties, the users, and the checksums of the data files that it
+/// needs. The data files are in the folder `files`, and backups share them.
+package struct BackupDestination: Sendable {
+    /// How much of a file is read at once to compute its hash.
+    private static let hashStepBytes: UInt64 = 48 << 20
+
+    let store: any BackupStore
+
+    init(_ store: any BackupStore) { self.store = store }
+
+    /// The path or URL.
+    package var path: String { self.store.path }
+
+    // MARK: - Finished backups
+
+    /// The finished backups, oldest first. They include those that cannot be read, so that no older one passes for the newest.
+    package func backups() throws(BackupError) -> [String] {
+        try self.store.folders().filter { folder in
+            !folder.name.hasPrefix(".")
+                && (try? self.store.has(BackupNames.receipt, inListed: folder)) ?? BackupNames.isBackup(folder.name)
+        }.map(\.name)
+    }
+
+    /// The receipt of a backup.
+    package func receipt(of backup: String) throws(BackupError) -> BackupReceipt {
+        let file = "\(backup)/\(BackupNames.receipt)"
+        guard let receipt = BackupReceipt(try self.store.read(file, range: nil)) else {
+            throw BackupError("\(self.path)/\(file) is not a valid backup receipt")
+        }
+        guard receipt.format <= BackupReceipt.formatVersion else {
+            throw BackupError("\(self.path)/\(file) was written by a newer version of Gyre")
+        }
+        guard receipt.format > 0, receipt.backup == BackupNames.backup(at: receipt.beganMilliseconds) else {
+            throw self.store.damage(of: file)
+        }
+        return receipt
+    }
+
+    /// The backup of that name, or the newest.
+    package func chosen(_ name: String?) throws(BackupError) -> String {
+        if let name, BackupNames.isBackup(name), (try? self.store.has(BackupNames.receipt, in: name)) ?? false {
+            return name
+        }
+        let all = try self.backups()
+        guard let newest = all.last(where: { BackupNames.isBackup($0) }) ?? all.last else {
+            throw BackupError("\(self.path) contains no completed backup")
+        }
+        guard let name else { return newest }
+        guard all.contains(name) else {
+            throw BackupError(
+                "\(self.path) contains no backup named \(name); available backups: \(all.joined(separator: ", "))")
+        }
+        return name
+    }
+
+    /// The manifest of a backup in format 7.
+    func manifest(of backup: String, _ receipt: BackupReceipt) throws(BackupError) -> Manifest {
+        let file = "\(backup)/\(BackupNames.manifest)"
+        let bytes = try self.store.read(file, range: nil)
+        guard FileHash.text(of: bytes) == receipt.manifestHash, let manifest = try? Manifest(decoding: bytes) else {
+            throw self.store.damage(of: file)
+        }
+        return manifest
+    }
+
+    /// The names of the data files that the checksums of a backup list.
+    func listedFiles(of backup: String) throws(BackupError) -> [String] {
+        let text = String(buffer: try self.store.read("\(backup)/\(BackupNames.checksums)", range: nil))
+        return text.split(separator: "\n").map { String($0.split(separator: "/").last ?? "") }
+    }
+
+    /// Reads a file in the folder of a backup. `hash` is from the receipt, and is nil if an older version wrote it.
+    func part<Content>(
+        _ name: String, of backup: String, hash: String?, decode: (inout ByteReader) throws -> Content
+    ) throws(BackupError) -> Content {
+        let file = "\(backup)/\(name)"
+        let bytes = try self.store.read(file, range: nil)
+        let found = FileHash.text(of: bytes)
+        var reader = ByteReader(bytes)
+        guard hash ?? found == found, let content = try? decode(&reader), reader.readableBytes == 0 else {
+            throw self.store.damage(of: file)
+        }
+        return content
+    }
+
+    // MARK: - Data files
+
+    /// The sizes of all files in the folder of data files, by name.
+    func dataFiles() throws(BackupError) -> [String: UInt64] { try self.store.sizes(in: BackupNames.files) }
+
+    /// Checks that a data file is in `present`, which is the result of `dataFiles`, with the expected size.
+    func checkSize(of file: Manifest.File, in present: [String: UInt64]) throws(BackupError) {
+        let path = BackupNames.path(ofDataFile: file.name)
+        guard let bytes = present[file.name] else { throw self.store.absence(of: path) }
+        guard bytes >= file.bytes else { throw self.store.truncation(of: path) }
+        guard bytes == file.bytes else { throw self.store.damage(of: path) }
+    }
+
+    /// Reads a data file and compares it with the hash in its name.
+    func checkHash(of file: Manifest.File) throws(BackupError) {
+        let path = BackupNames.path(ofDataFile: file.name)
+        let hash = FileHash()
+        for offset in stride(from: 0, to: file.bytes, by: Int(Self.hashStepBytes)) {
+            let piece = try self.store.read(path, range: offset..<min(file.bytes, offset + Self.hashStepBytes))
+            piece.withUnsafeReadableBytes { hash.add($0) }
+        }
+        guard BackupNames.hash(ofDataFile: file.name) == hash.text else { throw self.store.damage(of: path) }
+    }
+
+    // MARK: - Formats 1 to 6
+
+    /// Reads and checks an index that has its own file.
+    func separateIndex(_ name: String, withObjects: Bool = true) throws(BackupError) -> PartitionIndex {
+        let path = BackupNames.path(ofDataFile: name)
+        let bytes = try self.store.read(path, range: nil)
+        guard BackupNames.hash(ofDataFile: name) == FileHash.text(of: bytes) else { throw self.store.damage(of: path) }
+        guard let index = try? PartitionIndex(decodingSeparate: bytes, withObjects: withObjects) else {
+            throw BackupError("\(self.path)/\(path) is not a backup index, or was written by a newer version of Gyre")
+        }
+        return index
+    }
+
+    /// The indexes among the `listed` files of a backup, one for each of `partitionCount` partitions and in their order.
+    func separateIndexes(of backup: String, listed: [String], partitionCount: Int) throws(BackupError) -> [String] {
+        let indexes = listed.filter { $0.hasSuffix(DataFileKind.keys.suffix) }.sorted()
+        guard partitionCount > 0, indexes.count == partitionCount,
+            indexes.enumerated().allSatisfy({ BackupNames.partition(ofFile: $0.element) == $0.offset })
+        else {
+            throw BackupError(
+                "\(self.path)/\(backup)/\(BackupNames.checksums) is damaged: it does not list every partition")
+        }
+        return indexes
+    }
+}
+
+extension FileHash {
+    /// The hash of a whole file.
+    static func text(of bytes: ByteBuffer) -> String {
+        let hash = FileHash()
+        bytes.withUnsafeReadableBytes { hash.add($0) }
+        return hash.text
+    }
+}

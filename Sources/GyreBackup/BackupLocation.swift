@@ -1,0 +1,69 @@
+import FoundationEssentials
+import GyreClient
+import GyreS3
+
+/// A destination as the command line gives it: the path of a directory, or `s3://BUCKET/PREFIX`.
+package struct BackupLocation: Sendable {
+    private enum Kind {
+        case directory(DirectoryStore)
+        case s3(S3Location)
+    }
+
+    private let kind: Kind
+
+    /// Parses `text` without accessing the destination.
+    /// - Throws: `GyreError` for any other URL. The message omits the URL, which may contain a password.
+    package init(_ text: String) throws {
+        let location: S3Location?
+        do { location = try S3Location(text) } catch { throw GyreError(.badRequest, error.description) }
+        if let location {
+            self.kind = .s3(location)
+            return
+        }
+        let scheme = text.prefix { $0.isASCII && ($0.isLetter || $0.isNumber || "+-.".contains($0)) }
+        let rest = text.dropFirst(scheme.count)
+        let isURL = !scheme.isEmpty && rest.hasPrefix("://")
+        let isMistypedS3 = scheme.lowercased() == "s3" && rest.hasPrefix(":")
+        guard !isURL, !isMistypedS3 else {
+            throw GyreError(
+                .badRequest, "unsupported URL for backups, starting with '\(scheme):'",
+                try: "give the path of a directory, or s3://BUCKET/PREFIX")
+        }
+        guard !text.isEmpty else {
+            throw GyreError(
+                .badRequest, "the location of the backups is empty",
+                try: "give the path of a directory, or s3://BUCKET/PREFIX")
+        }
+        self.kind = .directory(DirectoryStore(text))
+    }
+
+    /// The name under which the nodes know the destination.
+    package var canonicalName: String {
+        switch self.kind {
+        case .directory(let store): store.absolutePath
+        case .s3(let location): location.description
+        }
+    }
+
+    var isS3: Bool { if case .s3 = self.kind { true } else { false } }
+
+    /// Opens the destination. If the location is the folder of one backup, the result has its name and the enclosing destination.
+    package func open() throws -> (destination: BackupDestination, backup: String?) {
+        switch self.kind {
+        case .directory(let store):
+            let enclosing = store.enclosing
+            return (BackupDestination(enclosing?.store ?? store), enclosing?.backup)
+        case .s3(let location):
+            let client: S3Client
+            do throws(S3Error) {
+                let settings = try S3Settings(environment: ProcessInfo.processInfo.environment)
+                client = try S3Client(bucket: location.bucket, settings: settings)
+            } catch {
+                throw BackupError(error)
+            }
+            let store = S3Store(client, bucket: location.bucket, prefix: location.prefix)
+            let enclosing = try store.enclosing()
+            return (BackupDestination(enclosing?.store ?? store), enclosing?.backup)
+        }
+    }
+}

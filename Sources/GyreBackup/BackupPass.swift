@@ -1,0 +1,84 @@
+import GyreBase
+import GyreClient
+import GyreMerkle
+import GyreMessages
+
+/// Brings every partition of a backup up to date with a source, once.
+struct BackupPass: Sendable {
+    private static let partitionsAtOnce = 4
+
+    /// What a pass, or its copy of one partition, has seen.
+    struct Outcome: Sendable {
+        var keys: UInt64 = 0
+        /// The number of records that came from nodes.
+        var fetched: UInt64 = 0
+        /// The number of records that an owner listed and that no owner sent.
+        var unreadable = 0
+        /// The owners that failed to answer.
+        var silent: Set<NodeID> = []
+    }
+
+    let source: any BackupSource
+    let writer: BackupWriter
+    let salt: MerkleSalt
+    /// The names of the members, for messages.
+    let names: [NodeID: String]
+    let meter: any BackupMeter
+
+    func run() async throws -> Outcome {
+        let base = try self.writer.flush()
+        let shape = try MerkleShape(partitionCount: base.partitionCount)
+        var indexes = IndexReader(self.writer.destination, .shared(base))
+        var progress = BackupProgress(planned: shape.partitionCount)
+        var total = Outcome()
+        func next() throws -> PartitionIndex? { try indexes.next() }
+        try await sideBySide(next: next, atOnce: Self.partitionsAtOnce) { (earlier: PartitionIndex) in
+            try await self.copy(after: earlier, at: base.indexes[earlier.partition], shape: shape)
+        } done: { (outcome: Outcome) in
+            total.keys += outcome.keys
+            total.fetched += outcome.fetched
+            total.unreadable += outcome.unreadable
+            total.silent.formUnion(outcome.silent)
+            progress.done += 1
+            progress.keys = total.keys
+            self.meter.show(progress)
+        }
+        try self.writer.checkpoint()
+        return total
+    }
+
+    /// The names of `nodes`, sorted.
+    func names(of nodes: Set<NodeID>) -> [String] { nodes.map { self.names[$0] ?? "\($0)" }.sorted() }
+
+    private func copy(after earlier: PartitionIndex, at place: Manifest.Index?, shape: MerkleShape) async throws
+        -> Outcome
+    {
+        let copy = PartitionCopy(earlier, from: self.source, to: self.writer, shape: shape, salt: self.salt)
+        let owners = self.source.owners(of: earlier.partition)
+        var silent: Set<NodeID> = []
+        var trouble: GyreError?
+        // Most records come from the first owner, so the partitions begin with different ones.
+        let turn = owners.isEmpty ? 0 : earlier.partition % owners.count
+        for owner in owners[turn...] + owners[..<turn] {
+            try Task.checkCancellation()
+            do {
+                try await copy.take(from: owner)
+            } catch let error as GyreError {
+                silent.insert(owner)
+                trouble = error
+            }
+        }
+        guard silent.count * 2 < owners.count else {
+            guard let trouble else { throw GyreError(.unavailable, "partition \(earlier.partition) has no owners") }
+            guard trouble.isTemporary else { throw trouble }
+            throw GyreError(
+                .unavailable,
+                "a backup needs more than half of the owners of every partition, but could not read from "
+                    + "\(self.names(of: silent).joined(separator: ", ")): \(trouble.message)",
+                try: "run 'gyre status' to see which nodes are down")
+        }
+        try await copy.takeAdditions()
+        let keys = try copy.finish(earlierAt: place)
+        return Outcome(keys: keys, fetched: copy.fetched, unreadable: copy.unreadable.count, silent: silent)
+    }
+}

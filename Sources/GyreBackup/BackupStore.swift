@@ -1,0 +1,64 @@
+import NIOCore
+
+/// The storage behind a destination: a local directory or a prefix in an S3 bucket.
+///
+/// A store has one level of folders, and a file is named `FOLDER/NAME`. All calls block, and are safe from any thread.
+protocol BackupStore: Sendable {
+    /// The path or URL, for messages.
+    var path: String { get }
+    /// Whether reading is cheap enough that each backup reads all of its files to check them.
+    var isLocal: Bool { get }
+
+    /// Prepares the store for a backup. Other writers are excluded until the result, if there is one, is released.
+    func openForWriting() throws(BackupError) -> DirectoryLock?
+
+    /// The folders, sorted by name. They may include entries that are not folders.
+    func folders() throws(BackupError) -> [BackupFolder]
+
+    /// The sizes of the files in a folder, by name.
+    func sizes(in folder: String) throws(BackupError) -> [String: UInt64]
+
+    /// Whether a folder has a file. Fails if that cannot be determined.
+    func has(_ name: String, in folder: String) throws(BackupError) -> Bool
+
+    /// Whether a file or folder is a symbolic link.
+    func isLink(_ entry: String) -> Bool
+
+    /// Reads exactly `range` of a file, or the whole file.
+    func read(_ file: String, range: Range<UInt64>?) throws(BackupError) -> ByteBuffer
+
+    /// Creates or replaces a file, atomically and durably.
+    func write(_ bytes: ByteBuffer, to file: String) throws(BackupError)
+
+    /// Removes a file if it exists.
+    func remove(_ file: String) throws(BackupError)
+
+    /// Makes the removal of a folder's files durable, and removes the folder if it is empty.
+    func removeFolder(_ folder: String) throws(BackupError)
+}
+
+/// An entry at the top of a store.
+struct BackupFolder {
+    let name: String
+    /// The names of its files, if the listing of the store has shown them.
+    var files: Set<String>?
+}
+
+extension BackupStore {
+    /// Whether a listed folder has a file. Fails if that cannot be determined.
+    func has(_ name: String, inListed folder: BackupFolder) throws(BackupError) -> Bool {
+        if let files = folder.files { return files.contains(name) }
+        return try self.has(name, in: folder.name)
+    }
+
+    /// The error for a file whose contents do not match their checksum.
+    func damage(of file: String) -> BackupError { BackupError("\(self.path)/\(file) is damaged", damagedFile: file) }
+
+    /// The error for a file that is too short.
+    func truncation(of file: String) -> BackupError {
+        BackupError("\(self.path)/\(file) is truncated", damagedFile: file)
+    }
+
+    /// The error for a file that does not exist.
+    func absence(of file: String) -> BackupError { BackupError("\(self.path)/\(file) is missing", damagedFile: file) }
+}

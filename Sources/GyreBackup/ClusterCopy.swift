@@ -1,0 +1,189 @@
+import GyreBase
+import GyreClient
+import GyreMembership
+import GyreMerkle
+import GyreMessages
+import GyreReports
+
+/// Copies the keys of a cluster into the data files of a backup: from a consistent cut if all members can take one, or else from their
+/// live stores.
+struct ClusterCopy: Sendable {
+    private static let livePassesMax = 10
+    /// How long a change of the ring is waited for.
+    private static let ringWaitMax = Duration.seconds(600)
+    /// How long hints for nodes that are up are waited for, without a cut.
+    private static let hintsWaitMax = Duration.seconds(30)
+
+    /// A backup whose data files are stored.
+    struct Result: Sendable {
+        var receipt: BackupReceipt
+        var manifest: Manifest
+        /// When the backup began, by the local clock.
+        let began = ContinuousClock.now
+        /// Why the backup may not be consistent.
+        var caveat: String?
+    }
+
+    let client: GyreClient
+    let destination: BackupDestination
+    let clusterID: ClusterID?
+    let base: Manifest
+    let meter: any BackupMeter
+
+    /// `status` has the time at which the backup begins. If this fails because a data file is damaged, the checkpoint no longer uses that file.
+    func run(_ status: ClusterStatus) async throws -> Result {
+        var receipt = BackupReceipt(
+            backup: BackupNames.backup(at: status.clock), cluster: status.reports[0].cluster, nodes: status.nodeNames,
+            beganMilliseconds: status.clock)
+        receipt.format = BackupReceipt.formatVersion
+        receipt.clusterID = self.clusterID?.description
+        var result = Result(receipt: receipt, manifest: self.base)
+        let writer = BackupWriter(self.destination, owner: receipt.owner, backup: receipt.backup, base: self.base)
+        do {
+            if status.allRead(.backupCuts) {
+                try await self.copyCut(to: writer, status, &result)
+            } else {
+                try await self.copyLiveStores(to: writer, status, &result)
+            }
+            try Compaction(writer: writer).run()
+            try self.finish(writer, status, &result)
+        } catch let error as BackupError {
+            if let path = error.damagedFile { try writer.checkpoint(without: path) }
+            throw error
+        }
+        return result
+    }
+
+    private func finish(_ writer: BackupWriter, _ status: ClusterStatus, _ result: inout Result) throws(BackupError) {
+        result.manifest = try writer.finish()
+        let summaries = writer.summaries.values
+        if summaries.contains(where: \.hasSegments) {
+            result.manifest.requiredFormat = .segments
+        } else {
+            result.manifest.requiredFormat = status.allRead(.streams) ? .streams : .first
+        }
+        result.receipt.keys = summaries.reduce(0) { $0 + $1.keys }
+        result.receipt.bytes = summaries.reduce(0) { $0 + $1.bytes }
+        result.receipt.bytesWritten = writer.writtenBytes
+        result.receipt.isConsistent = result.caveat == nil
+        guard self.destination.store.isLocal, writer.writtenBytes > 0 else { return }
+        // The files of the base were read before the copy began.
+        let firstNewFile = self.base.nextFile
+        let indexes = IndexReader(self.destination, .shared(result.manifest))
+        var records = RecordCursor(
+            RecordScan(indexes) { _, object in object.place.map { $0.file >= firstNewFile } ?? false })
+        while try records.next() != nil {}
+    }
+
+    private func pass(from source: any BackupSource, to writer: BackupWriter, _ status: ClusterStatus) -> BackupPass {
+        var names: [NodeID: String] = [:]
+        for member in status.members { names[member.node] = member.name }
+        let salt = MerkleSalt(cluster: status.reports[0].cluster)
+        return BackupPass(source: source, writer: writer, salt: salt, names: names, meter: self.meter)
+    }
+
+    // MARK: - With a cut
+
+    private func copyCut(to writer: BackupWriter, _ status: ClusterStatus, _ result: inout Result) async throws {
+        let cut = try await CutSource.take(self.client, self.meter)
+        let pass = self.pass(from: cut, to: writer, status)
+        let outcome: BackupPass.Outcome
+        do {
+            guard cut.partitionCount == self.base.partitionCount else { throw BackupError.unexpectedResponse }
+            outcome = try await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask { await cut.keepAlive() }
+                defer { group.cancelAll() }
+                return try await pass.run()
+            }
+        } catch {
+            await cut.close()
+            throw error
+        }
+        let absent = Set(cut.absent)
+        var caveats = cut.caveat.map { [$0] } ?? []
+        await cut.close()
+        // The cut judges only the failures that it knows of.
+        if !outcome.silent.isSubset(of: absent) {
+            let names = pass.names(of: outcome.silent.subtracting(absent)).joined(separator: ", ")
+            caveats.append("some partitions could not be read from \(names)")
+        }
+        if outcome.unreadable > 0 {
+            caveats.append("the nodes could not read \(countText(outcome.unreadable, "record")); run 'gyre repair'")
+        }
+        let lists = try LongLists(in: writer, at: WallTime(milliseconds: cut.takenMilliseconds))
+        let incomplete = lists.warnOfIncompleteLists(self.meter)
+        if incomplete > 0 { caveats.append("segments of \(countText(incomplete, "long list")) are missing") }
+        result.caveat = caveats.isEmpty ? nil : caveats.joined(separator: "; ")
+        result.receipt.silent = pass.names(of: absent.union(outcome.silent))
+        result.receipt.keysFetched = outcome.fetched
+        result.receipt.keysChanged = 0
+        result.receipt.pauseMilliseconds = (cut.pauseMicroseconds + 999) / 1_000
+        result.receipt.cutAttempts = UInt64(cut.attempts)
+    }
+
+    // MARK: - Without a cut
+
+    /// After a ring change, owners may have removed what others took over, so all partitions are compared once more.
+    private func copyLiveStores(to writer: BackupWriter, _ first: ClusterStatus, _ result: inout Result) async throws {
+        let old = first.members.filter { $0.state != .removed && $0.format < .backupCuts }.map(\.name)
+        result.caveat =
+            "its keys were copied at different times, because some nodes run a version of Gyre that cannot take a "
+            + "consistent cut; upgrade \(someOf(old))"
+        result.receipt.pauseMilliseconds = 0
+        result.receipt.cutAttempts = 0
+        var status = first
+        for _ in 0..<Self.livePassesMax {
+            let pass = self.pass(from: try LiveSource(self.client, status.reports[0]), to: writer, status)
+            let outcome = try await pass.run()
+            var lists = try LongLists(in: writer, at: WallTime(milliseconds: result.receipt.beganMilliseconds))
+            let amended = try await lists.complete(from: self.client)
+            result.receipt.keysFetched += outcome.fetched + amended
+            result.receipt.silent = pass.names(of: outcome.silent)
+            let before = Set(status.reports.map(\.ringHash))
+            status = try await self.calmStatus()
+            if before.union(status.reports.map(\.ringHash)).count == 1 {
+                _ = lists.warnOfIncompleteLists(self.meter)
+                return
+            }
+            self.meter.say("the ring changed during the backup; checking the partitions that moved")
+        }
+        throw BackupError("the ring kept changing during the backup; try again later")
+    }
+
+    // MARK: - Waiting
+
+    /// The cluster at a moment when its ring does not change. Without a cut, this also waits until the nodes that are up have received
+    /// their hints.
+    func calmStatus() async throws -> ClusterStatus {
+        let start = ContinuousClock.now
+        var last = ""
+        while true {
+            let status = try await self.client.gatherStatus(timeout: .seconds(2))
+            let waited = ContinuousClock.now - start
+            let up = Set(status.reports.map(\.me))
+            let missesHints =
+                !status.allRead(.backupCuts)
+                && status.reports.flatMap(\.hints).contains { $0.count > 0 && up.contains($0.target) }
+            let reason: String
+            if status.isRingChanging {
+                guard waited < Self.ringWaitMax else {
+                    throw BackupError("timed out waiting for a ring change to finish; try again later")
+                }
+                reason = "waiting for the ring change to finish"
+            } else if missesHints, waited < Self.hintsWaitMax {
+                reason = "waiting for hinted handoff to deliver missed writes"
+            } else {
+                if missesHints {
+                    self.meter.warn(
+                        "continuing although hinted handoff has not finished; the backup may miss "
+                            + "writes that only fallback nodes have"
+                    )
+                }
+                return status
+            }
+            if reason != last { self.meter.say(reason) }
+            last = reason
+            try await Task.sleep(for: .milliseconds(500))
+        }
+    }
+}

@@ -1,0 +1,84 @@
+import GyreBase
+import GyreMessages
+import NIOCore
+
+/// Rewrites the data files of a backup that are mostly outdated, and its small files once there are many.
+///
+/// The space of outdated records is then freed with the older backups, and a restore never has to read very many files.
+struct Compaction {
+    /// The most small files of each kind that a backup keeps. A file is small below a quarter of the usual size.
+    static let smallFilesMax = 16
+
+    let writer: BackupWriter
+
+    /// Records come first, because moving them replaces indexes.
+    func run() throws(BackupError) {
+        try self.rewriteRecords()
+        try self.rewriteIndexes()
+    }
+
+    private func rewriteRecords() throws(BackupError) {
+        let manifest = try self.writer.flush()
+        let chosen = self.files(of: .records, toRewriteIn: manifest)
+        var scan = RecordScan(self.indexes(using: chosen, in: manifest)) { _, object in
+            object.place.map { chosen.contains($0.file) } ?? false
+        }
+        while let partition = try scan.next() {
+            var moved: [ObjectName: RecordPlace] = [:]
+            for batch in partition.batches() {
+                for run in self.runs(of: try partition.records(of: batch)) {
+                    for (entry, place) in zip(run, try self.writer.add(run.map(\.record))) { moved[entry.name] = place }
+                }
+            }
+            var index = partition.index
+            for position in index.objects.indices {
+                if let place = moved[index.objects[position].name] { index.objects[position].object.place = place }
+            }
+            try self.writer.add(index)
+        }
+    }
+
+    private func rewriteIndexes() throws(BackupError) {
+        let manifest = try self.writer.flush()
+        var indexes = self.indexes(using: self.files(of: .keys, toRewriteIn: manifest), in: manifest)
+        while let index = try indexes.next() { try self.writer.add(index) }
+    }
+
+    /// Divides records into runs that do not make a file much larger than usual.
+    private func runs(of records: [NamedRecord]) -> [[NamedRecord]] {
+        var runs: [[NamedRecord]] = []
+        var bytes = self.writer.runBytes
+        for entry in records {
+            if bytes >= self.writer.runBytes {
+                runs.append([])
+                bytes = 0
+            }
+            runs[runs.count - 1].append(entry)
+            bytes += entry.record.readableBytes
+        }
+        return runs
+    }
+
+    private func files(of kind: DataFileKind, toRewriteIn manifest: Manifest) -> Set<Int> {
+        var usedBytes: [Int: UInt64] = [:]
+        for summary in self.writer.summaries.values { usedBytes.merge(summary.usedBytes, uniquingKeysWith: +) }
+        var outdated: Set<Int> = []
+        var small: Set<Int> = []
+        for (number, file) in manifest.files where file.name.hasSuffix(kind.suffix) {
+            guard let used = usedBytes[number] else { continue }
+            if used < file.bytes / 2 {
+                outdated.insert(number)
+            } else if file.bytes < UInt64(self.writer.fileBytes / 4) {
+                small.insert(number)
+            }
+        }
+        // Rewriting outdated files adds a file, which may be small.
+        let smallCount = small.count + (outdated.isEmpty ? 0 : 1)
+        return smallCount > Self.smallFilesMax ? outdated.union(small) : outdated
+    }
+
+    private func indexes(using files: Set<Int>, in manifest: Manifest) -> IndexReader {
+        let partitions = self.writer.summaries.filter { $0.value.usedBytes.keys.contains(where: files.contains) }
+        return IndexReader(self.writer.destination, .shared(manifest), partitions: partitions.keys.sorted())
+    }
+}

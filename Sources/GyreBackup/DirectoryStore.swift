@@ -1,0 +1,180 @@
+import Glibc
+import GyreSystem
+import NIOCore
+
+/// Keeps backups in a local directory.
+struct DirectoryStore: BackupStore {
+    private static let unfinishedSuffix = ".part"
+
+    let path: String
+    let isLocal = true
+
+    /// Names a directory, which need not exist yet.
+    init(_ path: String) {
+        var path = path
+        while path.count > 1, path.hasSuffix("/") { path.removeLast() }
+        self.path = path
+    }
+
+    /// The absolute path without links. It does not change when the directory is created.
+    var absolutePath: String {
+        if let resolved = Self.resolved(self.path) { return resolved }
+        guard let name = self.path.split(separator: "/").last else { return self.path }
+        let parent = String(self.path.dropLast(name.count))
+        guard let resolved = Self.resolved(parent.isEmpty ? "." : parent) else { return self.path }
+        return resolved == "/" ? "/\(name)" : "\(resolved)/\(name)"
+    }
+
+    /// The enclosing directory and the name of the backup, if this directory is the folder of one backup.
+    var enclosing: (store: DirectoryStore, backup: String)? {
+        guard access("\(self.path)/\(BackupNames.receipt)", F_OK) == 0 else { return nil }
+        // The path as it was typed comes first, because a link among the backups may lead to a folder without files beside it.
+        let places = [self.path, self.absolutePath].compactMap { path -> (store: DirectoryStore, backup: String)? in
+            guard let name = path.split(separator: "/").last, name != ".", name != ".." else { return nil }
+            let parent = String(path.dropLast(name.count))
+            return (DirectoryStore(parent.isEmpty ? "." : parent), String(name))
+        }
+        return places.first { access("\($0.store.path)/\(BackupNames.files)", F_OK) == 0 } ?? places.first
+    }
+
+    func openForWriting() throws(BackupError) -> DirectoryLock? {
+        let files = "\(self.path)/\(BackupNames.files)"
+        try Self.create(self.path)
+        try Self.create(files)
+        let lock = try DirectoryLock(self.path + "/lock")
+        for name in try Self.names(in: files) where BackupNames.isUnfinished(name) { unlink("\(files)/\(name)") }
+        return lock
+    }
+
+    func folders() throws(BackupError) -> [BackupFolder] {
+        try Self.names(in: self.path).map { BackupFolder(name: $0) }
+    }
+
+    func sizes(in folder: String) throws(BackupError) -> [String: UInt64] {
+        var sizes: [String: UInt64] = [:]
+        for name in try Self.names(in: "\(self.path)/\(folder)") {
+            var status = stat()
+            guard stat("\(self.path)/\(folder)/\(name)", &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
+                continue
+            }
+            sizes[name] = UInt64(clamping: status.st_size)
+        }
+        return sizes
+    }
+
+    func has(_ name: String, in folder: String) throws(BackupError) -> Bool {
+        let path = "\(self.path)/\(folder)"
+        if access("\(path)/\(name)", F_OK) == 0 { return true }
+        // A link that leads nowhere may lead to a backup on a disk that is not mounted.
+        guard errno == ENOTDIR || (errno == ENOENT && (!BackupNames.isBackup(folder) || access(path, F_OK) == 0)) else {
+            throw BackupError("open", path)
+        }
+        return false
+    }
+
+    func isLink(_ entry: String) -> Bool {
+        var status = stat()
+        return lstat("\(self.path)/\(entry)", &status) == 0 && status.st_mode & S_IFMT == S_IFLNK
+    }
+
+    func read(_ file: String, range: Range<UInt64>?) throws(BackupError) -> ByteBuffer {
+        let path = "\(self.path)/\(file)"
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw errno == ENOENT ? self.absence(of: file) : BackupError("open", path) }
+        defer { close(descriptor) }
+        var status = stat()
+        guard fstat(descriptor, &status) == 0 else { throw BackupError("read", path) }
+        let size = UInt64(clamping: status.st_size)
+        let range = range ?? 0..<size
+        guard range.upperBound <= size else { throw self.truncation(of: file) }
+        guard range.count <= Int(Int32.max) else { throw self.damage(of: file) }
+        var buffer = ByteBuffer()
+        while buffer.readableBytes < range.count {
+            let wanted = range.count - buffer.readableBytes
+            let offset = off_t(range.lowerBound) + off_t(buffer.readableBytes)
+            let count = buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: wanted) { bytes in
+                max(0, pread(descriptor, bytes.baseAddress, wanted, offset))
+            }
+            guard count > 0 else { throw BackupError("cannot read \(path) completely", damagedFile: file) }
+        }
+        return buffer
+    }
+
+    func write(_ bytes: ByteBuffer, to file: String) throws(BackupError) {
+        let path = "\(self.path)/\(file)"
+        try Self.create(Directories.parent(of: path))
+        do throws(FileError) {
+            let output = try AtomicFile(path, mode: 0o600, temporaryName: .suffix(Self.unfinishedSuffix))
+            try output.append(bytes.readableBytesView)
+            try output.commit(directorySync: .ifSupported)
+        } catch {
+            throw BackupError(error)
+        }
+    }
+
+    func remove(_ file: String) throws(BackupError) {
+        let path = "\(self.path)/\(file)"
+        guard unlink(path) == 0 || errno == ENOENT else { throw BackupError("remove", path) }
+    }
+
+    func removeFolder(_ folder: String) throws(BackupError) {
+        let path = "\(self.path)/\(folder)"
+        try Self.sync(path)
+        // Files that another program has put there stay, and so does the directory.
+        guard rmdir(path) == 0 || errno == ENOTEMPTY else { throw BackupError("remove the directory", path) }
+    }
+
+    /// Creates a directory unless it exists.
+    private static func create(_ path: String) throws(BackupError) {
+        if mkdir(path, 0o700) == 0 {
+            try Self.sync(path + "/..")
+        } else if errno != EEXIST {
+            throw BackupError("create the directory", path)
+        }
+    }
+
+    private static func sync(_ path: String) throws(BackupError) {
+        do { try Directories.syncIfSupported(path) } catch { throw BackupError(error) }
+    }
+
+    private static func resolved(_ path: String) -> String? {
+        guard let resolved = realpath(path, nil) else { return nil }
+        defer { free(resolved) }
+        return String(cString: resolved)
+    }
+
+    /// The names in a directory, sorted.
+    private static func names(in path: String) throws(BackupError) -> [String] {
+        guard let directory = opendir(path) else { throw BackupError("open", path) }
+        defer { closedir(directory) }
+        var names: [String] = []
+        while true {
+            errno = 0
+            guard let entry = readdir(directory) else {
+                guard errno == 0 else { throw BackupError("read", path) }
+                return names.sorted()
+            }
+            let name = withUnsafePointer(to: &entry.pointee.d_name) { name in
+                name.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
+            }
+            if name != ".", name != ".." { names.append(name) }
+        }
+    }
+}
+
+/// Held by the process that writes a backup to a directory.
+final class DirectoryLock: Sendable {
+    private let descriptor: Int32
+
+    init(_ path: String) throws(BackupError) {
+        let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else { throw BackupError("open", path) }
+        guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
+            close(descriptor)
+            throw BackupError("another backup is being written to this directory")
+        }
+        self.descriptor = descriptor
+    }
+
+    deinit { close(self.descriptor) }
+}

@@ -1,0 +1,57 @@
+import GyreBase
+import GyreCausality
+import GyreClient
+import GyreData
+import GyreMerkle
+import GyreMessages
+import NIOCore
+
+extension RestoreJob {
+    /// Stores these segments of a list, and then lets `head` write it. Returns how many of them the backup lacks.
+    func restore(_ segments: [SegmentID], of name: ObjectName, head: () async throws -> Void) async throws -> Int {
+        guard !segments.isEmpty else {
+            try await head()
+            return 0
+        }
+        let client = self.requests.client
+        let shape = try MerkleShape(partitionCount: self.backup.layout.partitionCount)
+        let names = Set(segments.map(\.name))
+        let partitions = Set(names.map { shape.partition(of: $0.token) }).sorted()
+        var lacking = names.count
+        try await client.store(list: name, families: Set(segments.map(\.family)), at: self.now.milliseconds) { writes in
+            var records = RecordCursor(self.backup.scan(partitions: partitions) { names.contains($0) })
+            func next() throws -> NamedRecord? { try records.next() }
+            try await sideBySide(next: next, atOnce: 4) { (entry: NamedRecord) -> Bool in
+                guard
+                    let value = try entry.restorableSiblings().versions.first.flatMap({ Collection($0) })?.segmentBytes,
+                    let id = SegmentID(key: entry.name.key)
+                else { return false }
+                _ = try await self.requests.patiently {
+                    try await client.call(id.put(value, self.requests.nextID(), writes: writes), timeout: .seconds(30))
+                }
+                return true
+            } done: { isStored in
+                if isStored { lacking -= 1 }
+            }
+        } head: {
+            try await head()
+        }
+        return lacking
+    }
+
+    /// A list that stays as it is gets back the segments that the cluster has lost. Returns how many of them the backup lacks too.
+    func mend(_ found: Siblings, of name: ObjectName) async throws -> Int {
+        var lost: [SegmentID] = []
+        for id in self.options.isDry ? [] : found.versions.segments {
+            let get = GetRequest(name: id.name, reads: .quorum, headOnly: true)
+            if case .notFound = try await self.requests.client.call(.get(get), timeout: .seconds(30)) {
+                lost.append(id)
+            }
+        }
+        return try await self.restore(lost, of: name) {}
+    }
+}
+
+extension ObjectName {
+    var asList: String { "the list \(String(buffer: self.key).debugDescription)" }
+}

@@ -1,0 +1,72 @@
+import GyreBase
+import GyreStorage
+import NIOCore
+
+extension BackupDestination {
+    /// Two places of a file are read with one request if no more than this lies between them.
+    private static let gapBytesMax: UInt64 = 512 << 10
+    /// The most bytes of one request, unless a single place is larger.
+    private static let requestBytesMax: UInt64 = 16 << 20
+
+    /// Reads `places` of the data `files` with few requests, and returns their bytes in the same order. The caller must verify them.
+    func read(_ places: [RecordPlace], in files: [Int: Manifest.File]) throws(BackupError) -> [ByteBuffer] {
+        var result = [ByteBuffer](repeating: ByteBuffer(), count: places.count)
+        var rest = places.indices.sorted {
+            (places[$0].file, places[$0].offset) < (places[$1].file, places[$1].offset)
+        }[...]
+        while let first = rest.first.map({ places[$0] }) {
+            guard let file = files[first.file] else {
+                throw BackupError("an index in \(self.path) refers to a file that its manifest does not list")
+            }
+            var end = first.end
+            var count = 1
+            var wantedBytes = first.length
+            for place in rest.dropFirst().lazy.map({ places[$0] }) {
+                guard place.file == first.file, place.offset <= end + Self.gapBytesMax,
+                    place.end - first.offset <= Self.requestBytesMax
+                else { break }
+                end = max(end, place.end)
+                count += 1
+                wantedBytes += place.length
+            }
+            let path = BackupNames.path(ofDataFile: file.name)
+            let bytes = try self.store.read(path, range: first.offset..<end)
+            // A slice keeps the whole response in memory, including the gaps.
+            let isSparse = wantedBytes < bytes.readableBytes / 2
+            for position in rest.prefix(count) {
+                let start = bytes.readerIndex + Int(places[position].offset - first.offset)
+                guard let slice = bytes.getSlice(at: start, length: places[position].length) else {
+                    throw self.store.truncation(of: path)
+                }
+                result[position] = isSparse ? ByteBuffer(bytes: slice.readableBytesView) : slice
+            }
+            rest = rest.dropFirst(count)
+        }
+        return result
+    }
+
+    /// Reads the records of `entries` with few requests, and compares each with its digest.
+    func records(of entries: [RecordEntry], in files: [Int: Manifest.File]) throws(BackupError) -> [ByteBuffer] {
+        let records = try self.read(entries.map(\.place), in: files)
+        for (entry, record) in zip(entries, records)
+        where RecordDigest(of: record, name: entry.name).rawValue != entry.digest {
+            throw self.store.damage(of: BackupNames.path(ofDataFile: files[entry.place.file]?.name ?? ""))
+        }
+        return records
+    }
+}
+
+/// What is needed to read and verify one record.
+struct RecordEntry: Sendable {
+    let name: ObjectName
+    let digest: UInt64
+    let place: RecordPlace
+
+    /// Nil for an object whose record is omitted.
+    init?(_ name: ObjectName, _ object: KeptObject) {
+        guard let place = object.place else { return nil }
+        self.name = name
+        self.digest = object.digest
+        self.place = place
+    }
+}

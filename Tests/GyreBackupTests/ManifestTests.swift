@@ -1,0 +1,49 @@
+import GyreBase
+import NIOCore
+import Testing
+
+@testable import GyreBackup
+
+@Suite("The manifest of a backup")
+struct ManifestTests {
+    private static func sample() -> Manifest {
+        var manifest = Manifest(partitionCount: 8)
+        manifest.requiredFormat = FormatVersion(rawValue: 14)
+        manifest.files = [1: Manifest.File(name: "a.records", bytes: 300), 3: Manifest.File(name: "b.keys", bytes: 90)]
+        manifest.nextFile = 4
+        manifest.buckets = [ByteBuffer(string: "redis"), ByteBuffer(string: "carts")]
+        let place = RecordPlace(file: 3, offset: 14, length: 76)
+        manifest.indexes[1] = Manifest.Index(place: place, hash: 0x0102_0304_0506_0708)
+        return manifest
+    }
+
+    @Test func hasItsGoldenBytes() throws {
+        let encoded = Self.sample().encoded
+        let golden = """
+            4759524d01000e0000000800000004\
+            020109612e7265636f726473ac020306622e6b6579735a\
+            03056361727473057265646973\
+            00030e4c0102030405060708000000000000\
+            cf78086e09999eb6
+            """
+        #expect(encoded.readableBytesView.map { hexadecimal(UInt64($0)).suffix(2) }.joined() == golden)
+        #expect(try Manifest(decoding: encoded) == Self.sample())
+    }
+
+    @Test func anyDamageIsRefused() {
+        let whole = Array(Self.sample().encoded.readableBytesView)
+        for place in whole.indices {
+            var damaged = whole
+            damaged[place] ^= 1
+            #expect(throws: DecodeError.self) { try Manifest(decoding: ByteBuffer(bytes: damaged)) }
+            #expect(throws: DecodeError.self) { try Manifest(decoding: ByteBuffer(bytes: whole.prefix(place))) }
+        }
+    }
+
+    @Test(arguments: ["../../etc/passwd", ".part", "/etc/passwd"])
+    func aFileOutsideTheDirectoryIsRefused(name: String) {
+        var manifest = Self.sample()
+        manifest.files[1] = Manifest.File(name: name, bytes: 1)
+        #expect(throws: DecodeError.invalid(field: "file")) { try Manifest(decoding: manifest.encoded) }
+    }
+}
