@@ -1,5 +1,5 @@
 package import GyreBase
-import GyreMerkle
+package import GyreMerkle
 package import GyreMessages
 
 /// What a backup knows about its cut: which views can be read, what must be added to the owners' records, and whether
@@ -7,7 +7,8 @@ package import GyreMessages
 package struct CutLedger: Sendable {
     /// The cut.
     package let report: CutReport
-    private let shape: MerkleShape
+    /// How its tokens are divided.
+    package let shape: MerkleShape
     /// The views that have not failed.
     private var views: [NodeID: UInt64] = [:]
     private var absentNodes: Set<NodeID>

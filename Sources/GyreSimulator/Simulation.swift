@@ -24,12 +24,19 @@ package enum Simulation {
     ) -> SimulationResult {
         if options.faults.contains(.addresses) { return IdentityWorld.run(options) }
         if options.regions > 1 { return RegionRun.run(options) }
-        let world = options.workload == .strict ? SimWorld(strict: options) : SimWorld(options: options)
+        let world =
+            switch options.workload {
+            case .mixed: SimWorld(options: options)
+            case .strict: SimWorld(strict: options)
+            case .backup: SimWorld(backup: options)
+            }
         world.trace = options.tracedKey.map { KeyTrace(world, key: $0, write: trace) }
         var violation: Violation?
         do throws(Violation) {
             if let strict = world.plan.strict {
                 try world.runStrict(strict)
+            } else if options.workload == .backup {
+                try world.runBackups()
             } else {
                 try world.boot()
                 try world.serve()
@@ -104,7 +111,7 @@ extension SimWorld {
         // Owners drop a tombstone one after the other.
         if self.marks[.tombstoneCollected] != collected { try self.awaitEquality() }
         if let difference = self.firstDifference() { throw difference }
-        try self.checkRedis()
+        if self.backups == nil { try self.checkRedis() }
         for name in self.workload.names {
             try self.checkOwners(of: name)
             let owners = self.owners(of: name)

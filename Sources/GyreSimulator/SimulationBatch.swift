@@ -58,10 +58,11 @@ package struct SimulationBatch: Sendable {
 
     /// Rare things that no run met, in the order of their names: holes in what was tested.
     package func unmetMarks(of options: SimulationOptions) -> [CoverageMark] {
-        let special = CoverageMark.ofAddresses + CoverageMark.ofStrictKeys
+        let special = CoverageMark.ofAddresses + CoverageMark.ofStrictKeys + CoverageMark.ofBackups
         var expected = CoverageMark.allCases.filter { !special.contains($0) }
         if options.faults.contains(.addresses) { expected = CoverageMark.ofAddresses }
         if options.workload == .strict { expected = CoverageMark.ofStrictKeys }
+        if options.workload == .backup { expected = CoverageMark.ofBackups }
         return expected.filter { self.marks[$0] == nil }.sorted()
     }
 }

@@ -19,7 +19,7 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     case replicas
     /// Nodes start at an older format and are restarted one by one with the newest. Sometimes one is rolled back.
     case upgrade
-    /// Processes stop for up to seconds while their clocks run on. Only the strict workload has this family.
+    /// Processes stop for up to seconds while their clocks run on. The mixed workload lacks this family.
     case pause
     /// Every sync of one disk is slow for a while.
     case slowDisk = "slow-disk"
@@ -53,6 +53,8 @@ package enum WorkloadKind: String, Hashable, Sendable, CaseIterable {
     case mixed
     /// Only Redis clients of a strict database, whose history must be linearizable.
     case strict
+    /// Redis clients that move money, keys and jobs, and backups that must be consistent.
+    case backup
 }
 
 /// Why a run cannot be started.
@@ -316,6 +318,30 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case pipelineOrdered
     /// The journal of a large hash had dropped entries at the end, and had all acknowledged writes.
     case trimmed
+    /// A backup claimed to be consistent, and was checked.
+    case backupChecked
+    /// A backup was checked although a node took no part in its cut.
+    case backupWithoutNode
+    /// A backup was checked although a view failed while it was read.
+    case backupLostView
+    /// A backup warned that it may not be consistent.
+    case backupWarned
+    /// A backup read hints.
+    case backupOfHints
+    /// A backup applied the prepared tail of a journal.
+    case backupOfPreparedTail
+    /// A backup read the records of a partition that its node no longer owns.
+    case backupOfFormerOwner
+    /// A backup that was checked had a list with segments.
+    case backupOfLongList
+    /// An attempt at a cut failed because a node was late.
+    case cutRepeated
+
+    /// The marks that only runs of the backup workload can meet.
+    package static let ofBackups: [CoverageMark] = [
+        .backupChecked, .backupWithoutNode, .backupLostView, .backupWarned, .backupOfHints, .backupOfPreparedTail,
+        .backupOfFormerOwner, .backupOfLongList, .cutRepeated,
+    ]
 
     /// The marks that only runs of the strict workload can meet.
     package static let ofStrictKeys: [CoverageMark] = [

@@ -186,6 +186,17 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case storeWithoutLock
     /// The writes of a pipeline start at once, as if each had its own connection.
     case overlapPipeline
+    /// A node resumes writes as soon as its own view is open.
+    case resumeBeforeRelease
+    /// A backup leaves out the prepared records of committed transactions.
+    case backupWithoutPrepared
+    /// A backup leaves out hints.
+    case backupWithoutHints
+
+    /// Whether it is about backups, and so requires the backup workload.
+    package var isOfBackups: Bool {
+        [.resumeBeforeRelease, .backupWithoutPrepared, .backupWithoutHints].contains(self)
+    }
 
     /// Whether only the strict workload or a schedule can find it.
     package var needsStrictWorkload: Bool { self.isOfBallots || self == .overlapPipeline }

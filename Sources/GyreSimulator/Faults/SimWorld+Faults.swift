@@ -99,6 +99,7 @@ extension SimWorld {
     private func rot(at index: Int) throws(Violation) {
         self.victim = index
         if let keys = self.strictClients?.keys { return self.rot(oneOf: keys, at: index) }
+        if self.backups != nil { return self.rotReplicatedRecord(at: index) }
         let key = Int(self.faultRandom.below(UInt64(self.workload.names.count)))
         let bit = self.faultRandom.next()
         let name = self.workload.names[key]

@@ -124,7 +124,7 @@ extension SimWorld {
             .diskSync(let index, _), .request(_, _, let index), .redis(let index, _, _):
             return self.keep(event, ifPaused: index)
         case .response, .clientWakes, .clientTimeout, .fault, .strike, .mend, .start, .resume, .race, .redisClient,
-            .strictClient, .operatorSpeaks, .modeSwitch, .heal, .cure, .pauseAgain:
+            .strictClient, .backup, .operatorSpeaks, .modeSwitch, .heal, .cure, .pauseAgain:
             return false
         }
     }

@@ -41,6 +41,8 @@ extension SimWorld {
         if case .tombstones = message { return self.sendInOrder(bytes, from: index, to: target, connection) }
         self.links.send(from: index, to: target, at: self.queue.now, arrivals: &self.arrivals)
         self.withhold(message, from: index, to: target)
+        self.spreadCut(message)
+        self.resumeEarly(message, from: index, to: node)
         if case .published = message, self.plan.keepsPublishOrder {
             let last = self.lastArrivals[index * self.nodes.count + target]
             self.arrivals = self.arrivals.map { max($0, last) }

@@ -86,9 +86,10 @@ final class SimRedisHost: RedisHost {
             timeout = min(timeout, strict.requestTimeout)
         }
         // Where disks are lost, only a write that all owners have must stay: as in a bucket that asks for all.
-        // The strict workload relies on majorities alone.
+        // The strict and the backup workload rely on majorities alone.
         let faults = self.world.plan.faults
-        let asksAll = self.world.plan.strict == nil && (faults.contains(.disk) || faults.contains(.membership))
+        let isMixed = self.world.plan.strict == nil && self.world.backups == nil
+        let asksAll = isMixed && (faults.contains(.disk) || faults.contains(.membership))
         switch request {
         case .write(.put(let put))
         where self.world.options.plantedBug == .headBeforeSegment && put.name.bucket == SegmentID.bucket:
@@ -124,6 +125,8 @@ final class SimRedisHost: RedisHost {
 
     func commitsAtomically(_ names: [ObjectName]) -> Bool {
         if [.commitKeyByKey, .watchWithoutLocks].contains(self.world.options.plantedBug) { return false }
+        // A backup may contain part of a transaction that runs key by key, so such a transaction fails instead.
+        if self.world.backups != nil { return true }
         let isAtomic = self.machine.life?.node.commitsAtomically(names) ?? false
         if !isAtomic, names.contains(where: Bank.has), self.world.plan.redisHasFallbacks {
             self.world.redis.bank.mayBeUnbalanced = true

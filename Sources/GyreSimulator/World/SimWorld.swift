@@ -62,6 +62,8 @@ final class SimWorld {
     var redis: RedisHistory
     /// The clients of the strict workload.
     var strictClients: StrictClients?
+    /// The backups of the backup workload.
+    var backups: SimBackups?
     /// Draws the switches between the strict and the sloppy mode.
     var modeRandom: SeededRandom
     /// Holds and drops messages while a schedule runs.
@@ -235,6 +237,7 @@ final class SimWorld {
         case .race(let race, let runner): try self.onRace(race, runner)
         case .redisClient: self.onRedisClient()
         case .strictClient(let client, let turn): self.strictClients?.onWake(client, turn: turn)
+        case .backup(let body): try body()
         case .modeSwitch: try self.onModeSwitch()
         case .redis(let node, let life, let body):
             if self.nodes[node].lives == life, self.nodes[node].life != nil { try body() }

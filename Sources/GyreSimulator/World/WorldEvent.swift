@@ -51,6 +51,8 @@ enum WorldEvent {
     case redisClient
     /// A client of the strict workload sends its next request, unless it has done so since `turn`.
     case strictClient(Int, turn: Int)
+    /// A backup, or a client of the backup workload, goes on.
+    case backup(() throws(Violation) -> Void)
     /// An operator switches the mode of the Redis database.
     case modeSwitch
     /// The Redis layer of a node goes on.

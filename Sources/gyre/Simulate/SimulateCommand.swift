@@ -34,16 +34,17 @@ struct SimulateCommand: AsyncParsableCommand {
     @Option(
         help: """
             Faults to inject: all, none, or a comma-separated list of network, crash, power, clock, disk, membership, \
-            replicas, upgrade, slow-disk, hung-disk, slow-link, repeated-pause, absence and, with --workload strict, \
-            pause. The value 'addresses', which must be used alone, simulates two clusters that reuse each other's \
+            replicas, upgrade, slow-disk, hung-disk, slow-link, repeated-pause, absence and, with --workload strict \
+            or backup, pause. The value 'addresses', which must be used alone, simulates two clusters that reuse each other's \
             addresses.
             """)
     var faults = "all"
 
     @Option(
         help: """
-            What the clients do: mixed, or strict. The strict workload runs only Redis clients on a strict database, \
-            and checks that their history is linearizable.
+            What the clients do: mixed, strict or backup. The strict workload runs only Redis clients on a strict \
+            database, and checks that their history is linearizable. The backup workload takes backups while Redis \
+            clients run transactions, and checks that each backup is consistent.
             """)
     var workload = "mixed"
 
@@ -138,8 +139,11 @@ struct SimulateCommand: AsyncParsableCommand {
                 "--trace-key traces one run of one cluster, so it cannot be used with --seeds, --json, --regions, "
                     + "--scenario or --faults addresses")
         }
+        if options.workload == .backup { return try self.validateBackupWorkload(options, isOneCluster: isOneCluster) }
         guard options.workload == .strict else {
-            if options.faults.contains(.pause) { throw ValidationError("--faults pause requires --workload strict") }
+            if options.faults.contains(.pause) {
+                throw ValidationError("--faults pause requires --workload strict or backup")
+            }
             return
         }
         guard isOneCluster else {
@@ -153,6 +157,17 @@ struct SimulateCommand: AsyncParsableCommand {
             throw ValidationError(
                 "--workload strict requires a --format of at least \(FormatVersion.ballots), or of at least "
                     + "\(FormatVersion.keyOperations) with --faults upgrade")
+        }
+    }
+
+    private func validateBackupWorkload(_ options: SimulationOptions, isOneCluster: Bool) throws {
+        guard isOneCluster, self.format == nil, !self.faults.split(separator: ",").contains("upgrade") else {
+            throw ValidationError(
+                "--workload backup cannot be used with --regions, --scenario, --format, or the faults addresses and "
+                    + "upgrade")
+        }
+        guard options.plantedBug?.isOfBackups ?? true else {
+            throw ValidationError("this --plant value cannot be used with --workload backup")
         }
     }
 
@@ -238,8 +253,9 @@ struct SimulateCommand: AsyncParsableCommand {
                 plantedBug: plantedBug)
             options.regions = max(self.regions, plantedBug?.isOfRegions ?? false ? 2 : 1)
             options.workload = plantedBug?.needsStrictWorkload ?? false ? .strict : try self.workloadKind()
+            if plantedBug?.isOfBackups ?? false { options.workload = .backup }
             options.tracedKey = self.traceKey
-            if options.workload == .strict, self.faults == "all" { options.faults.insert(.pause) }
+            if options.workload != .mixed, self.faults == "all" { options.faults.insert(.pause) }
             options.format = try self.startFormat(regions: options.regions)
             return options
         } catch let error as SimulationError {
@@ -254,7 +270,7 @@ struct SimulateCommand: AsyncParsableCommand {
 
     private func workloadKind() throws -> WorkloadKind {
         guard let kind = WorkloadKind(rawValue: self.workload) else {
-            throw ValidationError("--workload must be mixed or strict, not '\(self.workload)'")
+            throw ValidationError("--workload must be mixed, strict or backup, not '\(self.workload)'")
         }
         return kind
     }
