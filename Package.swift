@@ -351,6 +351,7 @@ let package = Package(
                 nioCore,
             ]),
         tests("GyreS3Tests", ["GyreBase", "GyreS3", "GyreSystem", nioCore, nioHTTP1, nioPosix]),
+        tests("GyreCutTests", ["GyreBase", "GyreCausality", "GyreCut", "GyreMessages", "GyreStorage", nioCore]),
         tests("GyreTablesTests", ["GyreBase", "GyreTables", nioCore]),
         tests("GyreTracingTests", ["GyreBase", "GyreTracing", tracing]),
         tests("GyreSecurityTests", ["GyreBase", "GyreMessages", "GyreSecurity", "GyreSystem", "TestSize", nioCore]),
