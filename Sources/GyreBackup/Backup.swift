@@ -77,6 +77,7 @@ package struct Backup: Sendable {
             try await run.confirmLease()
         }
         if let caveat = copy.caveat { self.meter.warn("backup \(receipt.backup) may not be consistent: \(caveat)") }
+        await run.reportStored(receipt)
         try await self.rotate(destination, after: receipt, run)
         return receipt
     }

@@ -37,12 +37,22 @@ package struct BackupLocation: Sendable {
         self.kind = .directory(DirectoryStore(text))
     }
 
-    /// The name under which the nodes know the destination.
+    /// The name under which the nodes know the destination. Links are not resolved, because the name must stay the same while
+    /// the target of a link is missing.
     package var canonicalName: String {
         switch self.kind {
-        case .directory(let store): store.absolutePath
+        case .directory(let store): Self.absolute(store.path)
         case .s3(let location): location.description
         }
+    }
+
+    private static func absolute(_ path: String) -> String {
+        let whole = path.hasPrefix("/") ? path : "\(FileManager.default.currentDirectoryPath)/\(path)"
+        var parts: [Substring] = []
+        for part in whole.split(separator: "/") where part != "." {
+            if part == ".." { _ = parts.popLast() } else { parts.append(part) }
+        }
+        return "/" + parts.joined(separator: "/")
     }
 
     var isS3: Bool { if case .s3 = self.kind { true } else { false } }

@@ -26,6 +26,7 @@ package final class BackupRun: Sendable {
     private let needsLease: Bool
     private let meter: any BackupMeter
     private let term = Mutex<LeaseTerm?>(nil)
+    private let isStored = Atomic<Bool>(false)
 
     private init(_ audience: BackupAudience, destination: String, needsLease: Bool, _ meter: any BackupMeter) {
         self.audience = audience
@@ -45,7 +46,7 @@ package final class BackupRun: Sendable {
     ///   - body: all work that can fail.
     package static func perform(
         _ client: GyreClient, destination: String, needsLease: Bool, maxAge: Duration?, _ meter: any BackupMeter,
-        _ body: @Sendable (BackupRun) async throws -> BackupReceipt
+        _ body: @escaping @Sendable (BackupRun) async throws -> BackupReceipt
     ) async throws -> BackupReceipt {
         let status = try await client.gatherStatus(timeout: .seconds(2), acceptsMissingFigures: true)
         let run = BackupRun(BackupAudience(client, status), destination: destination, needsLease: needsLease, meter)
@@ -54,8 +55,7 @@ package final class BackupRun: Sendable {
         do {
             if needsLease { try await run.acquireLease(maxAgeMilliseconds: maxAgeMilliseconds) }
             await run.reportStart(maxAgeMilliseconds: maxAgeMilliseconds)
-            receipt = try await Heartbeat.run(
-                everySeconds: Self.renewalSeconds, beat: { await run.renew() }, while: { try await body(run) })
+            receipt = try await run.supervise(body)
         } catch let busy as Busy {
             // The backup that is running reports its own result.
             throw busy.error
@@ -63,7 +63,7 @@ package final class BackupRun: Sendable {
             await run.reportFailure(error, maxAgeMilliseconds: maxAgeMilliseconds)
             throw error
         }
-        await run.reportSuccess(receipt)
+        await run.reportSuccess()
         return receipt
     }
 
@@ -86,13 +86,8 @@ package final class BackupRun: Sendable {
     package func confirmLease() async throws {
         guard self.needsLease else { return }
         while true {
-            let remaining = self.term.withLock { $0?.remaining(at: self.elapsed) } ?? .zero
-            if remaining >= Self.leaseMargin { return }
-            guard remaining > .zero else {
-                throw BackupError(
-                    "the lease on \(self.name) has expired because a majority of the nodes did not renew it, so "
-                        + "another backup may be running; check 'gyre status' and run the backup again")
-            }
+            if self.leaseRemaining >= Self.leaseMargin { return }
+            if self.hasLostLease { throw self.lostLease }
             try await Task.sleep(for: .milliseconds(100))
         }
     }
@@ -114,6 +109,35 @@ package final class BackupRun: Sendable {
         let error: BackupError
     }
 
+    private var leaseRemaining: Duration { self.term.withLock { $0?.remaining(at: self.elapsed) } ?? .zero }
+
+    private var hasLostLease: Bool { self.needsLease && self.leaseRemaining <= .zero }
+
+    private var lostLease: BackupError {
+        BackupError(
+            "the lease on \(self.name) has expired because a majority of the nodes did not renew it, so another "
+                + "backup may be running; check 'gyre status' and run the backup again")
+    }
+
+    /// Runs `body` while renewing the run. A backup that has lost its lease cannot complete, so it is canceled.
+    private func supervise(_ body: @escaping @Sendable (BackupRun) async throws -> BackupReceipt) async throws
+        -> BackupReceipt
+    {
+        let work = Task { try await body(self) }
+        let beat: @Sendable () async -> Void = {
+            await self.renew()
+            if self.cannotComplete { work.cancel() }
+        }
+        do {
+            return try await Heartbeat.run(everySeconds: Self.renewalSeconds, beat: beat) { try await work.value }
+        } catch {
+            if work.isCancelled, self.cannotComplete { throw self.lostLease }
+            throw error
+        }
+    }
+
+    private var cannotComplete: Bool { self.hasLostLease && !self.isStored.load(ordering: .relaxed) }
+
     private func acquireLease(maxAgeMilliseconds: UInt64?) async throws {
         if let old = self.audience.members.first(where: { $0.format < .backupCuts }) {
             throw BackupError(
@@ -133,9 +157,11 @@ package final class BackupRun: Sendable {
             if let denial = failures.first(where: \.isDenied) { throw denial }
             _ = await self.audience.ask(self.notice(.withdraw))
             if votes.refusals.isEmpty, requested > Self.majorityWaitMax {
-                throw GyreError.membersUnreachable(
+                throw GyreError(
+                    .unavailable,
                     "a backup to \(self.name) needs a lease from more than half of the nodes, but only "
-                        + "\(votes.grants) of \(votes.voters) granted it: \(failures.first?.message ?? "no response")")
+                        + "\(votes.grants) of \(votes.voters) granted it: \(failures.first?.message ?? "no response")",
+                    try: "run 'gyre status' to see which nodes are down")
             }
             if votes.showsLiveHolder(afterWaiting: requested) || requested > Self.admissionWaitMax {
                 throw Busy(
@@ -188,15 +214,24 @@ package final class BackupRun: Sendable {
         }
     }
 
-    private func reportSuccess(_ receipt: BackupReceipt) async {
+    /// Tells the nodes that the backup is stored, so that `gyre jobs` shows it even if its rotation fails.
+    func reportStored(_ receipt: BackupReceipt) async {
+        self.isStored.store(true, ordering: .relaxed)
         let ended = BackupEnded(
             path: self.path, keys: receipt.keys, bytes: receipt.bytes,
             milliseconds: receipt.endedMilliseconds - min(receipt.endedMilliseconds, receipt.beganMilliseconds))
-        async let noted = self.audience.ask(ended, format: .inquiries)
-        let failure = await self.report(self.notice(.succeeded))
-        let jobsFailure = Self.failure(ofAll: await noted)
-        guard let error = failure ?? jobsFailure else { return }
-        self.meter.warn("the backup is complete, but no node has recorded it: \(error.message)")
+        guard let error = Self.failure(ofAll: await self.audience.ask(ended, format: .inquiries)) else { return }
+        self.meter.warn("the backup is complete, but could not be recorded for 'gyre jobs': \(error.message)")
+    }
+
+    private func reportSuccess() async {
+        var failure: GyreError?
+        for _ in 0..<Self.reportsMax {
+            failure = Self.failure(ofAll: await self.audience.ask(self.notice(.succeeded)))
+            guard failure?.isTemporary == true else { break }
+        }
+        guard let failure else { return }
+        self.meter.warn("the backup is complete, but no node has recorded its success: \(failure.message)")
     }
 
     private func reportFailure(_ error: any Error, maxAgeMilliseconds: UInt64?) async {
@@ -209,16 +244,6 @@ package final class BackupRun: Sendable {
         }
         // If this notice is lost, the run counts as interrupted, which is also a failure.
         _ = await self.audience.ask(notice)
-    }
-
-    /// Sends a result until one node has recorded it. Returns the error if none has.
-    private func report(_ notice: BackupNotice) async -> GyreError? {
-        var failure: GyreError?
-        for _ in 0..<Self.reportsMax {
-            failure = Self.failure(ofAll: await self.audience.ask(notice))
-            guard failure?.isTemporary == true else { break }
-        }
-        return failure
     }
 
     private static func failure<Answer>(ofAll answers: [MemberAnswer<Answer>]) -> GyreError? {

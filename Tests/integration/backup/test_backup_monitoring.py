@@ -85,6 +85,22 @@ def test_failed_and_overdue_backups_are_reported_for_each_destination(cluster, t
         assert exported(node, "max_age", manual) is None
 
 
+def test_link_to_a_missing_disk_stays_one_destination_and_a_failed_rotation_is_a_failure(cluster, tmp_path):
+    (node,) = cluster(1, partitions=8)
+    link, disk = tmp_path / "link", tmp_path / "disk"
+    link.symlink_to(disk)
+    node.gyre("backup", link, "--max-age=1h", code=74)
+    disk.mkdir()
+    first = node.json("backup", "./link/", cwd=tmp_path)["backup"]
+    assert {name: state["result"] for name, state in states(node).items()} == {str(link): "succeeded"}
+
+    (disk / first / "receipt.json").write_text("corrupt")
+    node.gyre("put", "cart", "apples")
+    assert "is complete, but" in node.gyre("backup", link, "--keep=1", code=74).stderr
+    assert states(node)[str(link)]["result"] == "failed"
+    assert node.json("jobs")["last_backup"]["keys"] == 1
+
+
 def test_command_of_the_systemd_unit_works_with_authentication(cluster, tmp_path):
     (node,) = cluster(1, partitions=8, auth="on", certificates=True)
     node.add_user("reader", "read:*")
@@ -132,7 +148,7 @@ def test_lease_survives_a_crash_of_all_nodes_and_expires_after_the_backup_is_kil
     assert states(nodes[0])[BUCKET]["last_failure_ms"] > failure
     nodes[1].kill()
     nodes[2].kill()
-    assert "only 1 of 3 granted it" in backup_with_invalid_endpoint(nodes[0], code=69).stderr
+    assert "only 1 of 3 granted it" in backup_with_invalid_endpoint(nodes[0], code=2).stderr
 
 
 @pytest.mark.long
