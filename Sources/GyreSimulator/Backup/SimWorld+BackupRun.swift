@@ -1,6 +1,8 @@
 import GyreBase
 import GyreMessages
 import GyreNode
+import GyreStorage
+import NIOCore
 
 extension SimulationPlan {
     /// Draws a cluster for `--workload backup`, usually of three or six nodes with N = 3.
