@@ -69,6 +69,8 @@ package final class S3Client: Sendable {
     package func list(prefix: String, delimiter: String? = nil) throws(S3Error) -> S3Listing {
         var query = ["list-type": "2", "encoding-type": "url", "prefix": prefix]
         query["delimiter"] = delimiter
+        let entriesMax = self.settings.listingEntriesMax
+        let pagesMax = self.settings.listingPagesMax
         var listing = S3Listing()
         var pages = 0
         while true {
@@ -83,9 +85,8 @@ package final class S3Client: Sendable {
             listing.objects += page.entries.objects
             listing.prefixes += page.entries.prefixes
             pages += 1
-            guard listing.objects.count + listing.prefixes.count <= S3Listing.entriesMax, pages <= S3Listing.pagesMax
-            else {
-                let cause = "the listing has more than \(S3Listing.entriesMax) entries or \(S3Listing.pagesMax) pages"
+            guard listing.objects.count + listing.prefixes.count <= entriesMax, pages <= pagesMax else {
+                let cause = "the listing has more than \(entriesMax) entries or \(pagesMax) pages"
                 let failure = RequestFailure(kind: .other, cause: cause, advice: "use a prefix that holds only backups")
                 throw self.error(failure, in: request)
             }

@@ -14,10 +14,6 @@ package struct S3Object: Hashable, Sendable {
 
 /// All objects under a prefix, in the order in which the store returned them.
 package struct S3Listing: Equatable, Sendable {
-    static let entriesMax = 1_000_000
-    /// A store may return pages with few or no entries, so the number of entries alone does not end a listing.
-    static let pagesMax = 10_000
-
     package var objects: [S3Object] = []
     /// The common prefixes. Each includes the prefix that was listed, and ends with the delimiter.
     package var prefixes: [String] = []

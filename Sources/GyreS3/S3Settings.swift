@@ -18,6 +18,9 @@ package struct S3Settings: Sendable {
     /// An attempt fails after this long without progress. There is no limit on its total duration.
     var stallTimeout = TimeAmount.seconds(30)
     var backoff = Backoff(first: .milliseconds(500), cap: .seconds(20))
+    var listingEntriesMax = 1_000_000
+    /// A store may return pages with few or no entries, so the number of entries alone does not end a listing.
+    var listingPagesMax = 10_000
 
     /// An empty variable counts as unset. An error names the variable, but never repeats its value.
     package init(environment: [String: String]) throws(S3Error) {

@@ -66,9 +66,12 @@ import Testing
     }
 
     @Test func anEndlessListingIsRefused() throws {
-        let store = try MockStore((0...S3Listing.pagesMax).map { Self.page(Self.more(String($0))) })
-        let error = try #require(failure { try store.use { try $0.list(prefix: "") } })
-        #expect(error.description.contains("the listing has more than"))
+        let manyPages = (0..<11).map { Self.page(Self.more(String($0))) }
+        let manyEntries = [Self.page(Self.last, (0..<21).map { Self.object(String($0)) }.joined())]
+        for pages in [manyPages, manyEntries] {
+            let error = try #require(failure { try MockStore(pages).use { try $0.list(prefix: "") } })
+            #expect(error.description.contains("the listing has more than 20 entries or 10 pages"))
+        }
     }
 
     @Test func noPartOfADocumentIsTakenForTheWhole() {

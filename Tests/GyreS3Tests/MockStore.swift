@@ -104,6 +104,8 @@ final class MockStore: Sendable {
         ])
         settings.backoff = Backoff(first: .milliseconds(1), cap: .milliseconds(2))
         settings.stallTimeout = stallTimeout
+        settings.listingEntriesMax = 20
+        settings.listingPagesMax = 10
         return try S3Client(bucket: "backups", settings: settings)
     }
 
