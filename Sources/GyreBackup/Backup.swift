@@ -88,6 +88,11 @@ package struct Backup: Sendable {
         while true {
             let first = try await self.client.gatherStatus(timeout: .seconds(2))
             try first.requireBackups()
+            guard first.clusterID != nil || !self.location.isS3 else {
+                throw BackupError(
+                    "a backup to S3 requires a cluster ID, which this cluster does not have yet; start all nodes and "
+                        + "upgrade its linked regions, or back up to a directory")
+            }
             let owner = first.clusterID?.description ?? BackupNames.noOwner
             let base = BackupBase(destination: destination, owner: owner, meter: self.meter)
             let manifest = try base.load(partitionCount: Int(first.reports[0].partitionCount), at: first.clock)

@@ -41,6 +41,20 @@ package struct BackupDestination: Sendable {
         return receipt
     }
 
+    /// The newest backup whose receipt can be read and satisfies `isWanted`.
+    func newest(where isWanted: (BackupReceipt) -> Bool) throws(BackupError) -> (name: String, receipt: BackupReceipt)?
+    {
+        for name in try self.backups().reversed() {
+            do throws(BackupError) {
+                let receipt = try self.receipt(of: name)
+                if isWanted(receipt) { return (name, receipt) }
+            } catch {
+                guard !error.isStoreFailure else { throw error }
+            }
+        }
+        return nil
+    }
+
     /// The backup of that name, or the newest.
     package func chosen(_ name: String?) throws(BackupError) -> String {
         if let name, BackupNames.isBackup(name), (try? self.store.has(BackupNames.receipt, in: name)) ?? false {

@@ -12,8 +12,6 @@ struct BackupPass: Sendable {
         var keys: UInt64 = 0
         /// The number of records that came from nodes.
         var fetched: UInt64 = 0
-        /// The number of records that an owner listed and that no owner sent.
-        var unreadable = 0
         /// The owners that failed to answer.
         var silent: Set<NodeID> = []
     }
@@ -37,7 +35,6 @@ struct BackupPass: Sendable {
         } done: { (outcome: Outcome) in
             total.keys += outcome.keys
             total.fetched += outcome.fetched
-            total.unreadable += outcome.unreadable
             total.silent.formUnion(outcome.silent)
             progress.done += 1
             progress.keys = total.keys
@@ -79,6 +76,6 @@ struct BackupPass: Sendable {
         }
         try await copy.takeAdditions()
         let keys = try copy.finish(earlierAt: place)
-        return Outcome(keys: keys, fetched: copy.fetched, unreadable: copy.unreadable.count, silent: silent)
+        return Outcome(keys: keys, fetched: copy.fetched, silent: silent)
     }
 }

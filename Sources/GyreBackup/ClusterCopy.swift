@@ -8,6 +8,7 @@ import GyreReports
 /// Copies the keys of a cluster into the data files of a backup: from a consistent cut if all members can take one, or else from their
 /// live stores.
 struct ClusterCopy: Sendable {
+    private static let cutsMax = 3
     private static let livePassesMax = 10
     /// How long a change of the ring is waited for.
     private static let ringWaitMax = Duration.seconds(600)
@@ -84,41 +85,62 @@ struct ClusterCopy: Sendable {
 
     // MARK: - With a cut
 
+    /// A view ends with its node's process. If lost views spoil a cut, as in a rolling restart, the copy continues from a new one.
     private func copyCut(to writer: BackupWriter, _ status: ClusterStatus, _ result: inout Result) async throws {
-        let cut = try await CutSource.take(self.client, self.meter)
-        let pass = self.pass(from: cut, to: writer, status)
-        let outcome: BackupPass.Outcome
+        for number in 1...Self.cutsMax {
+            let cut = try await CutSource.take(self.client, self.meter)
+            let absentAtFirst = Set(cut.absent)
+            var mayRetry: Bool { number < Self.cutsMax && Set(cut.absent) != absentAtFirst }
+            result.receipt.pauseMilliseconds = max(
+                result.receipt.pauseMilliseconds ?? 0, (cut.pauseMicroseconds + 999) / 1_000)
+            result.receipt.cutAttempts = (result.receipt.cutAttempts ?? 0) + UInt64(cut.attempts)
+            let pass = self.pass(from: cut, to: writer, status)
+            do {
+                let outcome = try await self.run(pass, closing: cut)
+                result.receipt.keysFetched += outcome.fetched
+                result.receipt.keysChanged = 0
+                result.receipt.silent = pass.names(of: outcome.silent.union(cut.absent))
+                if cut.caveat == nil || !mayRetry {
+                    result.caveat = try self.caveat(of: cut, pass, outcome)
+                    return
+                }
+            } catch let error as GyreError {
+                guard error.code == .unavailable, mayRetry else { throw error }
+            }
+            self.meter.say("nodes failed or restarted during the backup; continuing from a new cut")
+        }
+    }
+
+    private func run(_ pass: BackupPass, closing cut: CutSource) async throws -> BackupPass.Outcome {
         do {
             guard cut.partitionCount == self.base.partitionCount else { throw BackupError.unexpectedResponse }
-            outcome = try await withThrowingTaskGroup(of: Void.self) { group in
+            let outcome = try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { await cut.keepAlive() }
                 defer { group.cancelAll() }
                 return try await pass.run()
             }
+            await cut.close()
+            return outcome
         } catch {
             await cut.close()
             throw error
         }
-        let absent = Set(cut.absent)
+    }
+
+    /// Why the copy of a cut is not proven to be consistent; nil if it is.
+    private func caveat(of cut: CutSource, _ pass: BackupPass, _ outcome: BackupPass.Outcome) throws(BackupError)
+        -> String?
+    {
         var caveats = cut.caveat.map { [$0] } ?? []
-        await cut.close()
         // The cut judges only the failures that it knows of.
-        if !outcome.silent.isSubset(of: absent) {
-            let names = pass.names(of: outcome.silent.subtracting(absent)).joined(separator: ", ")
-            caveats.append("some partitions could not be read from \(names)")
+        let unknown = outcome.silent.subtracting(cut.absent)
+        if !unknown.isEmpty {
+            caveats.append("some partitions could not be read from \(pass.names(of: unknown).joined(separator: ", "))")
         }
-        if outcome.unreadable > 0 {
-            caveats.append("the nodes could not read \(countText(outcome.unreadable, "record")); run 'gyre repair'")
-        }
-        let lists = try LongLists(in: writer, at: WallTime(milliseconds: cut.takenMilliseconds))
+        let lists = try LongLists(in: pass.writer, at: WallTime(milliseconds: cut.takenMilliseconds))
         let incomplete = lists.warnOfIncompleteLists(self.meter)
         if incomplete > 0 { caveats.append("segments of \(countText(incomplete, "long list")) are missing") }
-        result.caveat = caveats.isEmpty ? nil : caveats.joined(separator: "; ")
-        result.receipt.silent = pass.names(of: absent.union(outcome.silent))
-        result.receipt.keysFetched = outcome.fetched
-        result.receipt.keysChanged = 0
-        result.receipt.pauseMilliseconds = (cut.pauseMicroseconds + 999) / 1_000
-        result.receipt.cutAttempts = UInt64(cut.attempts)
+        return caveats.isEmpty ? nil : caveats.joined(separator: "; ")
     }
 
     // MARK: - Without a cut

@@ -26,7 +26,8 @@ struct Compaction {
         while let partition = try scan.next() {
             var moved: [ObjectName: RecordPlace] = [:]
             for batch in partition.batches() {
-                for run in self.runs(of: try partition.records(of: batch)) {
+                let records = try partition.records(of: batch)
+                for run in records.runs(ofBytes: self.writer.runBytes, size: \.record.readableBytes) {
                     for (entry, place) in zip(run, try self.writer.add(run.map(\.record))) { moved[entry.name] = place }
                 }
             }
@@ -42,21 +43,6 @@ struct Compaction {
         let manifest = try self.writer.flush()
         var indexes = self.indexes(using: self.files(of: .keys, toRewriteIn: manifest), in: manifest)
         while let index = try indexes.next() { try self.writer.add(index) }
-    }
-
-    /// Divides records into runs that do not make a file much larger than usual.
-    private func runs(of records: [NamedRecord]) -> [[NamedRecord]] {
-        var runs: [[NamedRecord]] = []
-        var bytes = self.writer.runBytes
-        for entry in records {
-            if bytes >= self.writer.runBytes {
-                runs.append([])
-                bytes = 0
-            }
-            runs[runs.count - 1].append(entry)
-            bytes += entry.record.readableBytes
-        }
-        return runs
     }
 
     private func files(of kind: DataFileKind, toRewriteIn manifest: Manifest) -> Set<Int> {

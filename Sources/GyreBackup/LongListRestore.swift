@@ -2,7 +2,6 @@ import GyreBase
 import GyreCausality
 import GyreClient
 import GyreData
-import GyreMerkle
 import GyreMessages
 import NIOCore
 
@@ -14,24 +13,24 @@ extension RestoreJob {
             return 0
         }
         let client = self.requests.client
-        let shape = try MerkleShape(partitionCount: self.backup.layout.partitionCount)
-        let names = Set(segments.map(\.name))
-        let partitions = Set(names.map { shape.partition(of: $0.token) }).sorted()
-        var lacking = names.count
+        let found = try self.segments.select(Set(segments))
+        var lacking = Set(segments).count
         try await client.store(list: name, families: Set(segments.map(\.family)), at: self.now.milliseconds) { writes in
-            var records = RecordCursor(self.backup.scan(partitions: partitions) { names.contains($0) })
-            func next() throws -> NamedRecord? { try records.next() }
-            try await sideBySide(next: next, atOnce: 4) { (entry: NamedRecord) -> Bool in
-                guard
-                    let value = try entry.restorableSiblings().versions.first.flatMap({ Collection($0) })?.segmentBytes,
-                    let id = SegmentID(key: entry.name.key)
-                else { return false }
-                _ = try await self.requests.patiently {
-                    try await client.call(id.put(value, self.requests.nextID(), writes: writes), timeout: .seconds(30))
+            for batch in found.batches {
+                try await sideBySide(try found.records(of: batch), atOnce: 4) { (entry: NamedRecord) -> Bool in
+                    guard
+                        let value = try entry.restorableSiblings().versions.first.flatMap({ Collection($0) })?
+                            .segmentBytes,
+                        let id = SegmentID(key: entry.name.key)
+                    else { return false }
+                    _ = try await self.requests.patiently {
+                        try await client.call(
+                            id.put(value, self.requests.nextID(), writes: writes), timeout: .seconds(30))
+                    }
+                    return true
+                } done: { isStored in
+                    if isStored { lacking -= 1 }
                 }
-                return true
-            } done: { isStored in
-                if isStored { lacking -= 1 }
             }
         } head: {
             try await head()

@@ -38,8 +38,6 @@ final class PartitionCopy {
 
     /// The number of records that were fetched.
     private(set) var fetched: UInt64 = 0
-    /// The records that an owner has listed and that no owner has sent.
-    private(set) var unreadable: Set<NamedDigest> = []
 
     /// Begins with the index that an earlier backup has of the partition, which may be empty.
     init(
@@ -145,13 +143,12 @@ final class PartitionCopy {
 
     private func takeChanges(in leaves: Range<Int>, from owner: NodeID) async throws {
         try await self.list(leaves, of: owner) { page in
-            var wanted: [NamedDigest] = []
+            var wanted: [ObjectName] = []
             for entry in page where self.held[entry.name]?.digest != entry.digest {
                 if self.held[entry.name] == nil, let object = self.known[entry.name], object.digest == entry.digest {
                     self.set(self.kept(entry.name), object)
-                    if !self.unreadable.isEmpty { self.unreadable.remove(entry) }
                 } else {
-                    wanted.append(entry)
+                    wanted.append(entry.name)
                 }
             }
             try await self.fetch(wanted, from: owner)
@@ -176,17 +173,14 @@ final class PartitionCopy {
         }
     }
 
-    private func fetch(_ entries: [NamedDigest], from owner: NodeID) async throws {
-        var rest = entries[...]
+    private func fetch(_ wanted: [ObjectName], from owner: NodeID) async throws {
+        var rest = wanted[...]
         while !rest.isEmpty {
-            let names = rest.prefix(Self.recordsMax).map(\.name)
+            let names = Array(rest.prefix(Self.recordsMax))
             guard case .records(let records) = try await self.ask(.records(names), owner), !records.isEmpty else {
                 throw BackupError.unexpectedResponse
             }
-            // An empty record is one that the node cannot read, or that a live store has dropped since.
-            for (entry, answer) in zip(rest, records) where answer.record.readableBytes == 0 {
-                self.unreadable.insert(NamedDigest(name: self.kept(entry.name), digest: entry.digest))
-            }
+            // An empty record is one that a live store has dropped since, or that the node cannot read. A cut keeps track of the latter.
             try self.merge(records.filter { $0.record.readableBytes > 0 })
             rest = rest.dropFirst(records.count)
         }
@@ -202,7 +196,6 @@ final class PartitionCopy {
         for entry in entries {
             let siblings = try Siblings(encoded: entry.record)
             let object = KeptObject(entry, siblings)
-            if !self.unreadable.isEmpty { self.unreadable.remove(NamedDigest(name: entry.name, digest: object.digest)) }
             let held = self.held[entry.name]
             guard held?.digest != object.digest else { continue }
             incoming.append((entry, siblings, object))

@@ -6,7 +6,7 @@ import GyreStorage
 import NIOCore
 
 /// A range of bytes in a data file, which is identified by its number.
-struct RecordPlace: Hashable, Sendable {
+struct RecordPlace: Hashable, Comparable, Sendable {
     private static let bytesMax: UInt64 = 1 << 31
     private static let offsetMax: UInt64 = 1 << 62
 
@@ -15,6 +15,8 @@ struct RecordPlace: Hashable, Sendable {
     var length: Int
 
     var end: UInt64 { self.offset + UInt64(self.length) }
+
+    static func < (a: Self, b: Self) -> Bool { (a.file, a.offset, a.length) < (b.file, b.offset, b.length) }
 
     /// File, offset and length, as varints.
     func encode(into out: inout ByteWriter) {

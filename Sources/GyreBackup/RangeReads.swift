@@ -11,9 +11,7 @@ extension BackupDestination {
     /// Reads `places` of the data `files` with few requests, and returns their bytes in the same order. The caller must verify them.
     func read(_ places: [RecordPlace], in files: [Int: Manifest.File]) throws(BackupError) -> [ByteBuffer] {
         var result = [ByteBuffer](repeating: ByteBuffer(), count: places.count)
-        var rest = places.indices.sorted {
-            (places[$0].file, places[$0].offset) < (places[$1].file, places[$1].offset)
-        }[...]
+        var rest = places.indices.sorted { places[$0] < places[$1] }[...]
         while let first = rest.first.map({ places[$0] }) {
             guard let file = files[first.file] else {
                 throw BackupError("an index in \(self.path) refers to a file that its manifest does not list")
@@ -53,6 +51,23 @@ extension BackupDestination {
             throw self.store.damage(of: BackupNames.path(ofDataFile: files[entry.place.file]?.name ?? ""))
         }
         return records
+    }
+}
+
+extension Array {
+    /// Divides the elements into runs, each of which ends with the element that brings it to `limit` bytes.
+    func runs(ofBytes limit: Int, size: (Element) -> Int) -> [[Element]] {
+        var runs: [[Element]] = []
+        var bytes = limit
+        for element in self {
+            if bytes >= limit {
+                runs.append([])
+                bytes = 0
+            }
+            runs[runs.count - 1].append(element)
+            bytes += size(element)
+        }
+        return runs
     }
 }
 

@@ -69,17 +69,8 @@ struct SelectedRecords: Sendable {
 
     /// Divides the chosen entries into batches that fit in memory. A batch consists of positions in `entries`.
     func batches(where isChosen: (ObjectName) -> Bool = { _ in true }) -> [[Int]] {
-        var batches: [[Int]] = []
-        var bytes = RecordScan.batchBytes
-        for (position, entry) in self.entries.enumerated() where isChosen(entry.name) {
-            if bytes >= RecordScan.batchBytes {
-                batches.append([])
-                bytes = 0
-            }
-            batches[batches.count - 1].append(position)
-            bytes += entry.place.length
-        }
-        return batches
+        let chosen: [Int] = self.entries.indices.filter { isChosen(self.entries[$0].name) }
+        return chosen.runs(ofBytes: RecordScan.batchBytes) { self.entries[$0].place.length }
     }
 
     /// The verified records of a batch.

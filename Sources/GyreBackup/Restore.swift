@@ -47,7 +47,7 @@ package struct Restore: Sendable {
         if self.options.backup == nil { try self.requireMeant(backup, for: status) }
         var job = try self.job(backup, status)
         if self.options.backup == nil, !self.options.isDry, !self.options.picksKeys, job.rule.target == .sameCluster,
-            let fuller = backup.fuller
+            let fuller = try backup.fuller()
         {
             try await self.requireNoRemovals(by: backup, besides: fuller)
         }
@@ -84,15 +84,15 @@ package struct Restore: Sendable {
         self.meter.say("verifying the files of backup \(name)")
         do {
             let backup = try StoredBackup(self.destination, name)
-            if self.options.backup == nil, let doubt = backup.doubt { self.meter.warn(doubt) }
+            if self.options.backup == nil, let doubt = try backup.doubt() { self.meter.warn(doubt) }
             guard self.options.isWhole else {
                 // A bucket without keys may still have properties, or keys of an earlier restore to remove.
                 _ = try backup.bucket(of: self.options.selection, mayBeEmpty: !self.options.picksKeys)
                 return (backup, nil)
             }
-            try backup.checkKeys()
+            try BackupVerifier.checkKeys(of: backup)
             return (backup, self.options.wantsUsers ? try backup.users() : nil)
-        } catch let error as BackupError {
+        } catch let error as BackupError where !error.isStoreFailure {
             throw BackupError(
                 "\(error); nothing was restored. List the other backups with 'gyre backup --list "
                     + "\(self.destination.path)', and choose one with --backup NAME."
@@ -110,7 +110,8 @@ package struct Restore: Sendable {
             target: self.options.into != nil ? .otherBucket : isOwn ? .sameCluster : .otherCluster,
             beganMilliseconds: backup.receipt.beganMilliseconds, nodes: nodes)
         return RestoreJob(
-            requests: RestoreRequests(self.client), meter: self.meter, backup: backup, options: self.options,
+            requests: RestoreRequests(self.client), meter: self.meter, backup: backup, segments: SegmentTable(backup),
+            options: self.options,
             rule: rule, source: source,
             clockAhead: Int64(clamping: status.clock) - Int64(clamping: WallTime.current.milliseconds))
     }
@@ -132,10 +133,9 @@ package struct Restore: Sendable {
     private func requireMeant(_ newest: StoredBackup, for status: ClusterStatus) throws(BackupError) {
         let (cluster, nodes) = (status.reports[0].cluster, status.nodeNames)
         guard !newest.receipt.isOf(cluster: cluster, nodes: nodes) else { return }
-        let own = try self.destination.backups().last { backup in
-            (try? self.destination.receipt(of: backup))?.isOf(cluster: cluster, nodes: nodes) ?? false
+        guard let own = try self.destination.newest(where: { $0.isOf(cluster: cluster, nodes: nodes) })?.name else {
+            return
         }
-        guard let own else { return }
         throw BackupError(
             "the newest backup is from a different cluster, so nothing was restored. Use "
                 + "'--backup \(own)' for the newest backup of this cluster, or '--backup "

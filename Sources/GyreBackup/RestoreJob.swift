@@ -37,6 +37,7 @@ struct RestoreJob: Sendable {
     let requests: RestoreRequests
     let meter: any BackupMeter
     let backup: StoredBackup
+    let segments: SegmentTable
     let options: RestoreOptions
     let rule: RestoreRule
     /// The node that stands for the backup's cluster in notes.

@@ -1,4 +1,5 @@
 import GyreReports
+import NIOCore
 
 /// What is removed from a destination after a backup: older backups of the same cluster, and its files that no backup needs.
 ///
@@ -52,7 +53,14 @@ struct Rotation {
             guard backup.receipt.hasManifest else { continue }
             needed.formUnion(try destination.manifest(of: backup.name, backup.receipt).files.values.map(\.name))
         }
-        let unneeded = try destination.dataFiles().keys.filter { name in
+        let present = try destination.dataFiles().keys
+        let known = owners + finished.map(\.receipt.owner)
+        for owner in Set(present.compactMap(BackupNames.owner)).subtracting(known).sorted() {
+            self.remarks.append(
+                "keeping the data files of cluster \(owner), which has no complete backup here; if that cluster no "
+                    + "longer uses this destination, delete \(destination.path)/\(BackupNames.files)/\(owner)*")
+        }
+        let unneeded = present.filter { name in
             BackupNames.owner(ofFile: name).map(owners.contains) ?? false && !needed.contains(name)
                 && !destination.store.isLink(BackupNames.path(ofDataFile: name))
         }
@@ -153,6 +161,8 @@ struct Rotation {
             + self.owners.map(BackupNames.marker)
         for backup in self.backups {
             try await confirmLease()
+            // If the removal is interrupted, the marker lets the next backup finish it. A full store must not prevent it.
+            try? store.write(ByteBuffer(), to: "\(backup)/\(BackupNames.marker(of: self.owners[0]))")
             for name in names { try store.remove("\(backup)/\(name)") }
             try store.removeFolder(backup)
         }

@@ -51,22 +51,19 @@ package struct StoredBackup: Sendable {
     }
 
     /// An earlier backup with far more keys: then this one may have been made after the accident.
-    var fuller: BackupReceipt? {
-        let receipts = ((try? self.destination.backups()) ?? []).reversed().lazy.compactMap {
-            try? self.destination.receipt(of: $0)
-        }
-        return receipts.first {
+    func fuller() throws(BackupError) -> BackupReceipt? {
+        let found = try self.destination.newest {
             $0.backup < self.receipt.backup && $0.isOf(cluster: self.receipt.cluster, nodes: self.receipt.nodes)
                 && $0.hasLostMost(by: self.receipt.keys)
         }
+        return found?.receipt
     }
 
     /// The warning for whoever gets this backup only because it is the newest.
-    package var doubt: String? {
-        self.fuller.map {
-            "the newest backup has only \(countText(self.receipt.keys, "key")), but an earlier backup has "
-                + "\($0.keys). To use the earlier backup, add --backup \($0.backup)"
-        }
+    package func doubt() throws(BackupError) -> String? {
+        guard let fuller = try self.fuller() else { return nil }
+        return "the newest backup has only \(countText(self.receipt.keys, "key")), but an earlier backup has "
+            + "\(fuller.keys). To use the earlier backup, add --backup \(fuller.backup)"
     }
 
     /// Its users, removed ones too; nil when it was made without them.
@@ -74,53 +71,6 @@ package struct StoredBackup: Sendable {
         guard let hash = self.receipt.usersHash else { return nil }
         return try self.destination.part(BackupNames.users, of: self.name, hash: hash) {
             try UsersFile.users(decoding: &$0)
-        }
-    }
-
-    // MARK: - Checks
-
-    /// Checks every index, and every record except those in the data files that `checked` names. Returns the files that it uses.
-    @discardableResult
-    func checkKeys(except checked: Set<String> = []) throws(BackupError) -> Set<String> {
-        var used: Set<String> = []
-        var keys: UInt64 = 0
-        var scan = RecordScan(IndexReader(self.destination, self.layout)) { _, _ in true }
-        if let files = self.layout.manifest?.files {
-            let skipped = Set(files.filter { checked.contains($0.value.name) }.keys)
-            used = Set(files.values.map(\.name))
-            scan = RecordScan(IndexReader(self.destination, self.layout)) { _, object in
-                object.place.map { !skipped.contains($0.file) } ?? false
-            }
-        }
-        while let partition = try scan.next() {
-            for batch in partition.batches() { _ = try partition.records(of: batch) }
-            keys += UInt64(partition.index.objects.count { $0.object.hasValue && $0.name.bucket != SegmentID.bucket })
-            if self.layout.manifest == nil { used.formUnion(partition.index.files.values.map(\.name)) }
-        }
-        guard keys == self.receipt.keys else {
-            throw BackupError(
-                "\(self.destination.path)/\(self.name) is damaged: it contains \(countText(keys, "key")), but its "
-                    + "receipt lists \(self.receipt.keys)"
-            )
-        }
-        return used
-    }
-
-    /// Checks all that a restore reads, and the hash of every file. `intact` names the data files that have passed, since backups share them.
-    package func verify(intact: inout Set<String>) throws(BackupError) {
-        _ = try self.users()
-        let present = try self.destination.dataFiles()
-        if let manifest = self.layout.manifest {
-            for file in manifest.distinctFiles { try self.destination.checkSize(of: file, in: present) }
-            let checksums = "\(self.name)/\(BackupNames.checksums)"
-            guard try self.destination.store.read(checksums, range: nil) == manifest.checksums else {
-                throw self.destination.store.damage(of: checksums)
-            }
-        }
-        let used = try self.checkKeys(except: intact)
-        for name in used.subtracting(intact).sorted() {
-            try self.destination.checkHash(of: Manifest.File(name: name, bytes: present[name] ?? 0))
-            intact.insert(name)
         }
     }
 

@@ -33,7 +33,7 @@ struct BackupFilesTests {
         #expect(self.store.names.count == 6)
         let backup = try StoredBackup(cluster.destination, nil)
         self.store.state.withLock { $0.reads = 0 }
-        try backup.checkKeys()
+        try BackupVerifier.checkKeys(of: backup)
         #expect(self.store.state.withLock { $0.reads } == 2)
 
         self.store.state.withLock { $0.readBytes = 0 }
@@ -152,6 +152,16 @@ struct BackupFilesTests {
         #expect(self.store.names.count { $0.hasPrefix("files/\(ours.id)") } == 2)
         #expect(try await theirs.backUp(keep: 1).keysFetched == 0)
         #expect(try ours.values(in: made.backup) == Self.expected([0..<20: "second"]))
+    }
+
+    @Test func theFilesOfAClusterWithoutBackupsAreNamed() async throws {
+        var former = try self.cluster(keys: 5)
+        former.id = "00000000000000b2"
+        _ = try await former.copy()
+        var cluster = try self.cluster(keys: 5)
+        cluster.clock += 100_000
+        let remarks = try Rotation(cluster.destination, after: try await cluster.backUp(), keep: nil).remarks
+        #expect(remarks.count == 1 && remarks[0].hasSuffix("delete memory/files/00000000000000b2*"))
     }
 
     @Test func onlyOneClusterGetsAName() throws {

@@ -68,14 +68,4 @@ struct BackupPassTests {
         let error = await #expect(throws: GyreError.self) { try await cluster.backUp() }
         #expect(error?.code == .unavailable)
     }
-
-    @Test func aRecordThatNoOwnerCanReadIsReported() async throws {
-        var cluster = try Self.cluster()
-        try await cluster.backUp()
-        try cluster.put(Self.keys, "new")
-        cluster.source.corrupt = [0]
-        #expect(try await cluster.copy().outcome.unreadable == 0)
-        cluster.source.replicas[0][try TestCluster.name(0)] = cluster.record("newer")
-        #expect(try await cluster.copy().outcome.unreadable == 1)
-    }
 }

@@ -101,8 +101,6 @@ struct TestSource: BackupSource {
     var additions: [ObjectName: ByteBuffer] = [:]
     /// The replicas that fail every question.
     var down: Set<Int> = []
-    /// The replicas that list their records but cannot read them.
-    var corrupt: Set<Int> = []
 
     func owners(of partition: Int) -> [NodeID] { self.replicas.indices.map { NodeID(rawValue: UInt64($0 + 1)) } }
 
@@ -121,8 +119,7 @@ struct TestSource: BackupSource {
         case .objects:
             return .objects(self.records(of: replica, in: partition), isComplete: true)
         case .records(let names):
-            let readable = self.corrupt.contains(number) ? [:] : replica
-            return .records(names.map { NamedRecord(name: $0, record: readable[$0] ?? ByteBuffer()) })
+            return .records(names.map { NamedRecord(name: $0, record: replica[$0] ?? ByteBuffer()) })
         default:
             return .notReady
         }
@@ -213,8 +210,8 @@ struct TestCluster {
     /// Verifies a backup, by default the newest, and returns its values without their padding, by key.
     func values(in name: String? = nil) throws -> [String: String] {
         let backup = try StoredBackup(self.destination, name)
-        var intact: Set<String> = []
-        try backup.verify(intact: &intact)
+        var verifier = BackupVerifier()
+        try verifier.verify(backup)
         var values: [String: String] = [:]
         try backup.forEach(KeySelection()) { name, siblings in
             let texts = siblings.versions.map { String(String(buffer: $0.value).prefix { $0 != " " }) }

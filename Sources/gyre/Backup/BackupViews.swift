@@ -13,7 +13,7 @@ struct BackupViews {
 
     private func open() throws -> StoredBackup {
         let backup = try StoredBackup(self.place.destination, self.place.backup)
-        if self.place.backup == nil, let doubt = backup.doubt { StandardStreams.writeError("gyre: \(doubt)") }
+        if self.place.backup == nil, let doubt = try backup.doubt() { StandardStreams.writeError("gyre: \(doubt)") }
         return backup
     }
 
@@ -38,12 +38,12 @@ struct BackupViews {
     func verify() throws {
         // A directory without a backup is not sound.
         _ = try self.place.destination.chosen(self.place.backup)
-        var intact: Set<String> = []
+        var verifier = BackupVerifier()
         var documents: [JSONText] = []
         var damaged: [String] = []
         for name in try self.place.all() {
             var fault: String?
-            do throws(BackupError) { try StoredBackup(self.place.destination, name).verify(intact: &intact) } catch {
+            do throws(BackupError) { try verifier.verify(try StoredBackup(self.place.destination, name)) } catch {
                 guard !error.isStoreFailure else { throw error }
                 fault = "\(error)"
                 damaged.append(name)

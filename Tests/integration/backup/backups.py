@@ -104,6 +104,13 @@ def listed(store):
     return sorted(receipt.parent.name for receipt in store.glob("*/receipt.json"))
 
 
+def flip_bit_in_value(store, text):
+    """Damages the newest data file that has this text, and returns the file."""
+    file = max(file for file in store.glob("files/*.records") if text.encode() in file.read_bytes())
+    flip_bit(file, file.read_bytes().index(text.encode()))
+    return file
+
+
 def flip_bit(file, offset):
     content = bytearray(file.read_bytes())
     content[offset] ^= 1

@@ -11,7 +11,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from backups import PADDING, Site, copy_of, extract, flip_bit, listed, named, single, unsynchronized_pair, value_of
+from backups import PADDING, Site, copy_of, extract, flip_bit, flip_bit_in_value, listed, named, single, unsynchronized_pair, value_of
 from harness import until
 
 INITIAL_KEYS = 4_000
@@ -118,7 +118,7 @@ def test_backup_under_load_is_restored_into_smaller_and_larger_clusters(cluster)
 def check_backup_resumes_and_repairs(site, store, most_keys):
     # A backup that was killed continues where it stopped.
     with site.background("backup", store):
-        until(lambda: len(list(store.glob("files/*.keys"))) >= 8, "8 partitions are backed up", interval=0.01)
+        until(lambda: list(store.glob("files/*.checkpoint")) or listed(store), "some partitions are backed up", interval=0.001)
     resumed = site.report("backup", store)
     assert resumed["keys_fetched"] < resumed["keys"]
 
@@ -131,8 +131,9 @@ def check_backup_resumes_and_repairs(site, store, most_keys):
     assert sum(file.stat().st_size for file in store.glob("files/*.records")) <= 2 * kept["bytes"]
 
     # A damaged file is refused. After it is deleted, the next backup copies its keys again.
-    damaged = next(store.glob("files/*.records"))
-    flip_bit(damaged, -1)
+    site.fill(["one more"])
+    site.report("backup", store)
+    damaged = flip_bit_in_value(store, value_of("one more"))
     assert "damaged" in site.run("restore", store, code=74).stderr
     damaged.unlink()
     repaired = site.report("backup", store)
@@ -239,7 +240,7 @@ def test_restore_does_not_guess_among_backups_of_several_clusters(shared):
     assert shared.other_site.missing(shared.keys) == len(shared.keys)
 
 
-@pytest.mark.parametrize("name", [".", "receipt.json", "checksums.txt"])
+@pytest.mark.parametrize("name", [".", "receipt.json", "checksums.txt", "manifest"])
 def test_backup_keeps_the_files_of_an_unreadable_backup(shared, store, name):
     (store / shared.old / name).chmod(0)
     result = shared.site.run("backup", store, "--json")
@@ -260,14 +261,14 @@ def test_restore_does_not_skip_an_unreadable_newest_backup(shared, store):
 @pytest.mark.parametrize(
     ("name", "damage"),
     [
-        pytest.param("checksums.txt", lambda text: "".join(text.splitlines(keepends=True)[:4]), id="truncated checksums"),
+        pytest.param("manifest", lambda text: text[:-20], id="truncated manifest"),
         pytest.param("receipt.json", lambda text: re.sub(r'"format":\d+', '"format":900', text), id="receipt of a newer version"),
         pytest.param("receipt.json", lambda text: text[:40], id="truncated receipt"),
     ],
 )
 def test_invalid_backup_is_neither_restored_nor_removed(shared, store, name, damage):
     file = store / shared.old / name
-    file.write_text(damage(file.read_text()))
+    file.write_bytes(damage(file.read_bytes().decode("latin-1")).encode("latin-1"))
     before = set(store.rglob("*"))
     assert "nothing was restored" in shared.site.run("restore", store, "--backup", shared.old, code=74).stderr
     assert "is complete" in shared.site.run("backup", store, "--keep", "2", code=74).stderr
@@ -279,6 +280,7 @@ def test_backup_keeps_files_that_an_index_needs_and_the_checksums_omit(shared, s
     file.write_text("".join(line for line in file.read_text().splitlines(keepends=True) if ".keys" in line))
     shared.site.report("backup", store)
     assert_restorable(shared.site, store, shared.old)
+    assert "checksums.txt is damaged" in shared.site.run("backup", store / shared.old, "--verify", code=74).stdout
 
 
 def test_backup_keeps_the_files_of_a_backup_that_has_no_receipt_yet(shared, store):
@@ -318,14 +320,17 @@ def test_keep_removes_only_the_older_backup_of_this_cluster(shared, store):
 @pytest.mark.parametrize("suffix", ["records", "keys"])
 def test_backup_replaces_a_damaged_file_of_an_earlier_backup(cluster, suffix):
     site, store, keys = single(cluster), cluster.directory / "backups", named("key", 200)
-    site.fill(keys)
+    site.fill(keys[10:])
     site.run("bucket", "set", "carts", "ttl=1h")
     site.report("backup", store)
-    damaged = min(store.glob(f"files/*.{suffix}"))
+    site.fill(keys[:2])
+    site.report("backup", store)
+    site.fill(keys[2:10])
+    damaged = max(store.glob(f"files/*.{suffix}"))
     flip_bit(damaged, 30)
     result = site.run("backup", store, "--json", "--keep", "2")
     assert f"{damaged} is damaged" in result.stderr
-    assert 0 < result.json()["keys_fetched"] < len(keys) / 2
+    assert 10 <= result.json()["keys_fetched"] < len(keys) / 2
     site.call(("FLUSHALL",))
     site.run("restore", store)
     assert site.missing(keys) == 0
@@ -394,8 +399,13 @@ def test_format_1_backups_are_restored_and_continued(cluster):
 
     former.fill(["one more"])
     receipt = former.report("backup", whole)
-    assert receipt["keys"] == len(keys) + 1 and receipt["keys_fetched"] == 1
+    assert receipt["keys"] == len(keys) + 1
+    assert former.report("backup", whole)["keys_fetched"] == 0
     for backup in listed(whole):
         assert_restorable(target, whole, backup)
+    assert [receipt["consistent"] for receipt in former.report("backup", whole, "--list")] == [False, False, True, True]
+    # --keep removes older formats with their files.
+    made = former.report("backup", whole, "--keep", "1")["backup"]
+    assert listed(whole) == [made] and len(list(whole.glob("files/*"))) == 2
     # A damaged record is copied again, although its file has the right checksum.
     assert_restorable(target, damaged, former.report("backup", damaged)["backup"])

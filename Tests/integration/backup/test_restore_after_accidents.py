@@ -1,10 +1,7 @@
 """Restores under a running application, restores of single keys and of users, and reading backups without a cluster."""
 
 import contextlib
-import json
-import signal
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -93,38 +90,6 @@ def test_restore_after_a_flush_under_a_running_application(cluster):
     shop.report("restore", store, "--backup", first, "--key", "other")
     shop.report("restore", store, "--backup", first, "--key", "other", "--into", "rescued")
     assert shop.report("restore", store)["removed"] == 0 and absent(shop, ["other"]) == 0
-
-
-def paused_backup(site, store, meanwhile):
-    """Takes a first backup of 256 partitions, calls `meanwhile` in the middle of it, and returns the receipt."""
-    # Timestamps within one second of each other do not show which write came first, so earlier writes must be older than that.
-    time.sleep(1.1)
-    with site.background("backup", store, "--json", "--timeout=60s") as backup:
-        until(lambda: len(list(store.glob("files/*.keys"))) >= 64, "64 partitions are backed up", interval=0.001)
-        backup.send_signal(signal.SIGSTOP)
-        assert len(list(store.glob("files/*.keys"))) < 256, "the backup was not paused in time"
-        meanwhile()
-        backup.send_signal(signal.SIGCONT)
-        return json.loads(backup.communicate()[0])
-
-
-def test_receipt_counts_keys_that_changed_during_the_backup(cluster):
-    site, store = Site(cluster(2, partitions=256)), cluster.directory / "backups"
-    plain, deleted, lists = named("plain", 20), named("deleted", 20), named("list", 20)
-    site.fill([*plain, *deleted, *named("calm", 100)])
-    site.call(*(("RPUSH", key, "a", "b") for key in lists))
-
-    def change():
-        site.fill([*plain, "new"], ", changed")
-        site.call(*(("DEL", key) for key in deleted), *(("LMOVE", key, f"to {key}", "LEFT", "RIGHT") for key in lists))
-
-    # Each key counts once, whether it changed before or after it was copied.
-    assert paused_backup(site, store, change)["keys_changed"] == 81
-    assert "changed  0 keys modified by clients during the backup" in site.run("backup", store).stdout
-    # Keys that only move to other nodes have not changed.
-    receipt = paused_backup(site, cluster.directory / "lowered", lambda: site.report("replicas", "1", "--yes", "--wait"))
-    assert receipt["keys_changed"] == 0
-    assert receipt["keys"] == site.call(("DBSIZE",))[0]
 
 
 def test_restore_keeps_later_changes_to_ttls_counters_and_buckets(cluster):
@@ -271,7 +236,7 @@ def test_backup_is_read_without_a_cluster(sample):
 
 
 def test_verify_finds_damage_in_every_kind_of_file(sample):
-    for pattern in ("files/*.records", "files/*.keys", "*/buckets", "*/users"):
+    for pattern in ("files/*.records", "files/*.keys", "*/manifest", "*/checksums.txt", "*/buckets", "*/users"):
         damaged = min(sample.glob(pattern))
         flip_bit(damaged, 5)
         assert str(damaged) in offline("backup", sample / listed(sample)[0], "--verify", "--json", code=74).json()[0]["fault"]

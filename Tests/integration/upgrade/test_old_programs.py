@@ -97,3 +97,25 @@ def test_old_program_refuses_a_newer_backup_and_does_not_build_on_it(cluster, ol
     check_every_type(target.client())
     gyre("backup", store, "--verify")
     assert (store / current).is_dir()
+
+
+def test_old_nodes_are_backed_up_without_a_cut(cluster, old):
+    if tuple(map(int, gyre("--version", binary=old).stdout.split(".")[:2])) >= (0, 21):
+        pytest.skip("the earlier version takes cuts")
+    node = cluster(1, partitions=8, binary=old)[0]
+    elements = [f"{number:01000}" for number in range(3_000)]
+    client = node.client()
+    for start in range(0, len(elements), 500):
+        client("RPUSH", "long", *elements[start : start + 500])
+    store = cluster.directory / "backups"
+    result = gyre("backup", store, "--json", f"--node={node.address}")
+    assert (result.json()["consistent"], result.json()["keys_changed"]) == (False, None)
+    assert "may not be consistent" in result.stderr
+
+    # The old program removes no file of the new format, not even with --keep.
+    before = set(store.rglob("*"))
+    assert "no old backups or files were removed" in node.gyre("backup", store, "--keep=1", code=74).stderr
+    assert before < set(store.rglob("*"))
+    client("FLUSHALL")
+    gyre("restore", store / result.json()["backup"], f"--node={node.address}")
+    assert client("LRANGE", "long", 0, -1) == elements
