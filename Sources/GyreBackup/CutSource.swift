@@ -9,6 +9,8 @@ import Synchronization
 final class CutSource: BackupSource {
     /// How long a node may take for an answer before it counts as down.
     private static let patience = Duration.seconds(30)
+    /// For how long a request is repeated after errors that may be transient.
+    private static let repeatPeriod = Duration.seconds(10)
     /// An attempt takes at most 5 s on its coordinator.
     private static let attemptTimeout = Duration.seconds(8)
     /// The timeout of the requests that do not need the disk.
@@ -84,8 +86,9 @@ final class CutSource: BackupSource {
             }
             guard case .report(let report) = response else { throw Self.invalidReport }
             let elapsed = TimeSpan.seconds((ContinuousClock.now - began).components.seconds)
-            switch retries.judge(report, memberCount: members.count(where: { $0.state != .removed }), elapsed: elapsed)
-            {
+            let memberCount = members.count { $0.state != .removed }
+            let responsive = status.reports.map(\.me)
+            switch retries.judge(report, memberCount: memberCount, responsive: responsive, elapsed: elapsed) {
             case .accept:
                 guard let ledger = CutLedger(report) else { throw Self.invalidReport }
                 return CutSource(client, ledger, retries, members: members)
@@ -184,7 +187,7 @@ final class CutSource: BackupSource {
                 "\(self.name(of: node)) is down, is being rebuilt, or did not respond in time")
         }
         do throws(GyreError) {
-            let response = try await self.client.cut(.view(view, question), at: node, timeout: Self.patience)
+            let response = try await self.askRepeatedly(.view(view, question), at: node)
             if case .closed = response {
                 throw GyreError.membersUnreachable(
                     "\(self.name(of: node)) has closed its view of the backup, because it was restarted, its disk is "
@@ -195,6 +198,21 @@ final class CutSource: BackupSource {
         } catch {
             if !error.isCancelled { self.ledger.withLock { $0.noteFailure(of: node) } }
             throw error
+        }
+    }
+
+    /// A view outlasts connections, so a request is repeated if a connection breaks, or a relaying node gives up on it.
+    private func askRepeatedly(_ request: CutRequest, at node: NodeID) async throws(GyreError) -> CutResponse {
+        let deadline = ContinuousClock.now + Self.repeatPeriod
+        while true {
+            do throws(GyreError) {
+                return try await self.client.cut(request, at: node, timeout: Self.patience)
+            } catch {
+                let isTransient = error.code == .connectionLost || error.code == .unavailable || error.code == .timeout
+                guard isTransient, ContinuousClock.now < deadline else { throw error }
+            }
+            // After a cancellation, the next request fails at once.
+            try? await Task.sleep(for: .milliseconds(250))
         }
     }
 

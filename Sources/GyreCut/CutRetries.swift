@@ -16,8 +16,8 @@ package struct CutRetries: Sendable {
     /// The limit for holding replies is raised after this many late attempts.
     private static let quickAttempts = 3
     private static let lateAttemptsMax = 10
-    /// How many other coordinators are tried if one has reached no majority.
-    private static let isolatedAttemptsMax = 2
+    /// How many other coordinators are tried if one has reached no majority, and how many if it has missed W nodes.
+    private static let replacementsMax = 2
     private static let busyWaitMax = TimeSpan.seconds(90)
     private static let ringWaitMax = TimeSpan.seconds(600)
 
@@ -28,6 +28,7 @@ package struct CutRetries: Sendable {
     private var limitMilliseconds = CutReport.limitMilliseconds.lowerBound
     private var lateAttempts = 0
     private var isolatedAttempts = 0
+    private var incompleteAttempts = 0
     private var excluded: [NodeID] = []
     /// When an attempt last found the ring changing.
     private var ringChangedAt = TimeSpan.zero
@@ -38,17 +39,15 @@ package struct CutRetries: Sendable {
     /// The request for the next attempt.
     package var request: CutRequest { .take(limitMilliseconds: self.limitMilliseconds, excluded: self.excluded) }
 
-    /// Takes in the result of an attempt. `elapsed` is the time since the first one began.
-    package mutating func judge(_ report: CutReport, memberCount: Int, elapsed: TimeSpan) -> Verdict {
+    /// Takes in the result of an attempt. `elapsed` is the time since the first one began, and `responsive` are the
+    /// members that the backup itself can reach.
+    package mutating func judge(
+        _ report: CutReport, memberCount: Int, responsive: [NodeID], elapsed: TimeSpan
+    ) -> Verdict {
         self.pauseMicroseconds = max(self.pauseMicroseconds, report.pauseMicroseconds)
         if report.outcome == .taken || report.outcome == .late || report.pauseMicroseconds > 0 { self.attempts += 1 }
         switch report.outcome {
-        case .taken:
-            guard report.views.count <= report.absent.count, self.isolatedAttempts < Self.isolatedAttemptsMax else {
-                return .accept
-            }
-            self.isolatedAttempts += 1
-            return .retry
+        case .taken: return self.judgeTaken(report, responsive: responsive)
         case .late: return self.judgeLate(report, memberCount: memberCount)
         case .busy:
             guard elapsed >= self.ringChangedAt + Self.busyWaitMax else { return .retry }
@@ -58,6 +57,20 @@ package struct CutRetries: Sendable {
             guard elapsed >= Self.ringWaitMax else { return .retry }
             return .giveUp("timed out waiting for a ring change to finish; try again later")
         }
+    }
+
+    /// A cut that lacks too many nodes is taken again if another coordinator may be able to reach them.
+    private mutating func judgeTaken(_ report: CutReport, responsive: [NodeID]) -> Verdict {
+        guard report.absent.contains(where: { responsive.contains($0) && !self.excluded.contains($0) }) else {
+            return .accept
+        }
+        if report.views.count <= report.absent.count {
+            self.isolatedAttempts += 1
+            return self.isolatedAttempts <= Self.replacementsMax ? .retry : .accept
+        }
+        guard report.absent.count >= Int(report.leastWrites) else { return .accept }
+        self.incompleteAttempts += 1
+        return self.incompleteAttempts <= Self.replacementsMax ? .retry : .accept
     }
 
     private mutating func judgeLate(_ report: CutReport, memberCount: Int) -> Verdict {

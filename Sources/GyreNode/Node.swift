@@ -108,9 +108,8 @@ package struct Node: ~Copyable {
         recovered: RecoveredState, clusterID: ClusterID? = nil, now: Now
     ) throws {
         try options.validate()
-        let ring = try Ring(
-            members: [],
-            options: RingOptions(partitionCount: options.partitionCount, replicas: options.quorum.replicas))
+        let ringOptions = try RingOptions(partitionCount: options.partitionCount, replicas: options.quorum.replicas)
+        let ring = try Ring(members: [], options: ringOptions)
         let shape = try MerkleShape(partitionCount: options.partitionCount)
         let buckets = GossipedTable(try BucketTable(document: recovered.buckets))
         let access = AccessState(try AccessTable(document: recovered.access, leastMode: options.leastAccess))

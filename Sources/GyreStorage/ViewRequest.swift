@@ -60,23 +60,35 @@ package struct ViewPage: Sendable {
     package private(set) var bytes = 0
     /// Whether nothing that was asked for comes after them.
     package var isComplete = true
-    /// Whether a record may be missing because it could not be read.
-    package var isDamaged = false
+    /// The names whose records are corrupt.
+    package private(set) var corruptNames: [ObjectName] = []
+    /// Whether a part of the store cannot be read. Records may then be missing, or be older than they should be.
+    package var hasLostBlocks = false
+    /// The bytes of all records that were read, even if only their digests were wanted.
+    private var scannedBytes = 0
+
+    /// A listing of digests reads at most this many times the bytes that its page may have.
+    private static let scanFactor = 16
 
     /// An empty page.
     package init() {}
 
+    /// Whether a record may be missing because it could not be read.
+    package var isDamaged: Bool { self.hasLostBlocks || !self.corruptNames.isEmpty }
+
     /// Whether another entry may be added. The first one always may.
     package func hasRoom(countMax: Int, bytesMax: Int) -> Bool {
-        self.entries.isEmpty || self.entries.count < countMax && self.bytes < bytesMax
+        if self.entries.isEmpty { return true }
+        return self.entries.count < countMax && self.bytes < bytesMax && self.scannedBytes / Self.scanFactor < bytesMax
     }
 
     /// Adds a record that a listing has found.
     package mutating func addListed(_ name: ObjectName, _ held: HeldRecord, wantsRecord: Bool) {
         switch held {
         case .absent: break
-        case .corrupt: self.isDamaged = true
+        case .corrupt: self.corruptNames.append(name)
         case .held(let record):
+            self.scannedBytes += record.body.readableBytes
             self.add(ListedObject(name: name, digest: record.digest, record: wantsRecord ? record.body : ByteBuffer()))
         }
     }
@@ -101,7 +113,7 @@ package struct ViewPartitions: Sendable {
     /// The indexes in ascending order.
     package private(set) var indexes: [UInt32] = []
     /// Whether a partition may be missing because a part of the store could not be read.
-    package var isDamaged = false
+    package var hasLostBlocks = false
     private let shift: UInt64
 
     /// No partitions, of a ring whose `partitionCount` is a power of two.
@@ -132,6 +144,15 @@ package enum ViewOutcome: Sendable {
     case partitions(ViewPartitions)
     /// Records of transactions, and whether no further ones follow.
     case transactions([(key: ByteBuffer, value: ByteBuffer)], isComplete: Bool)
+
+    /// Whether a part of the store could not be read.
+    package var hasLostBlocks: Bool {
+        switch self {
+        case .open, .closed, .transactions: false
+        case .page(let page): page.hasLostBlocks
+        case .partitions(let partitions): partitions.hasLostBlocks
+        }
+    }
 
     /// The bytes of the records that it carries.
     package var bytes: Int {

@@ -3,6 +3,7 @@ import GyreCausality
 import GyreMessages
 import GyreNode
 import GyreRing
+import GyreStorage
 import NIOCore
 import Testing
 
@@ -146,23 +147,50 @@ struct BackupCutTests {
         #expect(cluster.ask(.heldPartitions, of: view) == .closed)
     }
 
-    @Test func aViewClosesWhenTheDiskFillsUp() throws {
+    @Test func aViewClosesBeforeTheDiskIsFull() throws {
         let cluster = try TestCluster(count: 1, replicas: 1, reads: 1, writes: 1)
         func setFree(mebibytes: UInt64) {
             cluster.deliver(0, .room(DiskRoom(freeBytes: mebibytes << 20, sizeBytes: 100 << 30)))
             cluster.advance(.milliseconds(10))
         }
+        // The reserve is 328 MiB.
+        setFree(mebibytes: 10_000)
         cluster.takeCut()
-        setFree(mebibytes: 400)
+        setFree(mebibytes: 660)
         #expect(cluster.viewCounts == [1])
-        setFree(mebibytes: 320)
+        setFree(mebibytes: 650)
         #expect(cluster.viewCounts == [0])
         // A disk that is already full can be backed up.
+        setFree(mebibytes: 320)
         cluster.takeCut()
         setFree(mebibytes: 300)
         #expect(cluster.viewCounts == [1])
         setFree(mebibytes: 230)
         #expect(cluster.viewCounts == [0])
+    }
+
+    @Test func aCorruptRecordIsReportedAndHealed() throws {
+        let cluster = try TestCluster(count: 3)
+        let name = try cluster.name("k")
+        cluster.ask(0, try cluster.put("v", "k", seen: .overwrite))
+        cluster.nodes[1].disk.corrupt(name)
+        let view = try #require(cluster.takeCut()?.views[1])
+        let missing = ExchangeAnswer.records([NamedRecord(name: name, record: ByteBuffer())])
+        #expect(cluster.ask(.compare(partition: 0, .records([name])), of: view) == .compared(missing, isDamaged: true))
+        #expect(cluster.nodes[1].disk.siblings(name) != nil)
+    }
+
+    @Test(arguments: [1, 3])
+    func aViewWithAnUnreadableBlockIsUsedOnlyIfNoBackupIsPossibleWithoutIt(count: Int) throws {
+        let cluster = try TestCluster(count: count, replicas: count, reads: 1, writes: 1)
+        let view = try #require(cluster.takeCut()?.views.first)
+        cluster.nodes[0].diskStuck = true
+        cluster.ask(.compare(partition: 0, .records([])), of: view)
+        var page = ViewPage()
+        page.hasLostBlocks = true
+        let request = cluster.nodes[0].pending.removeLast()
+        cluster.deliver(0, .storage(StorageReply(tag: request.tag, outcome: .viewed(.page(page)))))
+        #expect(cluster.latestAnswer(0) == .cut(count == 3 ? .closed : .compared(.records([]), isDamaged: true)))
     }
 
     @Test func holdsDoNotOverlapAndViewsAreLimited() throws {

@@ -100,6 +100,19 @@ struct ViewTests {
         #expect(try store.records(view: 2).count == 6)
     }
 
+    @Test(arguments: EngineKind.allCases)
+    func aListingOfDigestsReadsLimitedBytes(kind: EngineKind) throws {
+        let store = try Store(kind)
+        for name in try Self.names(5) {
+            _ = try store.put(name, Sample.version(1, String(repeating: "a", count: 9_000)))
+        }
+        _ = try store.ask(.open)
+        var range = ViewRange(first: Token(rawValue: 0), last: Token(rawValue: .max))
+        range.bytesMax = 1_000
+        let page = try store.page(.list(range))
+        #expect(page.entries.count == 2 && !page.isComplete)
+    }
+
     @Test func replacedValuesAreFreedWhenTheViewIsClosed() throws {
         let store = try Store(.valueFiles)
         let name = try Sample.name("k")

@@ -9,6 +9,17 @@ extension LevelDBEngine {
     func outcome(of request: ViewRequest, view number: UInt64) throws(StorageFailure) -> ViewOutcome {
         if case .open = request { return self.openView(number) }
         guard let view = self.views[number] else { return .closed }
+        let outcome = try self.outcome(of: request, number, view)
+        if case .page(let page) = outcome {
+            self.counters.corruptRecords.wrappingAdd(UInt64(page.corruptNames.count), ordering: .relaxed)
+        }
+        if outcome.hasLostBlocks, let damage = view.damage { self.counters.noteDamage(damage) }
+        return outcome
+    }
+
+    private func outcome(of request: ViewRequest, _ number: UInt64, _ view: StoreView) throws(StorageFailure)
+        -> ViewOutcome
+    {
         switch request {
         case .open, .close:
             self.views.set(nil, for: number)
@@ -19,7 +30,7 @@ extension LevelDBEngine {
         case .hintedPartitions(let after, let count):
             guard let target = self.hintTarget(after: after, in: view) else {
                 var none = ViewPartitions(partitionCount: count)
-                none.isDamaged = view.damage != nil
+                none.hasLostBlocks = view.damage != nil
                 return .partitions(none)
             }
             return .partitions(self.partitions(of: target, count: count, in: view))
@@ -72,7 +83,7 @@ extension LevelDBEngine {
             guard let token = Self.word(after: prefix, in: rawKey), token <= range.last.rawValue else { return .end }
             var key = ByteBuffer(bytes: rawKey)
             guard let name = Self.name(from: key, target: range.target) else {
-                page.isDamaged = true
+                page.hasLostBlocks = true
                 return .next
             }
             guard range.contains(name) else { return .next }
@@ -96,7 +107,7 @@ extension LevelDBEngine {
             return .skip(to: key)
         }
         if let failure { throw failure }
-        if view.damage != nil { page.isDamaged = true }
+        if view.damage != nil { page.hasLostBlocks = true }
         return page
     }
 
@@ -110,7 +121,7 @@ extension LevelDBEngine {
             page.addRead(name, try self.whole(try self.storedRecord(value, of: name), of: name, in: view))
         }
         page.isComplete = page.entries.count == names.count
-        if view.damage != nil { page.isDamaged = true }
+        if view.damage != nil { page.hasLostBlocks = true }
         return page
     }
 
@@ -130,7 +141,7 @@ extension LevelDBEngine {
             else { return .end }
             return .skip(to: Self.lowerBound(of: next, prefix))
         }
-        partitions.isDamaged = view.damage != nil
+        partitions.hasLostBlocks = view.damage != nil
         return partitions
     }
 

@@ -95,7 +95,7 @@ struct SpaceState {
             database.levelZeroTables <= TablePace.levelZeroCalm && database.levelOneBytes <= Self.levelOneBytesMax
         let mayMerge = isCalm && room.map { Rule.hasRoom(on: $0, live: live) } ?? true
         if fullDisk != nil, mayMerge { self.flushIfDue() }
-        if self.hadViews, mayMerge {
+        if self.hadViews, room.map({ $0.freeBytes >= 2 * self.engine.options.writeBufferBytes }) ?? true {
             // LevelDB deletes the tables that a view has kept only at its next flush or compaction.
             database.flush()
             self.hadViews = false

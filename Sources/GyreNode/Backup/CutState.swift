@@ -19,13 +19,21 @@ struct CutView {
     /// The coordinator's number for the attempt.
     let attempt: UInt64
     let forest: MerkleForest
-    /// The view is closed when the disk is full and has less free space than this.
-    let freeBytesLeast: UInt64
+    /// The disk at the cut.
+    let disk: DiskSpace
     var closesAt: Instant
     /// Whether the node was still holding when it was released. Only then may the view be read.
     var isConfirmed = false
     /// For how long the node held its replies.
     var pause = TimeSpan.zero
+
+    /// Whether the view must be closed, so that the files which it keeps do not fill the disk.
+    func takesTooMuchSpace(on room: DiskRoom) -> Bool {
+        guard let freeAtCut = self.disk.room?.freeBytes else { return room.freeBytes < 2 * room.reserveBytes }
+        // A disk that had little space at the cut can still be backed up, unless it fills up much further.
+        let least = min(2 * room.reserveBytes, freeAtCut / 4 * 3)
+        return room.freeBytes < (self.disk.isFull ? least : max(least, room.reserveBytes))
+    }
 }
 
 /// The time during which a node does not act on its disk's replies to writes.

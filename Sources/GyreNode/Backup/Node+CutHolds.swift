@@ -36,12 +36,10 @@ extension Node {
         // The node resumes at a tick, which must come before the limit.
         let margin = min(self.options.tickInterval, limit / 5)
         self.cuts.hold = ReplyHold(view: number, began: now, resumesAt: now.advanced(by: limit + -margin))
-        // A disk that is already full can still be backed up, as long as it does not fill up much further.
-        let freeBytesLeast = self.disk.roomIfFull.map { $0.freeBytes / 4 * 3 } ?? .max
         self.cuts.views.append(
             CutView(
                 number: number, coordinator: coordinator, attempt: attempt, forest: self.trees.reliableForest,
-                freeBytesLeast: freeBytesLeast, closesAt: now.advanced(by: CutView.unclaimedMax)))
+                disk: self.disk, closesAt: now.advanced(by: CutView.unclaimedMax)))
         let tag = self.diskTag(.cut(.open(view: number)))
         self.store(.view(tag, number, .open))
     }
@@ -105,8 +103,8 @@ extension Node {
     mutating func expireViews() {
         let now = self.now.instant
         if let hold = self.cuts.hold, now >= hold.resumesAt { self.endHold() }
-        let freeBytes = self.disk.roomIfFull?.freeBytes ?? .max
-        self.closeViews { now >= $0.closesAt || freeBytes < $0.freeBytesLeast }
+        let room = self.disk.room
+        self.closeViews { view in now >= view.closesAt || room.map { view.takesTooMuchSpace(on: $0) } ?? false }
     }
 
     mutating func closeViews(where shouldClose: (CutView) -> Bool) {

@@ -83,7 +83,9 @@ final class SimBackups {
         self.ask(self.retries.request, at: coordinator.id) { response in
             guard case .report(let report)? = response else { return self.end(failure: "the coordinator has failed") }
             if report.outcome == .late { self.world.mark(.cutRepeated) }
-            switch self.retries.judge(report, memberCount: members.count, elapsed: self.now.since(self.began)) {
+            let running = members.filter { $0.life != nil }.map(\.id)
+            let elapsed = self.now.since(self.began)
+            switch self.retries.judge(report, memberCount: members.count, responsive: running, elapsed: elapsed) {
             case .giveUp(let reason): self.end(failure: reason)
             case .retry: self.later(.milliseconds(self.random.within(100...400))) { self.attempt() }
             case .accept:
