@@ -35,7 +35,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     package var silent: [String] = []
     /// XXH128 of the file `buckets`; older programs wrote none.
     var bucketsHash: String?
-    /// Keys that were seen to change while it ran; 0 for a cut, and nil if that is unknown.
+    /// Keys that were seen to change while it ran; 0 for a consistent backup, and nil if that is unknown.
     package var keysChanged: UInt64?
     /// Whether the cluster asked for logins: `off`, `audit` or `on`; nil where nobody has asked.
     package var auth: String?

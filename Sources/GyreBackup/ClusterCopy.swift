@@ -67,6 +67,7 @@ struct ClusterCopy: Sendable {
         result.receipt.bytes = summaries.reduce(0) { $0 + $1.bytes }
         result.receipt.bytesWritten = writer.writtenBytes
         result.receipt.isConsistent = result.caveat == nil
+        result.receipt.keysChanged = result.caveat == nil ? 0 : nil
         guard self.destination.store.isLocal, writer.writtenBytes > 0 else { return }
         // The files of the base were read before the copy began.
         let firstNewFile = self.base.nextFile
@@ -98,7 +99,6 @@ struct ClusterCopy: Sendable {
             do {
                 let outcome = try await self.run(pass, closing: cut)
                 result.receipt.keysFetched += outcome.fetched
-                result.receipt.keysChanged = 0
                 result.receipt.silent = pass.names(of: outcome.silent.union(cut.absent))
                 if cut.caveat == nil || !mayRetry {
                     result.caveat = try self.caveat(of: cut, pass, outcome)
