@@ -37,7 +37,7 @@ class Destination:
 
     def names(self):
         """The backups that --list shows, oldest first."""
-        return [receipt["backup"] for receipt in self.inspect("--list", "--json").json()["backups"]]
+        return [receipt["backup"] for receipt in self.inspect("--list", "--json").json()]
 
     @contextlib.contextmanager
     def running_backup(self, site):
