@@ -126,8 +126,8 @@ final class ConnectionPool: Sendable {
             throw S3Error.settings("cannot use AWS_CA_BUNDLE: \(error)")
         } catch {
             throw S3Error.settings(
-                "cannot set up TLS for \(address): check the host name, and install the package ca-certificates or"
-                    + " set AWS_CA_BUNDLE (\(error))")
+                "cannot set up TLS for \(address): the system has no CA certificates, or the host name is invalid;"
+                    + " install the package ca-certificates, or set AWS_CA_BUNDLE")
         }
         return client
     }

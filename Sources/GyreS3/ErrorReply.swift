@@ -54,10 +54,11 @@ struct ErrorReply {
 
     private var status: UInt { self.head.status.code }
     private var code: String { self.document?["Code"] ?? "" }
+    private var message: String { self.document?["Message"] ?? "" }
 
     /// Garage reports an unknown key, a wrong secret and a full quota all as `AccessDenied`. Only the message differs.
     private func isDenied(saying text: String) -> Bool {
-        self.code == "AccessDenied" && (self.document?["Message"] ?? "").contains(text)
+        self.code == "AccessDenied" && self.message.contains(text)
     }
 
     private var isFull: Bool {
@@ -102,7 +103,9 @@ struct ErrorReply {
             let advice = "renew the temporary credentials, including AWS_SESSION_TOKEN"
             return self.explain(.denied, "the session token is invalid or has expired", advice)
         }
-        guard self.code == "RequestTimeTooSkewed" else { return nil }
+        // Garage has no error code for this.
+        let isTooOld = self.code == "InvalidRequest" && self.message.contains("Date is too old")
+        guard self.code == "RequestTimeTooSkewed" || isTooOld else { return nil }
         let time = self.quote(self.head.headers.first(name: "date")).map { ", which shows \($0)" } ?? ""
         return self.explain(.settings, "this machine's clock differs from the store's\(time)", "synchronize the clock")
     }
@@ -110,7 +113,7 @@ struct ErrorReply {
     private func explain(_ kind: S3Error.Kind, _ cause: String, _ advice: String) -> RequestFailure {
         var details = "HTTP \(self.status)"
         if let code = self.quote(self.code) { details += " \(code)" }
-        if let message = self.quote(self.document?["Message"]) { details += ": \(message)" }
+        if let message = self.quote(self.message) { details += ": \(message)" }
         return RequestFailure(kind: kind, cause: "\(cause) (\(details))", advice: advice)
     }
 

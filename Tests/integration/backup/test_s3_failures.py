@@ -32,6 +32,8 @@ def test_wrong_settings_are_explained(cluster, bucket):
         assert_fails(wrong, site, bucket, message)
         assert message in wrong.inspect("--list", code=74).stderr
         assert message in wrong.restore(site, code=74).stderr
+    late = destination.using(**cluster.clock_offset(-3 * 24 * 3600))
+    assert "synchronize the clock" in late.inspect("--list", code=74).stderr
     bucket.forbid("write")
     assert_fails(destination, site, bucket, f"cannot write {destination.url}/", "s3:PutObject")
     assert bucket.sizes() == {}
