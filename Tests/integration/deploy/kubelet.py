@@ -97,9 +97,8 @@ class Kubelet:
 
         for variable in container["env"]:
             values[variable["name"]] = expand(variable["value"]) if "value" in variable else NAMESPACE
-        for mount in container["volumeMounts"]:
-            path = str(self.directory / mount["name"])
-            values = {name: re.sub(f"^{mount['mountPath']}(?=/|$)", path, value) for name, value in values.items()}
+        mounts = {mount["mountPath"]: str(self.directory / mount["name"]) for mount in container["volumeMounts"]}
+        values = {name: re.sub(r"^/\w+", lambda found: mounts[found[0]], value) for name, value in values.items()}
         return gyre(*map(expand, container["command"][1:]), "--timeout=10s", wrapper=self.wrapper(spec, values))
 
     def wrapper(self, spec, environment):
