@@ -1,5 +1,7 @@
 """Uses the command line of an earlier version with a current cluster whose records have newer formats. GYRE_OLD_BINARY is that version."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 from harness import gyre, until
 from stores import ballots, check_every_type, grow_values, wait_for_ballots, write_every_type
@@ -102,15 +104,20 @@ def test_old_program_refuses_a_newer_backup_and_does_not_build_on_it(cluster, ol
 def test_old_nodes_are_backed_up_without_a_cut(cluster, old):
     if tuple(map(int, gyre("--version", binary=old).stdout.split(".")[:2])) >= (0, 21):
         pytest.skip("the earlier version takes cuts")
-    node = cluster(1, partitions=8, binary=old)[0]
-    elements = [f"{number:01000}" for number in range(3_000)]
+    node = cluster(1, partitions=1024, binary=old)[0]
+    elements = [str(number).ljust(10_000) for number in range(5_000)]
     client = node.client()
     for start in range(0, len(elements), 500):
         client("RPUSH", "long", *elements[start : start + 500])
     store = cluster.directory / "backups"
-    result = gyre("backup", store, "--json", f"--node={node.address}")
+    # The list drops segments and gets new ones while the partitions are copied.
+    with ThreadPoolExecutor(1) as pool:
+        backup = pool.submit(gyre, "backup", store, "--json", f"--node={node.address}")
+        while not backup.done():
+            client("EVAL", "return redis.call('RPUSH', KEYS[1], unpack(redis.call('LPOP', KEYS[1], 100)))", 1, "long")
+    result = backup.result()
     assert (result.json()["consistent"], result.json()["keys_changed"]) == (False, None)
-    assert "may not be consistent" in result.stderr
+    assert "may not be consistent" in result.stderr and "is missing" not in result.stderr
 
     # The old program removes no file of the new format, not even with --keep.
     before = set(store.rglob("*"))
@@ -118,4 +125,5 @@ def test_old_nodes_are_backed_up_without_a_cut(cluster, old):
     assert before < set(store.rglob("*"))
     client("FLUSHALL")
     gyre("restore", store / result.json()["backup"], f"--node={node.address}")
-    assert client("LRANGE", "long", 0, -1) == elements
+    numbers = [int(element) for start in range(0, len(elements), 500) for element in client("LRANGE", "long", start, start + 499)]
+    assert numbers == [(numbers[0] + offset) % len(elements) for offset in range(len(elements))]
