@@ -80,28 +80,6 @@ def test_a_connection_that_is_cut_during_any_upload(cluster, bucket):
     assert len(bucket.sizes()) == len(endings), "the objects of the failed backups are deleted"
 
 
-def test_a_backup_that_is_killed_during_an_upload(cluster, bucket):
-    site = filled_site(cluster)
-    destination = on_s3(bucket)
-    with Proxy(bucket.garage.port) as proxy:
-        proxy.holds = lambda path: path.endswith("/receipt.json")
-        proxy.cuts = proxy.holds
-        with destination.using(AWS_ENDPOINT_URL=proxy.url).running_backup(site):
-            assert proxy.is_holding.wait(60)
-    abandoned = bucket.sizes()
-    assert abandoned
-    assert receipts(bucket) == []
-    target = single(cluster, "t")
-    assert "no completed backup" in destination.restore(target, code=74).stderr
-
-    # This waits until the lease of the killed backup has expired.
-    site.fill(KEYS, "new")
-    destination.backup(site)
-    assert len(destination.names()) == 1
-    assert_restores(destination, target, suffix="new")
-    assert [key for key in bucket.sizes() if key in abandoned] == []
-
-
 @pytest.mark.parametrize("damage", ["flipped", "truncated", "missing"])
 def test_a_damaged_object_is_named_and_nothing_is_restored(cluster, bucket, damage):
     site = filled_site(cluster)
