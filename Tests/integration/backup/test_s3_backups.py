@@ -14,9 +14,9 @@ def test_s3_and_a_directory_give_the_same_results(cluster, bucket, tmp_path):
     site = single(cluster)
     fill_sample(site)
     prefix = "my shop/caf\u00e9 +&=%41<\u5e97>"
-    # These sort before the backups, whose files are therefore not on the first page of a listing.
-    foreign = [f"{prefix}/{folder}/.note" for folder in named("0", 1010)] + [f"{prefix}/files/.{name}" for name in named("0", 1010)]
-    foreign.append(f"{prefix}2/files/neighbor")
+    # These sort before the data files, which are therefore not on the first page of a listing.
+    foreign = [f"{prefix}/files/.{name}" for name in named("note", 1010)]
+    foreign += [f"{prefix}/notes/todo", f"{prefix}2/files/neighbor"]
     for key in foreign:
         bucket.put(key, b"")
     directory = Destination(tmp_path / "shop", {})
