@@ -53,6 +53,8 @@ struct SimulationPlan: Sendable {
     var isSloppy = true
     /// How many bytes of hints a node takes.
     var hintBytesMax: UInt64 = 1 << 30
+    /// Whether hints remain for seconds after their target has returned.
+    var deliversHintsSlowly = false
     /// The limits of collections in strict buckets.
     var collectionLimits = CollectionLimits.large
     /// How often each partition is compared with its other owners.

@@ -46,12 +46,14 @@ final class SimBackups {
         self.retries = CutRetries()
         self.began = self.now
         self.relay = self.random.chance(1, in: 5) ? self.world.members.randomElement(using: &self.random) : nil
+        self.world.strikeDuringBackup(within: .milliseconds(200), odds: 10)
         self.attempt()
     }
 
     /// Starts a burst of writes, and returns by how much the `hold` is delayed.
     func onHoldSent() -> TimeSpan {
         self.clients.burst(for: .milliseconds(40))
+        self.world.strikeDuringBackup(within: .milliseconds(20), odds: 100)
         return self.random.chance(1, in: 2) ? .microseconds(self.random.within(0...30_000)) : .zero
     }
 

@@ -12,7 +12,7 @@ extension SimulationPlan {
         options.nodes = options.nodes ?? [1, 2, 3, 3, 3, 3, 4, 6, 6, 6, 6, 6].randomElement(using: &random)
         self.init(options: options, random: &random)
         self.replicas = min([1, 2, 3, 3, 3, 3, 3, 3, 3, 5][Int(random.below(10))], self.nodeCount)
-        if options.faults.contains(.replicas), !options.hasAllFaults || random.chance(1, in: 5) {
+        if options.faults.contains(.replicas), self.nodeCount >= 3, !options.hasAllFaults || random.chance(1, in: 5) {
             self.drawReplicas(options, &random)
         }
         if options.faults.contains(.pause), random.chance(1, in: 2) { self.faults.append(.pause) }
@@ -33,8 +33,22 @@ extension SimulationPlan {
         self.sendsEarly = options.seed % 4 == 3
         self.replacesConnections = random.chance(1, in: 4)
         // A backup promises something only while few nodes are down, so the faults are rarer than in other runs.
-        self.faultInterval = .milliseconds(random.within(1_500...5_000) * Int64(max(1, self.faults.count)))
+        self.faultInterval = .milliseconds(random.within(1_000...4_000) * Int64(max(1, self.faults.count)))
         self.thinkTime = .milliseconds([15, 40, 100][Int(random.below(3))])
+        self.deliversHintsSlowly = random.chance(1, in: 3)
+        if options.plantedBug == .backupWithoutHints { self.sharpenHints() }
+    }
+
+    /// Only writes that fallback nodes have acknowledged depend on hints.
+    private mutating func sharpenHints() {
+        self.nodeCount = max(6, self.nodeCount)
+        self.replicas = 3
+        self.reads = 2
+        self.writes = 2
+        self.isSloppy = true
+        self.isStrictRedis = false
+        self.hintBytesMax = 1 << 30
+        self.deliversHintsSlowly = true
     }
 }
 
@@ -82,6 +96,17 @@ extension SimWorld {
         if let failure = backups.lastFailure, self.marks[.recordRotted] == nil {
             throw Violation("INV 40", "a backup \(when) is not consistent: \(failure)")
         }
+    }
+
+    /// Faults at random times seldom meet a cut, so one of `odds` calls aims a fault at a node within `span`.
+    func strikeDuringBackup(within span: TimeSpan, odds: UInt64) {
+        let families = self.plan.faults.filter { [.crash, .power, .pause, .network].contains($0) }
+        guard self.injectsFaults, self.faultRandom.chance(1, in: odds),
+            let fault = families.randomElement(using: &self.faultRandom),
+            let victim = self.members.randomElement(using: &self.faultRandom)
+        else { return }
+        let delay = TimeSpan(nanoseconds: self.faultRandom.within(0...span.nanoseconds))
+        self.queue.schedule(.strike(fault, node: victim.index), after: delay)
     }
 
     /// Delays a `hold`, so that the views are opened at different times, and lets the clients use that time.

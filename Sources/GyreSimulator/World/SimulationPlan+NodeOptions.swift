@@ -23,6 +23,10 @@ extension SimulationPlan {
         options.ringChange = self.ringChange
         options.ringChange.removeMax = 3
         options.deletion = self.deletion
+        if self.deliversHintsSlowly {
+            options.handoff.hintsPerSecondMin = 4
+            options.handoff.drainSpan = .seconds(10)
+        }
         if !self.collects { options.deletion.retryInterval = .seconds(1_000_000) }
         return options
     }
