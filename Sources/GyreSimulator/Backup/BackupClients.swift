@@ -19,13 +19,15 @@ final class BackupClients {
     static let lists = ["jobs:a", "jobs:b", "jobs:c"]
     private static let clientCount = 3
     /// The oldest note is deleted when there are more.
-    private static let liveNotesMax = 12
+    private static let deletableNotesMax = 12
+    /// One of this many notes is never deleted, so that every later backup must have it.
+    private static let keptOdds = 3
 
     private unowned let world: SimWorld
     private var random: SeededRandom
     /// By the number in their key.
     private(set) var notes: [Note] = []
-    private var liveNotes: [Int] = []
+    private var deletableNotes: [Int] = []
     /// When each acknowledged transfer was acknowledged.
     private(set) var transfersAt: [Instant] = []
     private var burstEnds = Instant.start
@@ -88,7 +90,7 @@ final class BackupClients {
         let hosts = self.world.members.compactMap { $0.life?.redis }
         guard let host = hosts.randomElement(using: &self.random) else { return }
         if isNote {
-            let deletes = self.liveNotes.count > Self.liveNotesMax && self.random.chance(2, in: 3)
+            let deletes = self.deletableNotes.count > Self.deletableNotesMax && self.random.chance(2, in: 3)
             return deletes ? self.deleteNote(at: host, then: then) : self.setNote(at: host, then: then)
         }
         switch self.random.below(8) {
@@ -128,14 +130,14 @@ final class BackupClients {
         host.connect().send(["SET \(Self.noteKey(number)) \(number)"]) { replies in
             if replies[0] == .ok {
                 self.notes[number].setAt = self.now
-                self.liveNotes.append(number)
+                if !number.isMultiple(of: Self.keptOdds) { self.deletableNotes.append(number) }
             }
             then()
         }
     }
 
     private func deleteNote(at host: SimRedisHost, then: @escaping () -> Void) {
-        let number = self.liveNotes.removeFirst()
+        let number = self.deletableNotes.removeFirst()
         self.notes[number].mayBeDeleted = true
         host.connect().send(["DEL \(Self.noteKey(number))"]) { replies in
             if replies[0] == .integer(1) { self.notes[number].deletedAt = self.now }
