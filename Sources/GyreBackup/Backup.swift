@@ -78,7 +78,7 @@ package struct Backup: Sendable {
         }
         if let caveat = copy.caveat { self.meter.warn("backup \(receipt.backup) may not be consistent: \(caveat)") }
         await run.reportStored(receipt)
-        try await self.rotate(destination, after: receipt, run)
+        receipt.deletedBackups = try await self.rotate(destination, after: receipt, run)
         return receipt
     }
 
@@ -124,7 +124,10 @@ package struct Backup: Sendable {
         throw BackupError("a backup with the current timestamp already exists; check the clocks of the nodes")
     }
 
-    private func rotate(_ destination: BackupDestination, after receipt: BackupReceipt, _ run: BackupRun) async throws {
+    /// Returns the backups that it has deleted.
+    private func rotate(_ destination: BackupDestination, after receipt: BackupReceipt, _ run: BackupRun) async throws
+        -> [String]
+    {
         func report(_ failure: String) throws(BackupError) {
             let text = "backup \(receipt.backup) is complete, but \(failure)"
             // Without --keep, the command has done all that it was asked to do.
@@ -135,9 +138,10 @@ package struct Backup: Sendable {
         do throws(BackupError) {
             rotation = try Rotation(destination, after: receipt, keep: self.options.keep)
         } catch {
-            return try report(
+            try report(
                 "no old backups or files were removed: \(error). Make that path readable, or move the affected "
                     + "backup out of \(destination.path).")
+            return []
         }
         for remark in rotation.remarks { self.meter.warn(remark) }
         do {
@@ -145,5 +149,6 @@ package struct Backup: Sendable {
         } catch {
             try report("removing old backups failed partway: \((error as? GyreError)?.message ?? "\(error)")")
         }
+        return rotation.outdatedBackups
     }
 }

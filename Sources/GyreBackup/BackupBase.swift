@@ -14,9 +14,9 @@ struct BackupBase {
         }
         for file in manifest.distinctFiles {
             do throws(BackupError) {
-                try self.destination.checkSize(of: file, in: present)
-                if self.destination.store.isLocal { try self.destination.checkHash(of: file) }
+                manifest.tags[file.name] = try self.destination.check(file, tag: manifest.tags[file.name], in: present)
             } catch {
+                guard !error.isStoreFailure else { throw error }
                 self.warn(ofDamage: error)
                 manifest.drop(BackupNames.path(ofDataFile: file.name))
             }
@@ -30,7 +30,7 @@ struct BackupBase {
             "\(error). Its keys are being copied again. Older backups that need this file cannot be restored.")
     }
 
-    private func checkpoint(among present: [String: UInt64]) throws(BackupError) -> Manifest? {
+    private func checkpoint(among present: [String: StoredFile]) throws(BackupError) -> Manifest? {
         let name = BackupNames.checkpoint(of: self.owner)
         guard present[name] != nil else { return nil }
         let path = BackupNames.path(ofDataFile: name)

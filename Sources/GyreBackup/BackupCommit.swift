@@ -10,7 +10,7 @@ extension BackupDestination {
     func claim(_ folder: String, for owner: String) throws(BackupError) -> Bool {
         let marker = BackupNames.marker(of: owner)
         try self.store.write(ByteBuffer(), to: "\(folder)/\(marker)")
-        if try self.store.sizes(in: folder).keys.allSatisfy({ $0 == marker }) { return true }
+        if try self.store.files(in: folder).keys.allSatisfy({ $0 == marker }) { return true }
         try self.store.remove("\(folder)/\(marker)")
         return false
     }
@@ -32,12 +32,18 @@ extension BackupDestination {
             try self.store.write(bytes, to: "\(folder)/\(name)")
             return FileHash.text(of: bytes)
         }
+        var manifest = manifest
+        let present = try self.dataFiles()
+        for file in manifest.distinctFiles {
+            try self.checkSize(of: file, in: present)
+            // A file without a tag was read or written by this backup, and only reading it again could show a change.
+            guard present[file.name]?.tag != nil else { continue }
+            manifest.tags[file.name] = try self.check(file, tag: manifest.tags[file.name], in: present)
+        }
         receipt.manifestHash = try hash(writing: manifest.encoded, as: BackupNames.manifest)
         receipt.bucketsHash = try hash(writing: buckets, as: BackupNames.buckets)
         if let users { receipt.usersHash = try hash(writing: users, as: BackupNames.users) }
         try self.store.write(manifest.checksums, to: "\(folder)/\(BackupNames.checksums)")
-        let present = try self.dataFiles()
-        for file in manifest.distinctFiles { try self.checkSize(of: file, in: present) }
         try await confirmLease()
         let receiptPath = "\(folder)/\(BackupNames.receipt)"
         try self.store.write(ByteBuffer(string: receipt.json.line + "\n"), to: receiptPath)

@@ -16,6 +16,9 @@ package struct BackupDestination: Sendable {
     /// The path or URL.
     package var path: String { self.store.path }
 
+    /// Fails if the directory or the prefix does not exist.
+    package func checkExists() throws(BackupError) { try self.store.checkExists() }
+
     // MARK: - Finished backups
 
     /// The finished backups, oldest first. They include those that cannot be read, so that no older one passes for the newest.
@@ -104,13 +107,21 @@ package struct BackupDestination: Sendable {
 
     // MARK: - Data files
 
-    /// The sizes of all files in the folder of data files, by name.
-    func dataFiles() throws(BackupError) -> [String: UInt64] { try self.store.sizes(in: BackupNames.files) }
+    /// All files in the folder of data files, by name.
+    func dataFiles() throws(BackupError) -> [String: StoredFile] { try self.store.files(in: BackupNames.files) }
+
+    /// Checks that a data file is still as it was written, and returns its present tag. It is read unless it still has `tag`.
+    func check(_ file: Manifest.File, tag: FileTag?, in present: [String: StoredFile]) throws(BackupError) -> FileTag? {
+        try self.checkSize(of: file, in: present)
+        let found = present[file.name]?.tag
+        if found == nil || found != tag { try self.checkHash(of: file) }
+        return found
+    }
 
     /// Checks that a data file is in `present`, which is the result of `dataFiles`, with the expected size.
-    func checkSize(of file: Manifest.File, in present: [String: UInt64]) throws(BackupError) {
+    func checkSize(of file: Manifest.File, in present: [String: StoredFile]) throws(BackupError) {
         let path = BackupNames.path(ofDataFile: file.name)
-        guard let bytes = present[file.name] else { throw self.store.absence(of: path) }
+        guard let bytes = present[file.name]?.bytes else { throw self.store.absence(of: path) }
         guard bytes >= file.bytes else { throw self.store.truncation(of: path) }
         guard bytes == file.bytes else { throw self.store.damage(of: path) }
     }

@@ -6,6 +6,8 @@ import GyreMessages
 /// Brings every partition of a backup up to date with a source, once.
 struct BackupPass: Sendable {
     private static let partitionsAtOnce = 4
+    /// After this time without an answer, the operator is told which node the copy is waiting for.
+    private static let stallNotice = Duration.seconds(5)
 
     /// What a pass, or its copy of one partition, has seen.
     struct Outcome: Sendable {
@@ -24,6 +26,19 @@ struct BackupPass: Sendable {
     let meter: any BackupMeter
 
     func run() async throws -> Outcome {
+        let source = WatchedSource(self.source)
+        return try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask {
+                await source.watch(patience: Self.stallNotice) { node in
+                    self.meter.say("waiting for \(self.name(of: node)), which is not responding")
+                }
+            }
+            defer { group.cancelAll() }
+            return try await self.copyAll(from: source)
+        }
+    }
+
+    private func copyAll(from source: WatchedSource) async throws -> Outcome {
         let base = try self.writer.flush()
         let shape = try MerkleShape(partitionCount: base.partitionCount)
         var indexes = IndexReader(self.writer.destination, .shared(base))
@@ -31,7 +46,7 @@ struct BackupPass: Sendable {
         var total = Outcome()
         func next() throws -> PartitionIndex? { try indexes.next() }
         try await sideBySide(next: next, atOnce: Self.partitionsAtOnce) { (earlier: PartitionIndex) in
-            try await self.copy(after: earlier, at: base.indexes[earlier.partition], shape: shape)
+            try await self.copy(from: source, after: earlier, at: base.indexes[earlier.partition], shape: shape)
         } done: { (outcome: Outcome) in
             total.keys += outcome.keys
             total.fetched += outcome.fetched
@@ -45,15 +60,18 @@ struct BackupPass: Sendable {
     }
 
     /// The names of `nodes`, sorted.
-    func names(of nodes: Set<NodeID>) -> [String] { nodes.map { self.names[$0] ?? "\($0)" }.sorted() }
+    func names(of nodes: Set<NodeID>) -> [String] { nodes.map(self.name).sorted() }
 
-    private func copy(after earlier: PartitionIndex, at place: Manifest.Index?, shape: MerkleShape) async throws
+    private func name(of node: NodeID) -> String { self.names[node] ?? "\(node)" }
+
+    private func copy(
+        from source: WatchedSource, after earlier: PartitionIndex, at place: Manifest.Index?, shape: MerkleShape
+    ) async throws
         -> Outcome
     {
-        let copy = PartitionCopy(earlier, from: self.source, to: self.writer, shape: shape, salt: self.salt)
+        let copy = PartitionCopy(earlier, from: source, to: self.writer, shape: shape, salt: self.salt)
         let owners = self.source.owners(of: earlier.partition)
-        var silent: Set<NodeID> = []
-        var trouble: GyreError?
+        var failures: [NodeID: GyreError] = [:]
         // Most records come from the first owner, so the partitions begin with different ones.
         let turn = owners.isEmpty ? 0 : earlier.partition % owners.count
         for owner in owners[turn...] + owners[..<turn] {
@@ -61,21 +79,24 @@ struct BackupPass: Sendable {
             do {
                 try await copy.take(from: owner)
             } catch let error as GyreError {
-                silent.insert(owner)
-                trouble = error
+                failures[owner] = error
             }
         }
-        guard silent.count * 2 < owners.count else {
-            guard let trouble else { throw GyreError(.unavailable, "partition \(earlier.partition) has no owners") }
-            guard trouble.isTemporary else { throw trouble }
-            throw GyreError(
-                .unavailable,
-                "a backup needs more than half of the owners of every partition, but could not read from "
-                    + "\(self.names(of: silent).joined(separator: ", ")): \(trouble.message)",
-                try: "run 'gyre status' to see which nodes are down")
-        }
+        guard failures.count * 2 < owners.count else { throw self.missedMajority(of: earlier.partition, failures) }
         try await copy.takeAdditions()
         let keys = try copy.finish(earlierAt: place)
-        return Outcome(keys: keys, fetched: copy.fetched, silent: silent)
+        return Outcome(keys: keys, fetched: copy.fetched, silent: Set(failures.keys))
+    }
+
+    private func missedMajority(of partition: Int, _ failures: [NodeID: GyreError]) -> GyreError {
+        guard !failures.isEmpty else { return GyreError(.unavailable, "partition \(partition) has no owners") }
+        let errors = failures.sorted { self.name(of: $0.key) < self.name(of: $1.key) }
+        if let permanent = errors.first(where: { !$0.value.isTemporary }) { return permanent.value }
+        let causes = errors.map { "\(self.name(of: $0.key)) (\($0.value.message))" }
+        return GyreError(
+            .unavailable,
+            "a backup needs more than half of the owners of every partition, but could not read from "
+                + causes.joined(separator: " and "),
+            try: "run 'gyre status' to see which nodes are down")
     }
 }

@@ -52,6 +52,8 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     /// How many attempts the cut took; 0 without a cut, and nil before format 7.
     package var cutAttempts: UInt64?
     private var consistent: Bool?
+    /// The older backups that `--keep` has deleted after this one. They are not stored.
+    package var deletedBackups: [String] = []
 
     /// Whether the backup is proven to be a consistent cut.
     package var isConsistent: Bool {

@@ -1,3 +1,4 @@
+import GyreBase
 import NIOCore
 
 /// The storage behind a destination: a local directory or a prefix in an S3 bucket.
@@ -6,17 +7,20 @@ import NIOCore
 protocol BackupStore: Sendable {
     /// The path or URL, for messages.
     var path: String { get }
-    /// Whether reading is cheap enough that each backup reads all of its files to check them.
+    /// Whether reading is cheap enough that a backup reads back what it has written.
     var isLocal: Bool { get }
 
     /// Prepares the store for a backup. Other writers are excluded until the result, if there is one, is released.
     func openForWriting() throws(BackupError) -> DirectoryLock?
 
+    /// Fails if the directory or the prefix does not exist.
+    func checkExists() throws(BackupError)
+
     /// The folders, sorted by name. They may include entries that are not folders.
     func folders() throws(BackupError) -> [BackupFolder]
 
-    /// The sizes of the files in a folder, by name.
-    func sizes(in folder: String) throws(BackupError) -> [String: UInt64]
+    /// The files in a folder, by name.
+    func files(in folder: String) throws(BackupError) -> [String: StoredFile]
 
     /// Whether a folder has a file. Fails if that cannot be determined.
     func has(_ name: String, in folder: String) throws(BackupError) -> Bool
@@ -27,14 +31,36 @@ protocol BackupStore: Sendable {
     /// Reads exactly `range` of a file, or the whole file.
     func read(_ file: String, range: Range<UInt64>?) throws(BackupError) -> ByteBuffer
 
-    /// Creates or replaces a file, atomically and durably.
-    func write(_ bytes: ByteBuffer, to file: String) throws(BackupError)
+    /// Creates or replaces a file, atomically and durably. Returns the file's tag, if the store has tags.
+    @discardableResult
+    func write(_ bytes: ByteBuffer, to file: String) throws(BackupError) -> FileTag?
 
     /// Removes a file if it exists.
     func remove(_ file: String) throws(BackupError)
 
     /// Makes the removal of a folder's files durable, and removes the folder if it is empty.
     func removeFolder(_ folder: String) throws(BackupError)
+}
+
+/// Changes when a file is replaced with other bytes: XXH3 of an S3 object's ETag. Never 0.
+struct FileTag: Hashable, Sendable {
+    let rawValue: UInt64
+
+    init?(rawValue: UInt64) {
+        guard rawValue != 0 else { return nil }
+        self.rawValue = rawValue
+    }
+
+    init?(entityTag: String?) {
+        guard let entityTag else { return nil }
+        self.init(rawValue: StableHash.xxh3(entityTag))
+    }
+}
+
+/// A file in the listing of a folder.
+struct StoredFile {
+    let bytes: UInt64
+    var tag: FileTag?
 }
 
 /// An entry at the top of a store.

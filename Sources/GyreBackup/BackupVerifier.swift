@@ -39,7 +39,7 @@ package struct BackupVerifier {
         try verifier.checkKeys(of: backup, hashingSeparateFilesOf: nil)
     }
 
-    private mutating func checkKeys(of backup: StoredBackup, hashingSeparateFilesOf sizes: [String: UInt64]?)
+    private mutating func checkKeys(of backup: StoredBackup, hashingSeparateFilesOf present: [String: StoredFile]?)
         throws(BackupError)
     {
         var keys: UInt64 = 0
@@ -59,7 +59,7 @@ package struct BackupVerifier {
                 guard let partition = try scan.next() else { break }
                 // The hash does not vouch for the records, which early versions copied from file to file without checking them.
                 for file in partition.index.files.values {
-                    guard let bytes = sizes?[file.name] else { continue }
+                    guard let bytes = present?[file.name]?.bytes else { continue }
                     try self.checkHash(of: Manifest.File(name: file.name, bytes: bytes), in: backup.destination)
                 }
                 self.separateKeys[names[number]] = try Self.check(partition)

@@ -201,11 +201,12 @@ final class BackupWriter: Sendable {
         guard let file = self.state.withLock({ $0.close(kind, ifAtLeast: bytes) }) else { return false }
         let hash = FileHash.text(of: file.bytes)
         let name = BackupNames.dataFile(file.kind, owner: self.owner, backup: self.backup, hash: hash)
-        try self.destination.store.write(file.bytes, to: BackupNames.path(ofDataFile: name))
+        let tag = try self.destination.store.write(file.bytes, to: BackupNames.path(ofDataFile: name))
         let stored = Manifest.File(name: name, bytes: UInt64(file.bytes.readableBytes))
         self.state.withLock { state in
             state.inFlight[file.number] = nil
             state.manifest.files[file.number] = stored
+            state.manifest.tags[name] = tag
             state.writtenBytes += stored.bytes
         }
         return true

@@ -41,25 +41,29 @@ struct DirectoryStore: BackupStore {
         let files = "\(self.path)/\(BackupNames.files)"
         try Self.create(self.path)
         try Self.create(files)
-        let lock = try DirectoryLock(self.path + "/lock")
+        let lock = try DirectoryLock(directory: self.path)
         for name in try Self.names(in: files) where BackupNames.isUnfinished(name) { unlink("\(files)/\(name)") }
         return lock
+    }
+
+    func checkExists() throws(BackupError) {
+        guard access(self.path, F_OK) == 0 else { throw BackupError("open", self.path) }
     }
 
     func folders() throws(BackupError) -> [BackupFolder] {
         try Self.names(in: self.path).map { BackupFolder(name: $0) }
     }
 
-    func sizes(in folder: String) throws(BackupError) -> [String: UInt64] {
-        var sizes: [String: UInt64] = [:]
+    func files(in folder: String) throws(BackupError) -> [String: StoredFile] {
+        var files: [String: StoredFile] = [:]
         for name in try Self.names(in: "\(self.path)/\(folder)") {
             var status = stat()
             guard stat("\(self.path)/\(folder)/\(name)", &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
                 continue
             }
-            sizes[name] = UInt64(clamping: status.st_size)
+            files[name] = StoredFile(bytes: UInt64(clamping: status.st_size))
         }
-        return sizes
+        return files
     }
 
     func has(_ name: String, in folder: String) throws(BackupError) -> Bool {
@@ -100,7 +104,7 @@ struct DirectoryStore: BackupStore {
         return buffer
     }
 
-    func write(_ bytes: ByteBuffer, to file: String) throws(BackupError) {
+    func write(_ bytes: ByteBuffer, to file: String) throws(BackupError) -> FileTag? {
         let path = "\(self.path)/\(file)"
         try Self.create(Directories.parent(of: path))
         do throws(FileError) {
@@ -110,6 +114,7 @@ struct DirectoryStore: BackupStore {
         } catch {
             throw BackupError(error)
         }
+        return nil
     }
 
     func remove(_ file: String) throws(BackupError) {
@@ -166,12 +171,13 @@ struct DirectoryStore: BackupStore {
 final class DirectoryLock: Sendable {
     private let descriptor: Int32
 
-    init(_ path: String) throws(BackupError) {
+    init(directory: String) throws(BackupError) {
+        let path = directory + "/lock"
         let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw BackupError("open", path) }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
             close(descriptor)
-            throw BackupError("another backup is being written to this directory")
+            throw BackupError("another backup is being written to \(directory); try again when it has finished")
         }
         self.descriptor = descriptor
     }

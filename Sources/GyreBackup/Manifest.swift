@@ -34,6 +34,8 @@ struct Manifest: Hashable, Sendable {
     var requiredFormat = FormatVersion.first
     /// The data files by number. A file keeps its number from one backup to the next, so that an unchanged index can be reused.
     var files: [Int: File] = [:]
+    /// The tags that the data files had when they were last known to be intact, by name.
+    var tags: [String: FileTag] = [:]
     /// The number of the next new file. Numbers are never reused, because an index in a checkpoint may still refer to a lost file.
     var nextFile = 1
     /// The buckets that have keys, so that a key can be found without reading all indexes; nil if there are more than `bucketsMax`.
@@ -76,6 +78,7 @@ struct Manifest: Hashable, Sendable {
             out.writeVarint(UInt64(number))
             out.writeCounted(file.name)
             out.writeVarint(file.bytes)
+            out.writeInteger(self.tags[file.name]?.rawValue ?? 0)
         }
         out.writeVarint(UInt64(self.buckets.map { $0.count + 1 } ?? 0))
         let buckets = (self.buckets ?? []).sorted {
@@ -117,6 +120,7 @@ struct Manifest: Hashable, Sendable {
             guard (1..<UInt64(self.nextFile)).contains(number) else { throw .invalid(field: "file") }
             let name = try File.name(decoding: &reader)
             self.files[Int(number)] = File(name: name, bytes: try reader.readVarint())
+            self.tags[name] = FileTag(rawValue: try reader.readFixed(as: UInt64.self))
         }
         self.buckets = try Self.buckets(decoding: &reader)
         for partition in 0..<partitionCount {

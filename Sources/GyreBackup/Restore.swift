@@ -15,6 +15,8 @@ package struct Restore: Sendable {
     private let destination: BackupDestination
     private let options: RestoreOptions
     private let meter: any BackupMeter
+    /// The backup, if an enclosing restore has already checked it.
+    private var verified: StoredBackup?
 
     /// Joins the parts.
     package init(
@@ -81,6 +83,7 @@ package struct Restore: Sendable {
 
     /// Checks what is going to be read, and gives the users if they are wanted.
     private func checked(_ name: String) throws -> (StoredBackup, users: [UserRecord]?) {
+        if let verified = self.verified { return (verified, nil) }
         self.meter.say("verifying the files of backup \(name)")
         do {
             let backup = try StoredBackup(self.destination, name)
@@ -95,7 +98,8 @@ package struct Restore: Sendable {
         } catch let error as BackupError where !error.isStoreFailure {
             throw BackupError(
                 "\(error); nothing was restored. List the other backups with 'gyre backup --list "
-                    + "\(self.destination.path)', and choose one with --backup NAME."
+                    + "\(self.destination.path)', and choose one with --backup NAME. If the original cluster still has the keys, "
+                    + "take a new backup instead."
             )
         }
     }
@@ -120,7 +124,9 @@ package struct Restore: Sendable {
     private func requireNoRemovals(by newest: StoredBackup, besides fuller: BackupReceipt) async throws {
         var options = self.options
         (options.backup, options.isDry) = (newest.name, true)
-        let removed = try await Restore(self.client, self.destination, options, self.meter).run().removed
+        var trial = Restore(self.client, self.destination, options, self.meter)
+        trial.verified = newest
+        let removed = try await trial.run().removed
         guard removed > 0 else { return }
         throw BackupError(
             "nothing was restored, because the newest backup would delete \(countText(removed, "key")) that an "

@@ -20,6 +20,8 @@ struct Rotation {
     /// The folders of outdated backups, and of backups that were abandoned before they had a receipt.
     private var backups: [String] = []
     private var files: [String] = []
+    /// The complete backups among `backups`.
+    private(set) var outdatedBackups: [String] = []
     /// What stays although somebody may expect it to go, in words.
     private(set) var remarks: [String] = []
 
@@ -103,6 +105,7 @@ struct Rotation {
         guard let count else { return }
         let (gone, spared) = Self.outdated(of: older + [made], keep: max(1, count))
         self.backups += gone
+        self.outdatedBackups = gone
         for receipt in spared {
             self.remarks.append(
                 "most keys have disappeared: backup \(receipt.backup) has \(countText(receipt.keys, "key")), but "

@@ -24,11 +24,17 @@ struct S3Store: BackupStore {
         let prefix = String(self.prefix.dropLast(name.count + 1).dropLast())
         let parent = S3Store(self.client, bucket: self.bucket, prefix: prefix)
         // Unlike the answer to HEAD, that to a listing says why a request is refused.
-        return try parent.sizes(in: String(name))[BackupNames.receipt] == nil ? nil : (parent, String(name))
+        return try parent.files(in: String(name))[BackupNames.receipt] == nil ? nil : (parent, String(name))
     }
 
     /// The cluster's lease on the destination excludes other writers.
     func openForWriting() -> DirectoryLock? { nil }
+
+    /// A prefix exists only as a part of the keys of objects.
+    func checkExists() throws(BackupError) {
+        guard try self.list(self.prefix, delimiter: nil).isEmpty, !self.prefix.isEmpty else { return }
+        throw BackupError("cannot open \(self.path): no object has this prefix")
+    }
 
     /// One listing of all objects takes fewer requests than a look into each folder.
     func folders() throws(BackupError) -> [BackupFolder] {
@@ -42,13 +48,14 @@ struct S3Store: BackupStore {
         return files.map { BackupFolder(name: $0.key, files: $0.value) }.sorted { $0.name < $1.name }
     }
 
-    func sizes(in folder: String) throws(BackupError) -> [String: UInt64] {
+    func files(in folder: String) throws(BackupError) -> [String: StoredFile] {
         let prefix = "\(self.prefix)\(folder)/"
-        var sizes: [String: UInt64] = [:]
+        var files: [String: StoredFile] = [:]
         for object in try self.list(prefix, delimiter: "/") where object.key != prefix {
-            sizes[String(decoding: object.key.utf8.dropFirst(prefix.utf8.count), as: UTF8.self)] = object.size
+            let name = String(decoding: object.key.utf8.dropFirst(prefix.utf8.count), as: UTF8.self)
+            files[name] = StoredFile(bytes: object.size, tag: FileTag(entityTag: object.entityTag))
         }
-        return sizes
+        return files
     }
 
     func has(_ name: String, in folder: String) throws(BackupError) -> Bool {
@@ -69,8 +76,10 @@ struct S3Store: BackupStore {
         return bytes
     }
 
-    func write(_ bytes: ByteBuffer, to file: String) throws(BackupError) {
-        do { try self.client.put(self.prefix + file, bytes) } catch { throw BackupError(error) }
+    func write(_ bytes: ByteBuffer, to file: String) throws(BackupError) -> FileTag? {
+        do { return FileTag(entityTag: try self.client.put(self.prefix + file, bytes)) } catch {
+            throw BackupError(error)
+        }
     }
 
     func remove(_ file: String) throws(BackupError) {

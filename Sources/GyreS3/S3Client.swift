@@ -26,12 +26,14 @@ package final class S3Client: Sendable {
     }
 
     /// Creates or replaces an object. The store checks its hashes, and makes it visible completely or not at all.
-    package func put(_ key: String, _ body: ByteBuffer) throws(S3Error) {
+    /// - Returns: the object's ETag, without quotes.
+    @discardableResult
+    package func put(_ key: String, _ body: ByteBuffer) throws(S3Error) -> String? {
         let request = S3Request(operation: .put(S3Request.Payload(body)), key: key)
         guard body.readableBytes <= S3Request.objectBytesMax else {
             throw self.error(.tooLarge("the object", bytesMax: S3Request.objectBytesMax), in: request)
         }
-        _ = try self.perform(request)
+        return S3Object.entityTag(in: try self.perform(request).head.headers.first(name: "etag"))
     }
 
     /// Reads an object or a part of it. Like `pread`, it returns fewer bytes if the object ends before the range does.

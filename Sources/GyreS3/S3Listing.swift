@@ -5,10 +5,19 @@ package struct S3Object: Hashable, Sendable {
     /// The whole key, including the prefix that was listed.
     package let key: String
     package let size: UInt64
+    /// The ETag without quotes, which changes when the object is replaced with other bytes; nil if the store lists none.
+    package let entityTag: String?
 
-    package init(key: String, size: UInt64) {
+    package init(key: String, size: UInt64, entityTag: String?) {
         self.key = key
         self.size = size
+        self.entityTag = entityTag
+    }
+
+    /// Some stores quote an ETag in headers but not in listings.
+    static func entityTag(in text: String?) -> String? {
+        guard let tag = text?.filter({ $0 != "\"" }), !tag.isEmpty else { return nil }
+        return tag
     }
 }
 
@@ -38,7 +47,8 @@ struct ListingPage {
                     throw RequestFailure.notS3("the listing has an object without a size")
                 }
                 let key = try Self.key(child["Key"], isEncoded: isEncoded, prefix: prefix)
-                self.entries.objects.append(S3Object(key: key, size: size))
+                self.entries.objects.append(
+                    S3Object(key: key, size: size, entityTag: S3Object.entityTag(in: child["ETag"])))
             } else if child.name == "CommonPrefixes" {
                 self.entries.prefixes.append(try Self.key(child["Prefix"], isEncoded: isEncoded, prefix: prefix))
             }

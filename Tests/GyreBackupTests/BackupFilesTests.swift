@@ -123,6 +123,23 @@ struct BackupFilesTests {
         #expect(try cluster.values() == Self.expected([0..<200: "first"]))
     }
 
+    @Test func anObjectThatWasReplacedIsReadOnceAndCopiedAgainIfItIsDamaged() async throws {
+        var cluster = try self.cluster(keys: 200, fileBytes: 1 << 20)
+        try await cluster.backUp()
+        let file = try #require(self.store.names.first { $0.hasSuffix(".records") })
+        let size = self.store.bytes(ofFilesEndingIn: ".records")
+        try self.store.write(try self.store.read(file, range: nil), to: file)
+        for timesRead in [1, 0] {
+            self.store.state.withLock { $0.readBytes = 0 }
+            #expect(try await cluster.backUp(keep: 1).keysFetched == 0)
+            #expect(self.store.state.withLock { $0.readBytes } / size == timesRead)
+        }
+        self.store.flipBit(in: file)
+        try self.store.write(try self.store.read(file, range: nil), to: file)
+        #expect(try await cluster.backUp(keep: 1).keysFetched == 200)
+        #expect(try cluster.values() == Self.expected([0..<200: "first"]))
+    }
+
     @Test func aDamagedRecordIsNeverRewrittenUnseen() async throws {
         var cluster = try self.cluster(keys: 1)
         try await cluster.backUp()

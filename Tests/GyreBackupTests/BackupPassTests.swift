@@ -1,5 +1,6 @@
 import GyreBase
 import GyreClient
+import GyreMessages
 import NIOCore
 import Testing
 
@@ -67,5 +68,35 @@ struct BackupPassTests {
         cluster.source.down = [0, 2]
         let error = await #expect(throws: GyreError.self) { try await cluster.backUp() }
         #expect(error?.code == .unavailable)
+        #expect(error?.message.ranges(of: "(connection refused)").count == 2)
+    }
+
+    /// Never answers.
+    private struct StalledSource: BackupSource {
+        func owners(of partition: Int) -> [NodeID] { [] }
+        func forEachAddition(in partition: Int, _ take: ([NamedRecord]) async throws -> Void) async throws {}
+
+        func ask(_ question: ExchangeQuestion, about partition: Int, at owner: NodeID) async throws(GyreError)
+            -> ExchangeAnswer
+        {
+            try? await Task.sleep(for: .seconds(600))
+            return .notReady
+        }
+    }
+
+    @Test func anOwnerThatDoesNotAnswerIsReported() async {
+        let source = WatchedSource(StalledSource())
+        let node = NodeID(rawValue: 7)
+        let asking = Task { try await source.ask(.root(0), about: 0, at: node) }
+        defer { asking.cancel() }
+        let watching = Task { () -> [NodeID] in
+            var reported: [NodeID] = []
+            await source.watch(patience: .milliseconds(10)) { owner in
+                reported.append(owner)
+                withUnsafeCurrentTask { $0?.cancel() }
+            }
+            return reported
+        }
+        #expect(await watching.value == [node])
     }
 }

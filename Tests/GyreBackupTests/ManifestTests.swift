@@ -10,6 +10,7 @@ struct ManifestTests {
         var manifest = Manifest(partitionCount: 8)
         manifest.requiredFormat = FormatVersion(rawValue: 14)
         manifest.files = [1: Manifest.File(name: "a.records", bytes: 300), 3: Manifest.File(name: "b.keys", bytes: 90)]
+        manifest.tags["b.keys"] = FileTag(rawValue: 0x1112_1314_1516_1718)
         manifest.nextFile = 4
         manifest.buckets = [ByteBuffer(string: "redis"), ByteBuffer(string: "carts")]
         let place = RecordPlace(file: 3, offset: 14, length: 76)
@@ -21,10 +22,11 @@ struct ManifestTests {
         let encoded = Self.sample().encoded
         let golden = """
             4759524d01000e0000000800000004\
-            020109612e7265636f726473ac020306622e6b6579735a\
+            020109612e7265636f726473ac020000000000000000\
+            0306622e6b6579735a1112131415161718\
             03056361727473057265646973\
             00030e4c0102030405060708000000000000\
-            cf78086e09999eb6
+            7c8a2f5f7364c12b
             """
         #expect(encoded.readableBytesView.map { hexadecimal(UInt64($0)).suffix(2) }.joined() == golden)
         #expect(try Manifest(decoding: encoded) == Self.sample())

@@ -17,6 +17,9 @@ final class MemoryStore: BackupStore {
         var readBytes = 0
         /// How many more files can be written.
         var writesLeft = Int.max
+        /// As on S3, writing a file gives it a new tag, and corruption inside the store does not.
+        var tags: [String: FileTag] = [:]
+        var writeCount: UInt64 = 0
     }
 
     let path = "memory"
@@ -45,12 +48,16 @@ final class MemoryStore: BackupStore {
         Set(self.names.map { String($0.prefix { $0 != "/" }) }).sorted().map { BackupFolder(name: $0) }
     }
 
-    func sizes(in folder: String) -> [String: UInt64] {
-        var sizes: [String: UInt64] = [:]
+    func checkExists() {}
+
+    func files(in folder: String) -> [String: StoredFile] {
+        var files: [String: StoredFile] = [:]
+        let tags = self.state.withLock { $0.tags }
         for (name, bytes) in self.state.withLock({ $0.files }) where name.hasPrefix(folder + "/") {
-            sizes[String(name.dropFirst(folder.count + 1))] = UInt64(bytes.readableBytes)
+            files[String(name.dropFirst(folder.count + 1))] = StoredFile(
+                bytes: UInt64(bytes.readableBytes), tag: tags[name])
         }
-        return sizes
+        return files
     }
 
     func has(_ name: String, in folder: String) -> Bool { self.state.withLock { $0.files["\(folder)/\(name)"] != nil } }
@@ -70,14 +77,18 @@ final class MemoryStore: BackupStore {
         return bytes
     }
 
-    func write(_ bytes: ByteBuffer, to file: String) throws(BackupError) {
+    @discardableResult
+    func write(_ bytes: ByteBuffer, to file: String) throws(BackupError) -> FileTag? {
         let isWritten = self.state.withLock { state -> Bool in
             guard state.writesLeft > 0 else { return false }
             state.writesLeft -= 1
             state.files[file] = bytes
+            state.writeCount += 1
+            if !self.isLocal { state.tags[file] = FileTag(rawValue: state.writeCount) }
             return true
         }
         guard isWritten else { throw BackupError("the store is full") }
+        return self.state.withLock { $0.tags[file] }
     }
 
     func remove(_ file: String) { self.state.withLock { $0.files[file] = nil } }

@@ -29,7 +29,7 @@ import Testing
             Self.page(Self.last, "<CommonPrefixes><Prefix>p/d+e%2F</Prefix></CommonPrefixes>", Self.encoded),
         ])
         let listing = try store.use { try $0.list(prefix: "p/", delimiter: "/") }
-        #expect(listing.objects == [S3Object(key: "p/a b+\u{E9}", size: 5_000_000_000)])
+        #expect(listing.objects == [S3Object(key: "p/a b+\u{E9}", size: 5_000_000_000, entityTag: "1")])
         #expect(listing.prefixes == ["p/d e/"])
         let query = "delimiter=%2F&encoding-type=url&list-type=2&prefix=p%2F"
         let second = "/backups?continuation-token=1%2B%2F%2541%26%3D&\(query)"

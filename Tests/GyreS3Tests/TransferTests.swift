@@ -17,7 +17,7 @@ import Testing
         let store = try MockStore([.stored, Self.hello, .error(404, "NoSuchKey"), .reply(204), .stored])
         let client = try store.client()
         let body = ByteBuffer(bytes: (0..<200_000).map { UInt8($0 % 251) })
-        try client.put("a b", body)
+        #expect(try client.put("a b", body) == "1")
         #expect(try client.get("a b") == ByteBuffer(string: "hello"))
         #expect(try client.size(of: "missing") == nil)
         try client.delete("a b")
@@ -50,7 +50,7 @@ import Testing
         ]
         for first in failures {
             let store = try MockStore([first, .stored])
-            try store.use { try $0.put("key", ByteBuffer(string: "data")) }
+            _ = try store.use { try $0.put("key", ByteBuffer(string: "data")) }
             #expect(store.requests.map { String(buffer: $0.body) } == ["data", "data"])
         }
     }

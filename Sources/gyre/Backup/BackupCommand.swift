@@ -10,8 +10,8 @@ struct BackupCommand: AsyncParsableCommand {
         abstract: "Back up a running cluster to a directory or S3, or inspect existing backups.",
         discussion: """
             The first backup to a destination copies all keys. Later backups copy only the keys that have changed. If \
-            a backup is interrupted, run the command again to resume it. Use 'gyre restore DIR' to restore a backup \
-            into any cluster.
+            a backup is interrupted, run the command again to resume it. Use 'gyre restore DESTINATION' to restore a \
+            backup into any cluster.
 
             A backup is a consistent snapshot of the cluster: it contains every write that was acknowledged before it \
             started, and each transaction entirely or not at all. Writes pause briefly while the snapshot is taken. If \
@@ -31,7 +31,7 @@ struct BackupCommand: AsyncParsableCommand {
         help:
             "Directory or s3://BUCKET/PREFIX that holds the backups. To inspect one backup, you can also give its subdirectory.",
         completion: .directory)
-    var directory: String
+    var destination: String
     @Option(
         help: """
             Keep only this many of the cluster's newest backups, and delete older ones. If the cluster has lost more \
@@ -54,7 +54,7 @@ struct BackupCommand: AsyncParsableCommand {
     )
     var forget = false
     @Flag(help: "Do not back up user accounts.") var noUsers = false
-    @Flag(help: "List the backups in the directory.") var list = false
+    @Flag(help: "List the backups in the destination.") var list = false
     @Flag(help: "Check that the backups are intact and can be restored.") var verify = false
     @Flag(help: "List the keys in a backup.") var keys = false
     @Option(
@@ -109,7 +109,7 @@ struct BackupCommand: AsyncParsableCommand {
         options.wantsUsers = !self.noUsers
         options.maxAge = self.maxAge?.duration
         try await self.cluster.withClient { client in
-            let receipt = try await Backup(client, try BackupLocation(self.directory), options, meter).run()
+            let receipt = try await Backup(client, try BackupLocation(self.destination), options, meter).run()
             meter.end()
             if self.cluster.json { return StandardStreams.writeLine(receipt.json.line) }
             for line in receipt.lines { StandardStreams.writeLine(line) }
@@ -118,7 +118,7 @@ struct BackupCommand: AsyncParsableCommand {
 
     private func stopMonitoring() async throws {
         try await self.cluster.withClient { client in
-            let name = try BackupLocation(self.directory).canonicalName
+            let name = try BackupLocation(self.destination).canonicalName
             try await BackupRun.forget(client, destination: name)
             let json = JSONText.object([("forgotten", .text(name))])
             StandardStreams.writeLine(self.cluster.json ? json.line : "backups to \(name) are no longer monitored")
@@ -126,7 +126,7 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     private func show() throws {
-        let views = BackupViews(place: try BackupPlace(self.directory, backup: self.backup), json: self.cluster.json)
+        let views = BackupViews(place: try BackupPlace(self.destination, backup: self.backup), json: self.cluster.json)
         if let key = self.get { return try views.printValue(of: key, in: self.bucket, raw: self.raw) }
         if self.keys {
             return try views.printKeys(KeySelection(bucket: self.bucket, prefixes: self.prefix.map { [$0] } ?? []))
@@ -149,7 +149,7 @@ extension BackupReceipt {
             "cluster  \(self.cluster)",
             "keys     \(self.keys), \(byteText(self.bytes))",
             "users    \(self.users.map { "\($0)" } ?? "not included")",
-            "copied   \(countText(self.keysFetched, "key")), \(byteText(self.bytesWritten)) written in \(seconds) s",
+            "copied   \(countText(self.keysFetched, "record")), \(byteText(self.bytesWritten)) written in \(seconds) s",
         ]
         let pause = self.isConsistent ? "; writes paused for up to \(self.pauseMilliseconds ?? 0) ms" : ""
         lines.append("cut      \(self.consistencyText)\(pause)")
@@ -157,6 +157,7 @@ extension BackupReceipt {
             let names = self.silent.joined(separator: ", ")
             lines.append("silent   \(names) did not respond, but a majority of the replicas of every key did")
         }
+        if !self.deletedBackups.isEmpty { lines.append("deleted  \(self.deletedBackups.joined(separator: ", "))") }
         return lines + ["done"]
     }
 }

@@ -20,6 +20,7 @@ struct BackupViews {
     func printList() throws {
         let destination = self.place.destination
         let receipts = try self.place.all().map { name in (name, Result { try destination.receipt(of: name) }) }
+        if receipts.isEmpty { try destination.checkExists() }
         if self.json { return StandardStreams.writeLine(JSONText.list(try receipts.map { try $0.1.get().json }).line) }
         var table = TextTable([
             .init("BACKUP"), .init("CLUSTER"), .init("KEYS", isNumber: true), .init("BYTES", isNumber: true),
@@ -57,7 +58,10 @@ struct BackupViews {
         }
         if self.json { StandardStreams.writeLine(JSONText.list(documents).line) }
         guard !damaged.isEmpty else { return }
-        StandardStreams.writeError("gyre: \(someOf(damaged)) cannot be restored")
+        StandardStreams.writeError(
+            "gyre: \(someOf(damaged)) cannot be restored. To get an intact backup, delete the damaged file, "
+                + "and run 'gyre backup \(self.place.destination.path)'."
+        )
         throw ExitCode.inputOutput
     }
 

@@ -32,8 +32,8 @@ struct RestoreCommand: AsyncParsableCommand {
     @Argument(
         help: "Directory or s3://BUCKET/PREFIX that holds the backups, or the subdirectory of one backup.",
         completion: .directory)
-    var directory: String
-    @Option(help: "Name of the backup to restore, as shown by 'gyre backup --list DIR'. Default: the newest.")
+    var destination: String
+    @Option(help: "Name of the backup to restore, as shown by 'gyre backup --list DESTINATION'. Default: the newest.")
     var backup: String?
     @Option(help: "Restore only the keys of this bucket.") var bucket: String?
     @Option(
@@ -72,7 +72,7 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     private func restore(_ client: GyreClient) async throws {
-        let place = try BackupPlace(self.directory, backup: self.backup)
+        let place = try BackupPlace(self.destination, backup: self.backup)
         var options = RestoreOptions()
         options.backup = place.backup
         options.selection = KeySelection(bucket: self.bucket, keys: self.keys.map(\.bytes), prefixes: self.prefixes)

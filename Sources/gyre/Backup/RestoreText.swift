@@ -84,7 +84,9 @@ struct RestoreText {
             ]
                 + rest.map { "         " + $0 }
         }
-        rest.append("to replace one key, use --key KEY --overwrite; to keep both values, use --key KEY --into BUCKET")
+        rest.append(
+            "to replace one key, use --backup \(self.report.receipt.backup) --bucket BUCKET --key KEY --overwrite")
+        rest.append("to keep both values, use --into OTHER_BUCKET instead of --overwrite")
         return [
             "newer    kept \(countText(self.report.newer, "key")) written after the backup "
                 + "started; use --overwrite to replace"

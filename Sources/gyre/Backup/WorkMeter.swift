@@ -8,6 +8,13 @@ final class WorkMeter: BackupMeter {
         let start = ContinuousClock.now
         var lastLine = ContinuousClock.now
         var isShown = false
+        /// The first progress since the last message. The time before it was spent waiting, or on other work.
+        var baseline: Baseline?
+    }
+
+    private struct Baseline {
+        let time = ContinuousClock.now
+        let done: Int
     }
 
     private let isQuiet: Bool
@@ -24,14 +31,23 @@ final class WorkMeter: BackupMeter {
     /// The same, also beside JSON.
     func warn(_ text: String) {
         self.end()
+        self.state.withLock { $0.baseline = nil }
         StandardStreams.writeError(text)
     }
 
     func show(_ progress: BackupProgress) {
-        self.show { elapsed in
+        let baseline = self.state.withLock { state -> Baseline in
+            if let baseline = state.baseline, baseline.done < progress.done { return baseline }
+            let baseline = Baseline(done: progress.done)
+            state.baseline = baseline
+            return baseline
+        }
+        self.show { _ in
             let text = "\(progress.done)/\(progress.planned) partitions, \(countText(progress.keys, "key"))"
-            let left = elapsed / Double(max(1, progress.done)) * Double(progress.planned - progress.done)
-            return progress.done > 0 ? text + ", \(UInt64(left.rounded(.up))) s left" : text
+            guard progress.done > baseline.done else { return text }
+            let elapsed = (ContinuousClock.now - baseline.time) / .seconds(1)
+            let left = elapsed / Double(progress.done - baseline.done) * Double(progress.planned - progress.done)
+            return text + ", \(UInt64(left.rounded(.up))) s left"
         }
     }
 

@@ -30,6 +30,7 @@ def test_small_backup_has_few_files_and_later_ones_add_little(cluster):
     subprocess.run(["xxh128sum", "--check", "--quiet", "checksums.txt"], check=True, cwd=store / second["backup"])
     assert [line.split()[-1] for line in offline("backup", store, "--list").stdout.splitlines()] == ["CONSISTENT", "yes", "yes"]
     assert "cut      consistent" in site.run("restore", store).stdout
+    assert f"deleted  {first['backup']}, {second['backup']}\n" in site.run("backup", store, "--keep", "1").stdout
 
 
 def test_older_backup_is_shown_as_not_consistent(cluster):

@@ -197,6 +197,7 @@ def test_keep_spares_the_last_backup_before_a_flush(cluster):
     result = site.run("restore", store, code=None)
     assert site.missing(keys) == 0
     assert result.code != 0 and "would delete 100 keys" in result.stderr
+    assert result.stderr.count("verifying") == 1
     # The spared backup is removed once the keys are back.
     made = site.report("backup", store, "--keep", "1")["backup"]
     assert listed(store) == [made] and not (store / good).exists()

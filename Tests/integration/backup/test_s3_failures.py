@@ -34,6 +34,7 @@ def test_wrong_settings_are_explained(cluster, bucket):
         assert message in wrong.restore(site, code=74).stderr
     late = destination.using(**cluster.clock_offset(-3 * 24 * 3600))
     assert "synchronize the clock" in late.inspect("--list", code=74).stderr
+    assert "no object has this prefix" in destination.inspect("--list", code=74).stderr
     bucket.forbid("write")
     assert_fails(destination, site, bucket, f"cannot write {destination.url}/", "s3:PutObject")
     assert bucket.sizes() == {}
@@ -109,9 +110,6 @@ def test_a_damaged_object_is_named_and_nothing_is_restored(cluster, bucket, dama
 
     records = next(key for key in needed if key.endswith(".records"))
     spoil(records)
-    if damage == "flipped":
-        # A backup checks reused objects only by size, so the operator deletes the one that --verify has named.
-        bucket.delete(records)
     result = destination.backup(site, "--keep", "1")
     assert records.rpartition("/")[2] in result.stderr
     assert_restores(destination, target)
