@@ -165,7 +165,7 @@ struct Rotation {
         for backup in self.backups {
             try await confirmLease()
             // If the removal is interrupted, the marker lets the next backup finish it. A full store must not prevent it.
-            try? store.write(ByteBuffer(), to: "\(backup)/\(BackupNames.marker(of: self.owners[0]))")
+            _ = try? store.write(ByteBuffer(), to: "\(backup)/\(BackupNames.marker(of: self.owners[0]))")
             for name in names { try store.remove("\(backup)/\(name)") }
             try store.removeFolder(backup)
         }
