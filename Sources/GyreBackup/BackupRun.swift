@@ -15,6 +15,8 @@ package final class BackupRun: Sendable {
     /// Long enough for the lease of a killed backup to expire.
     private static let admissionWaitMax = Duration.milliseconds(BackupNotice.leaseMilliseconds) + .seconds(5)
     private static let majorityWaitMax = Duration.seconds(5)
+    /// How long an interrupted backup gets to close its cut.
+    private static let cleanupWaitMax = Duration.seconds(1)
     /// How often a result is sent if no node takes it.
     private static let reportsMax = 3
 
@@ -60,10 +62,12 @@ package final class BackupRun: Sendable {
             // The backup that is running reports its own result.
             throw busy.error
         } catch {
-            await run.reportFailure(error, maxAgeMilliseconds: maxAgeMilliseconds)
+            let cause: any Error = Task.isCancelled ? BackupError("the backup was interrupted") : error
+            // The results are sent from new tasks, because a canceled task sends nothing.
+            await Task { await run.reportFailure(cause, maxAgeMilliseconds: maxAgeMilliseconds) }.value
             throw error
         }
-        await run.reportSuccess()
+        await Task { await run.reportSuccess() }.value
         return receipt
     }
 
@@ -84,6 +88,7 @@ package final class BackupRun: Sendable {
 
     /// Returns only if no other backup can be admitted to the destination for the next seven seconds.
     package func confirmLease() async throws {
+        try Task.checkCancellation()
         guard self.needsLease else { return }
         while true {
             if self.leaseRemaining >= Self.leaseMargin { return }
@@ -129,11 +134,37 @@ package final class BackupRun: Sendable {
             if self.cannotComplete { work.cancel() }
         }
         do {
-            return try await Heartbeat.run(everySeconds: Self.renewalSeconds, beat: beat) { try await work.value }
+            return try await Heartbeat.run(everySeconds: Self.renewalSeconds, beat: beat) {
+                try await Self.value(of: work)
+            }
         } catch {
             if work.isCancelled, self.cannotComplete { throw self.lostLease }
             throw error
         }
+    }
+
+    /// Waits for `work`. If this task is canceled, it cancels `work` and waits only briefly, because an upload can hang.
+    private static func value(of work: Task<BackupReceipt, any Error>) async throws -> BackupReceipt {
+        await Self.waitUnlessCancelled(for: work)
+        guard Task.isCancelled else { return try await work.value }
+        work.cancel()
+        let wait = Task { await Self.waitUnlessCancelled(for: work) }
+        Task {
+            // Nothing cancels this task.
+            try? await Task.sleep(for: Self.cleanupWaitMax)
+            wait.cancel()
+        }
+        await wait.value
+        throw CancellationError()
+    }
+
+    private static func waitUnlessCancelled(for work: Task<BackupReceipt, any Error>) async {
+        let ended = AsyncStream.makeStream(of: Void.self)
+        Task { [continuation = ended.continuation] in
+            _ = await work.result
+            continuation.finish()
+        }
+        for await _ in ended.stream {}
     }
 
     private var cannotComplete: Bool { self.hasLostLease && !self.isStored.load(ordering: .relaxed) }

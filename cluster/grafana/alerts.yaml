@@ -151,13 +151,15 @@ groups:
           description: Until they are reachable, no region can reclaim the disk space of deleted and expired keys. Restore the connection, or remove the unreachable node or region.
 
       # A node that was down has older records for a few seconds, so both backup rules use the newest record of any node.
-      # The failure of a manual backup, which has no --max-age, is reported for one day.
+      # The failure of a manual backup, which has no --max-age, is reported for one day. It is not reported if no backup
+      # to its destination has ever succeeded, because the name was then probably mistyped.
       - alert: GyreBackupFailed
         expr: >-
           max by (job, destination) (gyre_backup_last_failure_timestamp_seconds)
           > max by (job, destination) (gyre_backup_last_success_timestamp_seconds)
           and (max by (job, destination) (gyre_backup_max_age_seconds) > 0
-          or time() - max by (job, destination) (gyre_backup_last_failure_timestamp_seconds) < 86400)
+          or time() - max by (job, destination) (gyre_backup_last_failure_timestamp_seconds) < 86400
+          and max by (job, destination) (gyre_backup_last_success_timestamp_seconds) > 0)
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -2,6 +2,7 @@ import ArgumentParser
 import GyreBackup
 import GyreClient
 import GyreReports
+import Synchronization
 
 /// Copies all keys of a running cluster to a directory or to S3, and shows what is in there.
 struct BackupCommand: AsyncParsableCommand {
@@ -42,10 +43,10 @@ struct BackupCommand: AsyncParsableCommand {
     @Option(
         help: """
             Report the backups to this destination as overdue when the last successful one is older than this, for \
-            example 26h. The limit stays in effect until you change it or use --forget.
+            example 26h. A unit is required. The limit stays in effect until you change it or use --forget.
             """
     )
-    var maxAge: TimeText?
+    var maxAge: MaxAgeText?
     @Flag(
         help: """
             Stop monitoring this destination: clear its --max-age limit and its recorded results. No backup is created \
@@ -107,12 +108,30 @@ struct BackupCommand: AsyncParsableCommand {
         var options = BackupOptions()
         options.keep = self.keep
         options.wantsUsers = !self.noUsers
-        options.maxAge = self.maxAge?.duration
+        options.maxAge = self.maxAge?.time.duration
         try await self.cluster.withClient { client in
-            let receipt = try await Backup(client, try BackupLocation(self.destination), options, meter).run()
+            let backup = Backup(client, try BackupLocation(self.destination), options, meter)
+            let receipt = try await Self.runUntilSignal(backup, meter)
             meter.end()
             if self.cluster.json { return StandardStreams.writeLine(receipt.json.line) }
             for line in receipt.lines { StandardStreams.writeLine(line) }
+        }
+    }
+
+    /// SIGINT and SIGTERM cancel the backup, which then reports its failure and releases its lease.
+    private static func runUntilSignal(_ backup: Backup, _ meter: WorkMeter) async throws -> BackupReceipt {
+        let received = ReceivedSignal()
+        let work = Task { try await backup.run() }
+        let signals = await StopSignals { signal in
+            received.number.store(signal, ordering: .sequentiallyConsistent)
+            work.cancel()
+        }
+        defer { signals.cancel() }
+        do { return try await work.value } catch {
+            let signal = received.number.load(ordering: .sequentiallyConsistent)
+            guard signal != 0 else { throw error }
+            meter.end()
+            throw CommandFailure(.interrupted(by: signal), "the backup was interrupted; run it again to resume")
         }
     }
 
@@ -132,6 +151,20 @@ struct BackupCommand: AsyncParsableCommand {
             return try views.printKeys(KeySelection(bucket: self.bucket, prefixes: self.prefix.map { [$0] } ?? []))
         }
         if self.verify { try views.verify() } else { try views.printList() }
+    }
+}
+
+private final class ReceivedSignal: Sendable {
+    let number = Atomic<Int32>(0)
+}
+
+/// The value of `--max-age`. It needs a unit, because a bare 26 is more likely to mean hours than seconds.
+struct MaxAgeText: ExpressibleByArgument {
+    let time: TimeText
+
+    init?(argument: String) {
+        guard argument.contains(where: \.isLetter), let time = TimeText(argument: argument) else { return nil }
+        self.time = time
     }
 }
 

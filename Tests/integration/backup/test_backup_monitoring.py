@@ -54,6 +54,7 @@ def test_failed_and_overdue_backups_are_reported_for_each_destination(cluster, t
     nodes = cluster(3, partitions=8)
     first, _, last = nodes
     scheduled, manual = str(tmp_path / "mount/daily"), str(tmp_path / "manual")
+    assert "--max-age" in first.gyre("backup", manual, "--max-age=26", code=64).stderr
     assert states(first) == {}
     (tmp_path / "mount").write_text("a file is in the way")
     first.gyre("backup", scheduled, "--max-age=1ms", code=74)
@@ -120,15 +121,22 @@ def test_command_of_the_systemd_unit_works_with_authentication(cluster, tmp_path
     assert [state["max_age_s"] for state in states(node).values()] == [26 * 3_600, 3_600]
 
 
-def test_second_backup_to_s3_is_refused_and_is_not_a_failure(cluster):
+def test_second_backup_to_s3_is_refused_until_the_first_is_interrupted(cluster):
     nodes = cluster(3, partitions=8)
     assert "another backup" not in backup_with_invalid_endpoint(nodes[0]).stderr
     failure = states(nodes[0])[BUCKET]["last_failure_ms"]
     assert failure
-    with hanging_backup(nodes):
+    with hanging_backup(nodes) as running:
         assert f"another backup to {BUCKET} is running" in backup_with_invalid_endpoint(nodes[1], code=74).stderr
         state = states(nodes[2])[BUCKET]
         assert (state["running"], state["last_failure_ms"]) == (True, failure)
+
+        running.terminate()
+        assert running.communicate(timeout=20)[1].endswith("the backup was interrupted; run it again to resume\n")
+        assert running.returncode == 143
+        state = states(nodes[2])[BUCKET]
+        assert not state["running"] and state["last_failure_ms"] > failure
+        assert "another backup" not in backup_with_invalid_endpoint(nodes[0]).stderr
     assert all("hidden-secret" not in node.log_path.read_text() + (node.data / "backups.json").read_text() for node in nodes)
 
 

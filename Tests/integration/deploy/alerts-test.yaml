@@ -153,11 +153,15 @@ tests:
       - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="a",destination="never"}', values: _x30 1800x90 }
       - { series: 'gyre_backup_max_age_seconds{job="gyre",instance="a",destination="never"}', values: _x30 3600x90 }
       - { series: 'gyre_backup_monitored_since_timestamp_seconds{job="gyre",instance="a",destination="never"}', values: _x30 1800x90 }
-      # A manual backup failed 23 hours before the test's time 0.
-      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a",destination="manual"}', values: -90000x120 }
-      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="a",destination="manual"}', values: -82800x120 }
+      # A manual backup has failed after a success, and another to a mistyped destination.
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a",destination="manual"}', values: 30x120 }
+      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="a",destination="manual"}', values: 60x120 }
       - { series: 'gyre_backup_max_age_seconds{job="gyre",instance="a",destination="manual"}', values: 0x120 }
       - { series: 'gyre_backup_monitored_since_timestamp_seconds{job="gyre",instance="a",destination="manual"}', values: 0x120 }
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a",destination="typo"}', values: 0x120 }
+      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="a",destination="typo"}', values: 60x120 }
+      - { series: 'gyre_backup_max_age_seconds{job="gyre",instance="a",destination="typo"}', values: 0x120 }
+      - { series: 'gyre_backup_monitored_since_timestamp_seconds{job="gyre",instance="a",destination="typo"}', values: 0x120 }
     promql_expr_test:
       - expr: count by (alertname, destination) (ALERTS{alertname=~"GyreBackup.*", alertstate="firing"})
         eval_time: 55m
@@ -167,11 +171,23 @@ tests:
       - expr: count by (alertname, destination) (ALERTS{alertname=~"GyreBackup.*", alertstate="firing"})
         eval_time: 80m
         exp_samples:
+          - { labels: '{alertname="GyreBackupFailed", destination="manual"}', value: 1 }
           - { labels: '{alertname="GyreBackupFailed", destination="never"}', value: 1 }
           - { labels: '{alertname="GyreBackupOverdue", destination="stopped"}', value: 1 }
       - expr: count by (alertname, destination) (ALERTS{alertname=~"GyreBackup.*", alertstate="firing"})
         eval_time: 100m
         exp_samples:
+          - { labels: '{alertname="GyreBackupFailed", destination="manual"}', value: 1 }
           - { labels: '{alertname="GyreBackupFailed", destination="never"}', value: 1 }
           - { labels: '{alertname="GyreBackupOverdue", destination="stopped"}', value: 1 }
           - { labels: '{alertname="GyreBackupOverdue", destination="never"}', value: 1 }
+
+  - name: the failure of a manual backup is reported for one day
+    interval: 4m
+    input_series:
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a",destination="manual"}', values: 30x370 }
+      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="gyre",instance="a",destination="manual"}', values: 60x370 }
+      - { series: 'gyre_backup_max_age_seconds{job="gyre",instance="a",destination="manual"}', values: 0x370 }
+      - { series: 'gyre_backup_monitored_since_timestamp_seconds{job="gyre",instance="a",destination="manual"}', values: 0x370 }
+    alert_rule_test:
+      - { eval_time: 24h5m, alertname: GyreBackupFailed, exp_alerts: [] }
