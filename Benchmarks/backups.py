@@ -49,7 +49,7 @@ def measure(task: Callable[[], dict[str, Any]], load: Callable[[], Result] | Non
 def row(title: str, runs: list[Run], data_bytes: float = 0) -> list[str]:
     seconds = statistics.median(run.seconds for run in runs)
     pauses = [run.receipt["pause_ms"] for run in runs if run.receipt.get("pause_ms") is not None]
-    cells = [title, f"{seconds:.1f}", f"{data_bytes / seconds / 1e6:.0f}" if data_bytes else "", f"{max(pauses):.0f}" if pauses else ""]
+    cells = [title, f"{seconds:.1f}" if seconds else "", f"{data_bytes / seconds / 1e6:.0f}" if data_bytes else "", f"{max(pauses):.0f}" if pauses else ""]
     windows = [window for run in runs for window in run.windows]
     if not windows:
         return [*cells, "", "", ""]
@@ -63,9 +63,9 @@ def backup_rows(rig: Rig, nodes: Cluster, program: str, data_bytes: float) -> Ta
     store = rig.directory / "backups"
     load = partial(rig.load, resp_ports(nodes), WRITES, WINDOW_SECONDS, HOT_KEYS)
     back_up = partial(nodes[0].json, "backup", store, binary=program, timeout=TIMEOUT)
-    table = [row("Full backup, idle cluster", [measure(back_up, None)], data_bytes)]
+    table = [row("Full backup, no clients", [measure(back_up, None)], data_bytes)]
     shutil.rmtree(store)
-    table.append(row("64 writers, no backup", [Run(WINDOW_SECONDS, {}, [load()]) for _ in range(5)]))
+    table.append(row("64 writers, no backup", [Run(0, {}, [load()]) for _ in range(5)]))
     table.append(row("Full backup, 64 writers", [measure(back_up, load)], data_bytes))
     table.append(row("Incremental backup, 64 writers", [measure(back_up, load) for _ in range(INCREMENTAL_BACKUPS)]))
     (target,) = rig.cluster(nodes[0].binary, 1)
