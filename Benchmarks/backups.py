@@ -49,7 +49,12 @@ def measure(task: Callable[[], dict[str, Any]], load: Callable[[], Result] | Non
 def row(title: str, runs: list[Run], data_bytes: float = 0) -> list[str]:
     seconds = statistics.median(run.seconds for run in runs)
     pauses = [run.receipt["pause_ms"] for run in runs if run.receipt.get("pause_ms") is not None]
-    cells = [title, f"{seconds:.1f}" if seconds else "", f"{data_bytes / seconds / 1e6:.0f}" if data_bytes else "", f"{max(pauses):.0f}" if pauses else ""]
+    cells = [
+        title,
+        f"{seconds:.1f}" if seconds else "",
+        f"{data_bytes / seconds / 1e6:.0f}" if data_bytes else "",
+        f"{max(pauses):.0f}" if pauses else "",
+    ]
     windows = [window for run in runs for window in run.windows]
     if not windows:
         return [*cells, "", "", ""]
