@@ -5,6 +5,7 @@ import os
 import re
 import signal
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from threading import Event
 
@@ -22,13 +23,17 @@ def bytes_read(process):
     return int(re.search(r"rchar: (\d+)", Path(f"/proc/{process.pid}/io").read_text())[1])
 
 
-def back_up_while_killing(site, store, victim):
-    """Kills a node after the cut, when the backup has received an eighth of the data."""
+def add_ballast(site):
+    assert set(site.call(*(("SET", key, os.urandom(BALLAST_VALUE_BYTES)) for key in BALLAST))) == {"OK"}
+
+
+def back_up_around(event, site, store):
+    """Calls `event` after the cut, when the backup has received an eighth of the data."""
     with site.background("backup", store, "--json", "--timeout=10s") as backup:
         eighth = len(BALLAST) * BALLAST_VALUE_BYTES // 8
         until(lambda: backup.poll() is not None or bytes_read(backup) > eighth, "the backup copies records", interval=0.001)
         backup.send_signal(signal.SIGSTOP)
-        victim.kill()
+        event()
         backup.send_signal(signal.SIGCONT)
         output, _ = backup.communicate(timeout=120)
         assert backup.returncode == 0, output
@@ -57,7 +62,7 @@ def check_restored(cluster, store, receipt, acknowledged):
 )
 def test_restored_sums_and_jobs_are_exact(cluster, size, strict, rounds):
     site = Site(cluster(size, partitions=64, strict_redis=strict))
-    assert set(site.call(*(("SET", key, os.urandom(BALLAST_VALUE_BYTES)) for key in BALLAST))) == {"OK"}
+    add_ballast(site)
     data = MovingData(cluster, site.nodes[:2])
     taken = []
 
@@ -73,13 +78,30 @@ def test_restored_sums_and_jobs_are_exact(cluster, size, strict, rounds):
             victim = site.nodes[2 + number % (size - 2)]
             incremental = cluster.directory / "incremental"
             back_up(incremental)
-            back_up(cluster.directory / f"full{number}", lambda store, victim=victim: back_up_while_killing(site, store, victim))
+            back_up(cluster.directory / f"full{number}", partial(back_up_around, victim.kill, site))
             assert back_up(incremental)["silent"] == [victim.name]
             # The node is back, but other nodes may still hold hints for it.
             victim.start()
             back_up(incremental)
     for store, receipt, acknowledged in taken:
         check_restored(cluster, store, receipt, acknowledged)
+
+
+def test_ring_change_and_flush_during_the_copy_do_not_affect_the_backup(cluster):
+    site = Site(cluster(3, partitions=64))
+    add_ballast(site)
+    values = site.call(("MGET", *BALLAST))
+
+    def move_and_delete():
+        site.run("replicas", 1, "--yes", "--wait")
+        assert site.call(("FLUSHALL",), ("SET", "later", 1)) == ["OK", "OK"]
+
+    store = cluster.directory / "backups"
+    receipt = back_up_around(move_and_delete, site, store)
+    assert (receipt["keys"], receipt["consistent"], receipt["silent"]) == (len(BALLAST), True, [])
+    target = single(cluster, "target")
+    target.run("restore", store)
+    assert target.call(("MGET", *BALLAST)) == values
 
 
 @pytest.mark.long
