@@ -37,7 +37,11 @@ extension Node {
     /// Why this node neither opens nor accepts links now; nil if it does.
     var linkObstacle: String? {
         let name = self.membership.me.name
-        if let cause = self.regions.removal { return cause.text(for: self.regions.name) }
+        if let cause = self.regions.removal {
+            // A `gyre region add` in the other region shows this text if its connection is refused before its hello is read.
+            return cause == .removed
+                ? LinkHello.objection(toRemoved: self.regions.name) : cause.text(for: self.regions.name)
+        }
         if let member = self.membership.members.first(where: { $0.state != .removed && $0.hasLinksOff }) {
             return "\(member.name) runs with --region-links off"
         }

@@ -228,7 +228,7 @@ extension LinkHello {
         return name.isEmpty ? "(unknown)" : name
     }
 
-    fileprivate static func objection(toRemoved region: String) -> String {
+    static func objection(toRemoved region: String) -> String {
         "region \(region) was removed; to link it again, first restart all its nodes with empty data directories"
     }
 
