@@ -63,7 +63,8 @@ def test_growing_beyond_three_nodes_is_not_silent(cluster):
     assert COMMAND in first.json("plan", "replicas", "2")["notes"][0]
 
     nodes.add(hold=True, wait=False)
-    until(lambda: first.json("join")["joining"] == ["n4"], "n4 waits to join")
+    # A command can ask any member, but through the admin socket it asks only that node.
+    until(lambda: all(node.json("join", admin=True)["joining"] == ["n4"] for node in nodes[:3]), "all nodes know that n4 waits to join")
     assert COMMAND in first.gyre("plan", "join", "n4").stdout
     assert "the setting matters only" in first.gyre("strict-redis").stdout
     assert COMMAND in first.gyre("join", "n4", "--wait").stderr
