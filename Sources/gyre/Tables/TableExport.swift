@@ -24,7 +24,7 @@ enum TableExport {
                 let names = try page.filter { seen.insert(SourceKey(0, $0).digest).inserted }.map {
                     try objectName(bucket, KeyText($0))
                 }
-                try await cluster.read(names: names) { place, response, time in
+                try await cluster.readWhole(names: names) { place, response, time in
                     let now = time.milliseconds
                     let rows = try Self.rows(in: response, key: names[place].key, at: now)
                     for row in rows { try writer.add(row, at: now) }

@@ -141,7 +141,7 @@ struct TableImport {
     private func plans(for keys: [[TableRow]], _ names: [ObjectName]) async throws -> [Result<Plan, GyreError>] {
         var plans: [Result<Plan, GyreError>] = []
         do {
-            try await self.cluster.read(names: names) { place, response, time in
+            try await self.cluster.readWhole(names: names) { place, response, time in
                 plans.append(self.plan(for: keys[place], response, at: time.milliseconds))
             }
             return plans

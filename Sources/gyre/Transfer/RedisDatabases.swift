@@ -118,7 +118,24 @@ final class RedisDatabases: Sendable {
         }
     }
 
-    func read(names all: [ObjectName], _ body: (Int, ClientResponse, WallTime) throws -> Void) async throws {
+    /// As `read(names:)`, but also reads collections above 32 MiB, which a node sends only as journals. Only a list in segments remains
+    /// `longList`.
+    func readWhole(names: [ObjectName], _ body: (Int, ClientResponse, WallTime) throws -> Void) async throws {
+        try await self.read(names: names) { place, response, now in
+            guard response == .failed(.longList) else { return try body(place, response, now) }
+            let converted = try await self.readJournal(names[place])
+            try body(place, converted, WallTime(milliseconds: self.now))
+        }
+    }
+
+    private func readJournal(_ name: ObjectName) async throws -> ClientResponse {
+        let response = try await Self.patiently { try await self.client.stored(name) }
+        guard case .found(let record) = response, let siblings = try? Siblings(encoded: record) else { return response }
+        guard siblings.versions.segments.isEmpty else { return .failed(.longList) }
+        return .found(record: siblings.withoutJournals().encoded)
+    }
+
+    func read(names all: [ObjectName], _ body: (Int, ClientResponse, WallTime) async throws -> Void) async throws {
         var (start, width) = (0, 8)
         while start < all.count {
             let names = all[start...].prefix(width)
@@ -126,7 +143,7 @@ final class RedisDatabases: Sendable {
             let now = WallTime(milliseconds: self.now)
             var bytes = 1
             for response in responses {
-                try body(start, response, now)
+                try await body(start, response, now)
                 if case .found(let record) = response { bytes += record.readableBytes }
                 start += 1
             }
