@@ -27,6 +27,10 @@ class Upgrade:
         self.nodes = cluster(count, binary=old, wait=False, strict_redis="on" if count > 3 else None)
         self.nodes[0].configure(seed=[node.address for node in self.nodes[1:]])
         self.wait_until_healthy(old)
+        if count > 3:
+            # The clients expect to read their own writes, which is not guaranteed if a fallback node counts toward a quorum.
+            for bucket in "default", "load":
+                assert self.gyre(old, "bucket", "set", bucket, "sloppy=off", "--timeout=10s").code == 0
         # Nodes of 8569ea5 have neither scripts nor MULTI.
         self.old_has_scripts = not is_error(self.nodes[0].client()("EVAL", "return 1", 0))
         old_format = self.formats()["read_by_all"]
