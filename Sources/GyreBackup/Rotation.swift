@@ -105,6 +105,12 @@ struct Rotation {
         guard let count else { return }
         let (gone, spared) = Self.outdated(of: older + [made], keep: max(1, count))
         self.backups += gone
+        if !made.isConsistent, let last = older.last(where: \.isConsistent),
+            gone.contains(last.backup)
+        {
+            self.backups.removeAll { $0 == last.backup }
+            self.remarks.append("keeping backup \(last.backup) despite --keep, because no later backup is consistent")
+        }
         self.outdatedBackups = gone
         for receipt in spared {
             self.remarks.append(
