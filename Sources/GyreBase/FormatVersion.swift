@@ -82,8 +82,10 @@ extension FormatVersion {
     package static let regionReplay = Self(rawValue: 23)
     /// Nodes take consistent cuts for backups, and admit one backup per destination.
     package static let backupCuts = Self(rawValue: 24)
+    /// Nodes report changed keys to the nodes whose clients cache values. An older program would report none.
+    package static let tracking = Self(rawValue: 25)
     /// The format that this program reads, and writes once all members read it.
-    package static let newest = Self.backupCuts
+    package static let newest = Self.tracking
 
     /// Every format, oldest first. `FormatTableTests` compares it with docs/operating/upgrade.md.
     package static let table = [
@@ -111,6 +113,7 @@ extension FormatVersion {
         Row(.largeValues, firstRelease: "0.19.0", diskUpgrade: .automatic),
         Row(.regionReplay, firstRelease: "0.20.0", diskUpgrade: .automatic),
         Row(.backupCuts, firstRelease: "0.21.0", diskUpgrade: .never),
+        Row(.tracking, firstRelease: "0.22.0", diskUpgrade: .never),
     ]
 }
 

@@ -84,7 +84,7 @@ spec:
             matchLabels: { app: gyre }
       containers:
         - name: gyre
-          image: gyre:0.21.0
+          image: gyre:0.22.0
           command: [/usr/bin/gyre, serve]
           env:
             - name: GYRE_NAME
