@@ -33,6 +33,8 @@ final class CollectionCache {
     private unowned let store: any Store
     private let timeouts: Timeouts
     let loader: CollectionLoader
+    /// See `Executor.onExpiringFields`.
+    var onExpiringFields: ((KeyState) -> Void)?
     /// How much of the memory it takes at most.
     let bytesMax: Int
     private var known: [ObjectName: Known] = [:]
@@ -97,6 +99,7 @@ final class CollectionCache {
             self.read(again) { result in
                 guard case .success(var whole) = result else { return then(result) }
                 whole.lock = get.lock
+                if whole.hasExpiringFields { self.onExpiringFields?(whole) }
                 then(whole.isHollow && whole.context == key.context ? .success(whole) : head)
             }
         }

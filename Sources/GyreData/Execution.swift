@@ -351,6 +351,7 @@ package final class Execution {
 
     /// Runs the work, or goes on with it after a pause.
     package func resume() {
+        self.transaction.isShared = self.jobs.count > 1
         while self.applied < self.jobs.count {
             let additions = self.transaction.additions
             let progress = self.jobs[self.applied].work.apply(to: &self.transaction)
@@ -415,6 +416,9 @@ package final class Execution {
             }
             for place in self.transaction.keys.indices where self.transaction.keys[place].isScanned {
                 self.executor.cache.noteScan(of: self.transaction.keys[place].name)
+            }
+            if let observer = self.executor.cache.onExpiringFields {
+                for key in self.transaction.keys where key.hasExpiringFields { observer(key) }
             }
             if !self.mode.contains(.readOnly) || !self.transaction.messages.isEmpty {
                 self.executor.onCommit(self.transaction)

@@ -157,6 +157,11 @@ package final class Executor {
     package var wantsEvents = false
     /// Hears of each commit before its work does.
     package var onCommit: (borrowing Transaction) -> Void = { _ in }
+    /// Hears of each hash with expiring fields that was read or written, before the work does.
+    package var onExpiringFields: ((KeyState) -> Void)? {
+        get { self.cache.onExpiringFields }
+        set { self.cache.onExpiringFields = newValue }
+    }
 
     private let client: UInt64
     private var sequence = Executor.firstSequence

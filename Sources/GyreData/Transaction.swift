@@ -62,6 +62,8 @@ package struct Transaction: Sendable {
     private(set) var additions = 0
     /// Whether work should keep a copy of it, by which it can undo a command. The copy slows down changes of collections.
     package internal(set) var allowsUndo = false
+    /// Whether it may combine the work of several clients.
+    package internal(set) var isShared = false
     /// All keys that were read.
     package private(set) var keys: [KeyState] = []
     /// By how much commands have made them grow: in the bytes that they are stored in, and in memory.
@@ -147,6 +149,14 @@ package struct Transaction: Sendable {
 
     /// Whether the command has changed one of its keys.
     package var isChangedByCommand: Bool { self.bound.contains { self.keys[$0].changedAt > self.boundAt } }
+
+    /// Those of its keys that the command has changed.
+    package var namesChangedByCommand: [ObjectName] {
+        self.bound.filter { self.keys[$0].changedAt > self.boundAt }.map { self.keys[$0].name }
+    }
+
+    /// The keys that have to be written.
+    package var namesToWrite: [ObjectName] { self.keys.filter(\.needsWrite).map(\.name) }
 
     /// Notes what the command has made of a key, if it has changed it. A key that does not exist any more is reported as `del` instead, or with
     /// `isRemoval` afterwards.

@@ -265,6 +265,7 @@ package struct Node: ~Copyable {
             self.withMembership { membership, _, _ in membership.onRefused(by: address) }
         case .peerDown(let node): self.onPeerDown(node, random: &random)
         case .notify(let span): self.notify(for: span)
+        case .reportStored(let isOn): self.reportStored(isOn)
         case .tune(let tuning): self.tune(tuning)
         case .rest:
             self.checkpointTrees()

@@ -56,6 +56,8 @@ package enum NodeInput: Sendable {
     case tick
     /// Clients want to be notified of all changes and expiries for so long.
     case notify(TimeSpan)
+    /// Turns the events `stored` and `expired` on or off for client-side caching.
+    case reportStored(Bool)
     /// An operator has changed settings.
     indirect case tune(Tuning)
     /// The process is about to end and nothing more will be asked: write down what is costly to find out again.
@@ -142,6 +144,8 @@ package enum NodeEvent: Hashable, Sendable {
     case collecting([TombstoneMark])
     /// A write of a client of this node, or of another region, was acknowledged. Reported for lists and sorted sets, and after `NodeInput.notify` for all.
     indirect case changed(Change)
+    /// The local record of a key has changed, and now has this digest. Reported after `NodeInput.reportStored`.
+    case stored(ObjectName, digest: UInt64)
     /// News of another region, for people.
     indirect case region(String, String)
     /// A region was linked or removed, or an attempt to link one has ended.

@@ -47,6 +47,10 @@ package protocol RedisHost: Store {
     func sendToRegions(_ message: ByteBuffer, on channel: ByteBuffer)
     /// Has the node report all changes and expiries for so long.
     func reportChanges(for span: TimeSpan)
+    /// Has the node report every change that its disk stores, and expiries, or ends that.
+    func reportStoredChanges(_ isOn: Bool)
+    /// Whether every member reads that format, including those that are down.
+    func allMembersRead(_ format: FormatVersion) -> Bool
 
     /// The SHA-1 of a script, in hexadecimal.
     func hash(ofScript body: ByteBuffer) -> String

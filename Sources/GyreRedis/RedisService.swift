@@ -20,6 +20,8 @@ package final class RedisService {
         case offers = "\0offers"
         /// Blocked clients register at the owners of their keys, which wake them.
         case waiters = "\0waiters"
+        /// Nodes with tracking clients subscribe to the changes of the others.
+        case tracking = "\0tracking"
 
         /// The first format whose nodes understand the channel.
         var format: FormatVersion {
@@ -28,6 +30,7 @@ package final class RedisService {
             case .subscribers: .subscriptionCounts
             case .offers: .streams
             case .waiters: .directMessages
+            case .tracking: .tracking
             }
         }
 
@@ -63,6 +66,10 @@ package final class RedisService {
     private(set) lazy var notifications = Notifications(self)
     private(set) lazy var sentinel = Sentinel(self)
     private(set) lazy var monitors = Monitors(self)
+    private(set) lazy var tracking = Tracking(self)
+    private(set) lazy var changeReporter = ChangeReporter(self)
+    /// The connected clients, by their IDs.
+    var clients: [UInt64: ClientReference] = [:]
     /// Scripts that run or wait for a thread, and flushes under way.
     var (scriptsRunning, flushes) = (0, 0)
     /// Commands that are done though their clients are gone.
@@ -115,6 +122,8 @@ package final class RedisService {
         self.blocked.reviewRouting()
         self.waiterRegistry.onTick(at: now)
         self.fillReports.onTick(at: now)
+        self.changeReporter.onTick(at: now)
+        self.tracking.onTick(at: now)
         guard now >= self.secondAt else { return }
         self.secondAt = now.advanced(by: .seconds(1))
         self.traffic.beginSecond(at: now)
@@ -143,6 +152,7 @@ package final class RedisService {
     /// Keys have expired.
     package func onExpired(_ names: [ObjectName]) {
         for name in names { self.notifications.send(KeyEvent(name, .expired, "expired")) }
+        for name in names { self.changeReporter.report(.expired(name)) }
     }
 
     /// A link to another node has opened, which may just have started.
@@ -151,6 +161,7 @@ package final class RedisService {
         self.notifications.onPeerUp(node)
         self.subscriptionExchange.onPeerUp(node)
         self.blocked.onPeerUp(node)
+        self.tracking.onPeerUp(node)
         self.sentinel.onPeerUp(node)
     }
 
@@ -158,6 +169,8 @@ package final class RedisService {
     package func onPeerDown(_ node: NodeID) {
         self.links.remove(node)
         self.subscriptionExchange.onPeerDown(node)
+        self.changeReporter.endStream(to: node)
+        self.tracking.onPeerDown(node)
         self.sentinel.onPeerDown(node)
     }
 
@@ -172,6 +185,7 @@ package final class RedisService {
             // An older node forwards whatever a client publishes on this channel.
             guard !self.links.older.contains(node), let message = WaiterMessage(decoding: message) else { return }
             self.receive(message, from: node)
+        case .tracking: self.receiveTracking(message, from: node)
         case .offers: self.sentinel.receive(message, from: node)
         // Older nodes let clients publish there.
         case nil: if !SentinelChannels.contains(channel) { self.subscriptions.deliver(message, on: channel) }
@@ -198,6 +212,7 @@ package final class RedisService {
     private func onCommit(_ transaction: borrowing Transaction) {
         for (message, channel) in transaction.messages { self.publish(message, on: channel) }
         self.blocked.onFilled(transaction.keys.compactMap { $0.isFilled ? $0.name : nil })
+        self.tracking.onCommit(transaction)
         for event in transaction.events ?? [] { self.notifications.send(event) }
     }
 

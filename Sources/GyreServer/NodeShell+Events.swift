@@ -58,15 +58,18 @@ extension NodeShell {
         case .accessMode(let mode):
             self.log.notice("authentication mode changed", metadata: ["mode": "\(mode.text)"])
             self.refreshAccess()
+            self.redis.onRightsChange()
         case .user(let name, let isEnabled):
             self.log.notice("user changed", metadata: ["user": "\(name)", "enabled": "\(isEnabled)"])
             self.refreshAccess()
+            self.redis.onRightsChange()
         case .region(let region, let news):
             self.log.notice("region status changed", metadata: ["region": "\(region)", "news": "\(news)"])
         case .linkChanged(let change): self.auditLink(change)
         case .published(let channel, let message): self.redis.publishInRegion(message, on: channel)
         case .collecting(let marks): self.redis.onCollecting(marks)
         case .expired(let names): self.redis.onExpired(names)
+        case .stored(let name, let digest): self.redis.onStored(name, digest: digest)
         case .changed(let change): self.redis.onChange(change)
         case .slow(let slow):
             self.notice("slow request", self.metadata(of: slow))

@@ -12,20 +12,33 @@ struct ExpiryNotices {
     static let interval = TimeSpan.milliseconds(500)
 
     var until = Instant.start
+    /// Whether a node has tracking clients, so that every stored change is reported too.
+    var reportsStored = false
     /// Where the next look begins, which is none before that moment.
     var place = EndingPlace(.firstExpiry)
     var lookAt = Instant.start
     /// What the look under way is about.
     var moment: WallTime?
+
+    func areWanted(at now: Instant) -> Bool { self.reportsStored || now < self.until }
 }
 
 extension Node {
     /// Somebody wants to hear it for so long from now on.
     mutating func notify(for span: TimeSpan) {
-        if self.now.instant >= self.notices.until {
-            self.notices.place = EndingPlace(Ending(rawValue: max(1, self.now.wall.milliseconds)))
-        }
+        self.beginExpiryNotices()
         self.notices.until = self.now.instant.advanced(by: span)
+    }
+
+    mutating func reportStored(_ isOn: Bool) {
+        self.beginExpiryNotices()
+        self.notices.reportsStored = isOn
+    }
+
+    /// Skips the keys that have expired while no notices were wanted.
+    private mutating func beginExpiryNotices() {
+        guard !self.notices.areWanted(at: self.now.instant) else { return }
+        self.notices.place = EndingPlace(Ending(rawValue: max(1, self.now.wall.milliseconds)))
     }
 
     /// Reports an acknowledged write. The node that its client asked does that, and not the coordinator: so it is reported once, also while some
@@ -43,7 +56,7 @@ extension Node {
 
     /// Looks for what has ended since the last time.
     mutating func noticeExpired() {
-        guard self.now.instant < self.notices.until, self.notices.moment == nil, !self.isTimeDisputed,
+        guard self.notices.areWanted(at: self.now.instant), self.notices.moment == nil, !self.isTimeDisputed,
             self.now.instant >= self.notices.lookAt
         else { return }
         self.notices.moment = self.now.wall

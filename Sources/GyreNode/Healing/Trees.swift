@@ -9,7 +9,9 @@ import NIOCore
 extension Node {
     /// A write changed the record of an object here. Told in the order in which the store changed.
     mutating func noteChange(_ change: RecordChange?, of name: ObjectName) {
-        guard let change, self.trees.options.isOn else { return }
+        guard let change else { return }
+        if self.notices.reportsStored { self.event(.stored(name, digest: change.after.rawValue)) }
+        guard self.trees.options.isOn else { return }
         // A node on its way out must look once more at a partition that it has seen empty.
         if self.membership.me.state == .leaving { self.ringChange.cleanCount = 0 }
         if !self.ringChange.handovers.isEmpty { self.ringChange.spoilHandover(of: self.leaf(of: name.token).partition) }

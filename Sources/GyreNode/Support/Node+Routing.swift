@@ -1,5 +1,6 @@
 package import GyreBase
 import GyreCausality
+import GyreMembership
 import GyreRing
 
 /// What the Redis layer needs to send a message only to the nodes that it concerns.
@@ -13,6 +14,11 @@ extension Node {
     package var routingStamp: UInt64 {
         let rings = self.ring.hash &+ 3 &* (self.otherRing?.hash ?? 0)
         return self.peers.reachable.reduce(rings) { $0 &* 0x100_0000_01B3 &+ $1.rawValue }
+    }
+
+    /// Whether every member reads that format, including those that are down.
+    package func allMembersRead(_ format: FormatVersion) -> Bool {
+        self.membership.members.allSatisfy { $0.state == .removed || $0.format >= format }
     }
 
     /// Whether a peer is connected and alive, and its disk has not stalled.

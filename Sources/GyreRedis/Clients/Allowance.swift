@@ -100,6 +100,11 @@ package final class Allowance: Rights {
 
     package func sees(_ name: ObjectName) -> Bool { !self.visible([name.key], in: name.bucket).isEmpty }
 
+    package func mayRead(_ name: ObjectName) -> Bool {
+        self.lack(of: .bucket(.read, name.bucket)) == nil
+            && self.objection(to: .read, on: name.key, in: name.bucket) == nil
+    }
+
     package func seesAll(of bucket: ByteBuffer) -> Bool {
         self.lack(of: .bucket(.list, bucket)) == nil && self.objection(to: .read, on: nil, in: bucket) == nil
     }

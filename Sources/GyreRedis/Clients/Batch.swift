@@ -80,6 +80,8 @@ final class Batch: Work {
         (self.calls, self.user) = (calls, user)
         (self.watch, self.isReadOnly, self.service) = (watch, isReadOnly, service)
         self.reservation = Reservation(in: service.memory)
+        guard !scripts.isEmpty else { return }
+        for case (.script(let script), let call) in zip(parts, calls) { script.fate.isTracked = call.tracked != nil }
     }
 
     var hasScript: Bool { !self.scripts.isEmpty }
@@ -178,6 +180,7 @@ final class Batch: Work {
             guard transaction.missing.isEmpty else { return .paused(self.readMissing) }
             // A limit is nothing that a client of Redis expects of one command, so none takes effect.
             if reply.isFailure { return self.abandon(reply) }
+            self.calls[self.replies.count].tracked?.note(command.flags(for: arguments), on: names, in: transaction)
         case .script:
             let count = self.consecutiveScriptCount(withinCommand: took >= Self.turnMost)
             return .paused { self.runScripts(count, in: $0) }
@@ -236,6 +239,9 @@ final class Batch: Work {
             self.scriptsRun += outcomes.count
             self.hasUnreservedGrowth = true
             for outcome in outcomes where self.refusal == nil {
+                if case .script(let script) = self.parts[self.replies.count] {
+                    self.calls[self.replies.count].tracked?.note(script.fate.keyUse, in: execution.transaction)
+                }
                 switch outcome.result {
                 case .failure(let error): self.refusal = .error(error.text)
                 case .success(let reply): self.refusal = self.keep(reply, bytes: outcome.bytes)
@@ -246,6 +252,7 @@ final class Batch: Work {
     }
 
     func restart() {
+        for call in self.calls { call.tracked?.forget() }
         self.replies = []
         self.refusal = nil
         self.scriptsRun = 0
@@ -260,6 +267,11 @@ final class Batch: Work {
         if error != .tooLarge { self.noteTraffic() }
         let replies = self.replies.takeAll()
         let refusal = error == nil || error == .abandoned ? self.refusal : error.map(Reply.init)
+        if refusal == nil {
+            for call in self.calls { call.tracked?.finish() }
+        } else {
+            for call in self.calls { call.tracked?.forget() }
+        }
         let failedPart = error == .abandoned && replies.count < self.parts.count ? replies.count : nil
         self.done.take()?(
             refusal.map { .failure(Refusal(reply: $0, cause: error, failedPart: failedPart)) } ?? .success(replies))

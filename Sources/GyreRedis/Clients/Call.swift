@@ -7,6 +7,8 @@ struct Call {
     /// The bucket that its client had chosen.
     let database: ByteBuffer
     let user: User
+    /// Nil unless its client tracks keys.
+    var tracked: TrackedCall?
 
     /// Why it may not take effect now; nil if it may.
     var refusal: Reply? { self.user.rights()?.refusal(of: self.command, self.arguments, in: self.database) }
@@ -26,6 +28,8 @@ extension [Call] {
 extension Client {
     /// That command, as the client sends it now.
     func call(_ command: Command, _ arguments: Arguments) -> Call {
-        Call(command: command, arguments: arguments, database: self.state.bucket, user: self.user)
+        Call(
+            command: command, arguments: arguments, database: self.state.bucket, user: self.user,
+            tracked: self.trackedCall)
     }
 }

@@ -260,6 +260,7 @@ extension Client {
         self.pipeline.removeFirst()
         if command.isSilent { self.connection?.wake() } else { self.connection?.write(reply, command.version) }
         if command.releasesMessages { self.releaseMessages() }
+        self.tracker?.sendDue()
         guard command.refusedBehind > 0 else { return }
         self.heldBytes -= command.refusedBehind * Reply.overloaded.bytesExpected
         self.connection?.writeOverloaded(times: command.refusedBehind)

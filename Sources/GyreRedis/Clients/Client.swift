@@ -61,6 +61,8 @@ package final class Client {
     private(set) var hasLeft = false
     /// What it has subscribed to; nil if it never has.
     var subscriber: Subscriber?
+    /// Nil unless it has turned `CLIENT TRACKING` on.
+    var tracker: Tracker?
     var written = WrittenBuckets()
 
     /// `number` counts the connections of the node.
@@ -70,6 +72,7 @@ package final class Client {
         self.requests = Account(most: .max, of: service.requests)
         self.queued = Reservation(in: self.requests)
         self.held = Reservation(in: service.memory)
+        service.clients[number] = ClientReference(client: self)
     }
 
     var isConnected: Bool { self.connection != nil }
@@ -85,7 +88,7 @@ package final class Client {
     /// Whether a `GET` may be replied to without the client: nothing is before it, and it means what it always means.
     package var isIdle: Bool {
         self.pipeline.isEmpty && self.state.queue == nil && self.state.watch == nil && !self.state.isSilent
-            && !self.isSubscribed && self.service.monitors.isEmpty
+            && !self.isSubscribed && self.service.monitors.isEmpty && self.tracker == nil
     }
 
     // MARK: - Commands
@@ -93,6 +96,7 @@ package final class Client {
     /// A command has come, nil for an unknown one; `run` or a refusal follows.
     package func begin(_ command: Command?, at now: Instant) {
         self.state.beginCommand()
+        if self.tracker != nil { self.expireCachingChoice() }
         self.last = (command, now)
     }
 
@@ -184,6 +188,7 @@ package final class Client {
             ) { done in
                 job { done(self.bounded($0)) }
             }
+            self.tracker?.onUntrackableRead(of: names)
         case .script(let kind):
             let script = try Script(
                 arguments, kind, isReadOnly: command.flags.contains(.readOnly), self.state)
@@ -225,7 +230,9 @@ package final class Client {
         self.service.traffic.note(names, isWrite: isWrite)
         if isWrite { self.written.note(names) }
         if command.flags.contains(.blocking), self.filling == nil, command.flags(for: arguments).contains(.blocking) {
-            return try self.block(command, arguments, names)
+            try self.block(command, arguments, names)
+            if !isWrite { self.tracker?.onUntrackableRead(of: names) }
+            return
         }
         if command.flags.contains(.perKey), names.count > 1 || command.plain != nil {
             return try self.enter(PerKeyCommand(command, arguments, names, self))
@@ -240,17 +247,19 @@ package final class Client {
         let (access, watch) = (
             KeyAccess(!isWrite ? .read : names.isOneKey ? .queued : .update, names), self.state.watch
         )
+        let tracked = self.trackedCall
         self.enter(
             access, command.operation, bytes: arguments.keptBytes, values: names.count,
             joins: .command(command, arguments, names)
         ) { done in
-            CommandWork.run(command, arguments, names, watch: watch, self.service) { done($0.reply) }
+            CommandWork.run(command, arguments, names, watch: watch, tracked: tracked, self.service) { done($0.reply) }
         }
     }
 
     /// The request that does without the executor. A client that watches keys has none for reads, since its watch has to see them.
     func plainRequest(_ command: Command, _ arguments: Arguments, _ names: [ObjectName]) throws -> ClientRequest? {
         guard let plain = command.plain, self.state.watch == nil || command.flags.contains(.write) else { return nil }
+        guard !self.isTracked(command) else { return nil }
         return try plain(arguments, names[0], self)
     }
 
@@ -265,6 +274,7 @@ package final class Client {
     func flush(_ buckets: [ByteBuffer]) -> Command.Job {
         for bucket in buckets { self.written.note(bucket) }
         return { [connection = self.connection, service = self.service] done in
+            if buckets.contains(where: { Database.buckets.contains($0) }) { service.changeReporter.report(.flush) }
             guard let connection else { return Flush.begin(buckets, service, done) }
             connection.audit(flushOf: buckets) { failure in
                 if let failure {
@@ -296,6 +306,8 @@ package final class Client {
     /// The client is gone. What has begun comes to its end, and so does an `EXEC`.
     package func disconnect() {
         self.unsubscribeFromAll()
+        self.endTracking()
+        self.service.clients[self.state.number] = nil
         (self.connection, self.hasLeft, self.state.queue, self.state.watch) = (nil, true, nil, nil)
         self.chargeQueue()
         self.blocked?.cancel()

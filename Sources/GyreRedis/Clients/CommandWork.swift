@@ -18,6 +18,7 @@ final class CommandWork: Work {
     /// Runs in the place of the command's handler.
     private var handler: ((inout Transaction) -> Reply)?
     private var reservation: ReplyReservation
+    private var tracked: TrackedCall?
 
     private init(
         _ command: Command, _ arguments: Arguments, _ names: [ObjectName], _ watch: Watch?, _ memory: any Memory,
@@ -34,11 +35,12 @@ final class CommandWork: Work {
     /// `done` is called once. With `locks` a read takes them at once.
     static func run(
         _ command: Command, _ arguments: Arguments, _ names: [ObjectName], watch: Watch? = nil, locks: Bool = false,
-        _ service: RedisService, handler: ((inout Transaction) -> Reply)? = nil,
+        tracked: TrackedCall? = nil, _ service: RedisService, handler: ((inout Transaction) -> Reply)? = nil,
         done: @escaping (Outcome) -> Void
     ) {
         let work = CommandWork(command, arguments, names, watch, service.memory, done)
         work.handler = handler
+        work.tracked = tracked
         service.executor.run(work, on: names, locks ? work.mode.subtracting(.readOnly).union(.exclusive) : work.mode)
     }
 
@@ -53,15 +55,20 @@ final class CommandWork: Work {
         case .kept(let reply), .refused(let reply, _): self.reply = reply
         case .paused(let pause): return .paused(pause)
         }
+        self.tracked?.note(self.command.flags(for: self.arguments), on: self.names, in: transaction)
         // It may have changed one key before it failed at another.
         return self.reply.isError && self.mode.contains(.exclusive) && transaction.isChangedByCommand
             ? .abandoned : .done
     }
 
-    func restart() { self.reservation.release() }
+    func restart() {
+        self.reservation.release()
+        self.tracked?.forget(self.names)
+    }
 
     func finish(_ error: ExecutionError?) {
         self.reservation.release()
+        if error == nil { self.tracked?.finish(self.names) } else { self.tracked?.forget(self.names) }
         if let error, error != .abandoned { self.done(.failure(error)) } else { self.done(.success(self.reply)) }
     }
 }

@@ -15,6 +15,8 @@ final class PerKeyCommand {
     private let counts: [ObjectName: Int]
     private let client: Client
     private let watch: Watch?
+    /// Nil unless tracking has to see its keys.
+    fileprivate let tracked: TrackedCall?
     private var replies: [Reply] = []
     private var errors: [ExecutionError] = []
     private var hasWritten = false
@@ -31,6 +33,7 @@ final class PerKeyCommand {
         (self.command, self.arguments, self.names, self.client, self.watch) = (
             command, arguments, names, client, client.state.watch
         )
+        self.tracked = client.isTracked(command) ? client.trackedCall : nil
         self.reservation = Reservation(in: client.service.memory)
         var seen: Set<ObjectName> = []
         self.parts = names.indices.reversed().filter { seen.insert(names[$0]).inserted }.reversed()
@@ -47,7 +50,7 @@ final class PerKeyCommand {
         guard self.parts.count > 1, service.executor.isTransaction(self.parts.map { self.names[$0] }) else {
             return self.runEach(done: done)
         }
-        CommandWork.run(self.command, self.arguments, self.names, service) { outcome in
+        CommandWork.run(self.command, self.arguments, self.names, tracked: self.tracked, service) { outcome in
             guard outcome == .failure(.tooLarge) else { return done(outcome.reply) }
             service.host.count(.split)
             self.runEach(done: done)
@@ -65,7 +68,10 @@ final class PerKeyCommand {
             service.executor.confirm(names, seen: self.versions ?? [:], since: start) { mayStand in
                 self.release()
                 guard !mayStand else { return done(reply) }
-                CommandWork.run(self.command, self.arguments, self.names, watch: self.watch, locks: true, service) {
+                CommandWork.run(
+                    self.command, self.arguments, self.names, watch: self.watch, locks: true, tracked: self.tracked,
+                    service
+                ) {
                     done($0.reply)
                 }
             }
@@ -97,7 +103,7 @@ final class PerKeyCommand {
         let (step, names, service) = (self.command.keys.step, [self.names[place]], self.client.service)
         let arguments = Arguments(
             [self.arguments[0]] + (1 + place * step..<1 + (place + 1) * step).map { self.arguments[$0] })
-        guard self.watch == nil || !self.listsValues,
+        guard self.watch == nil || !self.listsValues, self.tracked == nil,
             let request = try? self.command.plain?(arguments, names[0], self.client)
         else {
             func handler(_ transaction: inout Transaction) -> Reply {
@@ -105,7 +111,8 @@ final class PerKeyCommand {
                 return self.command.apply(arguments, on: names, in: &transaction)
             }
             return CommandWork.run(
-                self.command, arguments, names, watch: self.watch, service, handler: handler, done: done)
+                self.command, arguments, names, watch: self.watch, tracked: self.tracked, service, handler: handler,
+                done: done)
         }
         service.ask(request) { response in
             if case .failed(let failure) = response { return done(.failure(.failed(failure))) }
@@ -174,7 +181,7 @@ extension Client {
     /// Gives such a command its place in the pipeline.
     func enter(_ split: PerKeyCommand) {
         let command = split.command
-        let isBlind = command.flags.contains(.write) && command.plain != nil
+        let isBlind = command.flags.contains(.write) && command.plain != nil && split.tracked == nil
         var mode: KeyAccess.Mode = command.flags.contains(.write) ? .update : .read
         if isBlind { mode = split.names.isOneKey ? .write : .writeSeveral }
         self.enter(

@@ -35,8 +35,15 @@ package protocol Rights: Sendable {
     func refusal(of command: Command, _ arguments: Arguments, in database: ByteBuffer) -> Reply?
     /// Whether a listing may show this key.
     func sees(_ name: ObjectName) -> Bool
+    /// Whether the user may read this key with some command.
+    func mayRead(_ name: ObjectName) -> Bool
     /// Whether it may show all keys of a bucket, whatever their names are.
     func seesAll(of bucket: ByteBuffer) -> Bool
     /// Whether a subscriber may get this message, which may be a keyspace notification.
     func hears(_ message: ByteBuffer, on channel: ByteBuffer) -> Bool
+}
+
+extension Rights {
+    /// Rights that do not tell reading from listing allow the keys that a listing shows.
+    package func mayRead(_ name: ObjectName) -> Bool { self.sees(name) }
 }

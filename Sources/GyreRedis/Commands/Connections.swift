@@ -30,10 +30,15 @@ enum Connections {
         .client("reset", arity: 1, [Self.first, .notQueued, .whileSubscribed]) { _, client in
             client.state.reset()
             client.unsubscribeFromAll()
+            client.endTracking()
             _ = try client.connection?.run(.logOut)
             return .simple("RESET")
         },
-        .client("client", arity: -2, .container, run: Self.client),
+        // In a transaction these would take effect only after its reads.
+        Command(
+            "client", arity: -2, .container,
+            refine: { if $0.keyword(1) == "TRACKING" || $0.keyword(1) == "CACHING" { $1.insert(.noMulti) } },
+            handler: .client(Self.client)),
         .client("command", arity: -1, [.anytime, .container]) { arguments, _ in try CommandTable.describe(arguments) },
     ]
 
@@ -78,6 +83,10 @@ enum Connections {
             if isName { client.state.library.name = text } else { client.state.library.version = text }
         case ("NO-EVICT", 3), ("NO-TOUCH", 3): break
         case ("REPLY", 3): try client.state.chooseReplies(arguments.keyword(2))
+        case ("TRACKING", 3...): return try client.setTracking(arguments)
+        case ("CACHING", 3): try client.chooseCaching(arguments.keyword(2))
+        case ("GETREDIR", 2): return .integer(client.trackingRedirect)
+        case ("TRACKINGINFO", 2): return client.trackingInfo
         case ("INFO", 2), ("LIST", _), ("KILL", 3...), ("UNBLOCK", 3...4):
             return try client.connection?.run(.clients(arguments))
         default: throw ReplyError.subcommand(arguments)
@@ -131,9 +140,12 @@ enum Server {
         case ("SET", 4) where arguments.shown(2, 32).lowercased() == "notify-keyspace-events":
             try client.service.configureNotifications(arguments[3])
             return .ok
+        case ("SET", 4) where arguments.shown(2, 32).lowercased() == "tracking-table-max-keys":
+            try client.setTrackingKeysMax(arguments)
+            return .ok
         case ("SET", 4):
             throw ReplyError(
-                "ERR CONFIG SET failed - only notify-keyspace-events can be set; "
+                "ERR CONFIG SET failed - only notify-keyspace-events and tracking-table-max-keys can be set; "
                     + "for Gyre's own settings, see 'gyre settings --help' and 'gyre serve --help'"
             )
         default: throw ReplyError.subcommand(arguments)

@@ -60,6 +60,8 @@ final class Subscriber {
     /// How many of them are to shard channels, which replies count apart.
     fileprivate var shards = 0
     fileprivate var isMonitor = false
+    /// Whether it may get the messages of `CLIENT TRACKING`.
+    fileprivate var getsInvalidations = false
     fileprivate var reservation: Reservation
     /// How many replies that a message must not come before or into have begun, and how many of those are sent.
     fileprivate var holdsBegun = 0
@@ -93,6 +95,13 @@ extension Client {
         subscriber.holdsBegun += 1
         self.reply(.ok)
         self.releaseMessagesBehindReplies()
+    }
+
+    /// Prepares the client for invalidations, which go out between replies, as messages do.
+    func acceptInvalidations() {
+        let subscriber = self.subscriber ?? Subscriber(self.service.memory)
+        self.subscriber = subscriber
+        subscriber.getsInvalidations = true
     }
 
     fileprivate func subscribe(_ arguments: Arguments, _ kind: Subscription.Kind) throws -> Reply? {
@@ -219,7 +228,7 @@ extension Client {
 
     /// Keeps messages back until a reply has gone out, if the client can get any; `releaseMessages` follows where this is true.
     func holdMessages() -> Bool {
-        guard self.isSubscribed || self.isMonitor else { return false }
+        guard self.isSubscribed || self.isMonitor || self.subscriber?.getsInvalidations == true else { return false }
         self.subscriber?.holdsBegun += 1
         return true
     }

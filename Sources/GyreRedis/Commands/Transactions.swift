@@ -92,7 +92,9 @@ package struct QueuedCommands {
         if let next = command.selects(arguments) { self.bucket = Database.buckets[next] }
         guard !self.isBroken else { return }
         self.commands.append(
-            Call(command: command, arguments: arguments.copied, database: database, user: call.user))
+            Call(
+                command: command, arguments: arguments.copied, database: database, user: call.user,
+                tracked: call.tracked))
         self.bytes += arguments.bytes
         self.keptBytes += arguments.keptBytes
     }

@@ -20,6 +20,9 @@ package struct Script: Sendable {
         var isKilled = false
         /// The keys that the commands of its last run were about, and whether one of them writes.
         var used: [ObjectName: Bool] = [:]
+        /// Whether its client tracks keys. Only then is `keyUse` filled.
+        var isTracked = false
+        var keyUse = KeyUse()
     }
 
     /// The error of a script that `SCRIPT KILL` has stopped.

@@ -57,6 +57,7 @@ package final class ScriptSession: @unchecked Sendable {
     private var monitored: MonitoredCalls?
     /// See `Script.Fate.used`.
     private var used: [ObjectName: Bool] = [:]
+    private var keyUse = KeyUse()
 
     /// Takes the transaction, and leaves a placeholder in `transaction`.
     init(
@@ -90,6 +91,7 @@ package final class ScriptSession: @unchecked Sendable {
         _ result: Result<Reply, ReplyError>, for user: User, in execution: Execution, _ service: RedisService
     ) -> Result<Reply, ReplyError> {
         self.script.fate.used = self.used
+        self.script.fate.keyUse = self.keyUse
         for line in self.monitored?.lines ?? [] { service.monitors.show(line) }
         if case .failure(let error) = result { self.script.fate.isKilled = error.text == Script.killed }
         let calls = self.noted.map { Call(command: $0, arguments: $1, database: $2, user: user) }
@@ -199,6 +201,9 @@ package final class ScriptSession: @unchecked Sendable {
             if command.flags(for: arguments).contains(.write) { self.hasRunWrite = true }
             while true {
                 let reply = command.apply(arguments, on: names, in: &self.transaction, allowsOOM: allowsOOM)
+                if self.script.fate.isTracked {
+                    self.keyUse.note(command.flags(for: arguments), on: names, in: self.transaction)
+                }
                 guard !self.transaction.missing.isEmpty else { return reply }
                 try self.read(self.transaction.missing.takeAll(), in: world)
             }

@@ -41,6 +41,7 @@ struct Info {
             return [
                 "connected_clients:\(self.shell.connections.count)", "maxclients:\(self.shell.limits.connectionsMax)",
                 "blocked_clients:\(self.shell.redis.blockedCount)",
+                "tracking_clients:\(self.shell.redis.trackingClientCount)",
             ]
         case .memory: return self.memory
         case .persistence:
@@ -51,7 +52,7 @@ struct Info {
                 "aof_enabled:1",
                 "aof_rewrite_in_progress:0", "aof_last_write_status:ok",
             ]
-        case .stats: return self.stats
+        case .stats: return self.stats + self.shell.redis.trackingStats
         case .replication:
             return [ClientState.role, "connected_slaves:0", "master_repl_offset:0"] + self.shell.regionLines
         case .cpu:
@@ -132,7 +133,7 @@ struct Info {
             ("maxclients", String(limits.connectionsMax)), ("maxmemory", "0"), ("maxmemory-policy", "noeviction"),
             ("notify-keyspace-events", self.shell.redis.notificationSetting), ("port", String(self.port)),
             ("proto-max-bulk-len", String(limits.resp.bulkBytesMax)), ("requirepass", ""), ("save", ""),
-            ("timeout", "0"),
+            ("timeout", "0"), ("tracking-table-max-keys", String(self.shell.redis.trackingKeysMax)),
         ]
     }
 

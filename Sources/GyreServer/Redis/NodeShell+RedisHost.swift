@@ -61,6 +61,8 @@ extension NodeShell: RedisHost {
     func release(_ lock: RequestID) { self.deliver(.release(lock)) }
     func renew(_ lock: RequestID) { self.deliver(.renew(lock)) }
     func reportChanges(for span: TimeSpan) { self.deliver(.notify(span)) }
+    func reportStoredChanges(_ isOn: Bool) { self.deliver(.reportStored(isOn)) }
+    func allMembersRead(_ format: FormatVersion) -> Bool { self.node.allMembersRead(format) }
 
     func schedule(after span: TimeSpan, _ body: @escaping () -> Void) -> () -> Void {
         self.loop.assumeIsolated().scheduleTask(in: .nanoseconds(span.nanoseconds)) {

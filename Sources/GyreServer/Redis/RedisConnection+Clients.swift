@@ -47,7 +47,7 @@ extension RedisConnection {
         let (channels, patterns, shards) = client.subscriptionCounts
         let flags =
             [(client.isMonitor, "O"), (client.isSubscribed, "P"), (state.queue != nil, "x"), (client.isBlocked, "b")]
-            .filter(\.0).map(\.1).joined()
+            .filter(\.0).map(\.1).joined() + client.trackingFlags
         let (input, output) = (self.parser.bytesHeld, self.answerBytes + (self.context?.pendingBytes ?? 0))
         let fields: KeyValuePairs<String, any CustomStringConvertible> = [
             "id": state.number, "addr": self.address, "laddr": self.context?.localAddress?.text ?? "", "fd": -1,
@@ -58,7 +58,7 @@ extension RedisConnection {
             "qbuf-free": 0,
             "argv-mem": client.requests.bytes, "multi-mem": 0, "rbs": 0, "rbp": 0, "obl": 0, "oll": 0, "omem": output,
             "tot-mem": input + client.requests.bytes + output, "events": "r", "cmd": client.lastCommandName,
-            "user": self.access.requester.user.map { "\($0)" } ?? "default", "redir": -1,
+            "user": self.access.requester.user.map { "\($0)" } ?? "default", "redir": client.trackingRedirect,
             "resp": state.version.rawValue, "lib-name": state.library.name, "lib-ver": state.library.version,
         ]
         return fields.map { "\($0)=\($1)" }.joined(separator: " ") + "\n"

@@ -233,6 +233,8 @@ final class SimRedisHost: RedisHost {
     }
 
     func reportChanges(for span: TimeSpan) { self.feed(.notify(span)) }
+    func reportStoredChanges(_ isOn: Bool) { self.feed(.reportStored(isOn)) }
+    func allMembersRead(_ format: FormatVersion) -> Bool { self.machine.life?.node.allMembersRead(format) ?? false }
     func bounded(_ response: ClientResponse) -> ClientResponse { response }
     func expect(values: Int, inPlaceOf old: Int) {}
     func record(_ operation: OperationKind, _ response: ClientResponse?, isError: Bool, bytes: Int, took span: TimeSpan)

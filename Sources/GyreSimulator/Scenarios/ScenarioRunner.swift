@@ -56,7 +56,7 @@ struct Told {
             self.clockEvents.append((index, event))
         case .normal, .member, .ring, .dotClash, .duplicateIdentity, .diskIsBehind, .left, .drained, .slow, .diskFull,
             .strictRedis, .keptStrict, .linkChanged, .accessMode, .user, .expired, .collecting, .changed, .published,
-            .region,
+            .region, .stored,
             .health:
             break
         }

@@ -141,7 +141,7 @@ extension ScenarioStage {
                     .clock, .clocksDisagree, .diskFull, .strictRedis, .keptStrict, .linkChanged, .accessMode, .user,
                     .health,
                     .expired,
-                    .collecting, .changed, .published, .region:
+                    .collecting, .changed, .stored, .published, .region:
                     "\(event)"
                 }
             return "\(self.scenario.nodes[node]) \(what)"

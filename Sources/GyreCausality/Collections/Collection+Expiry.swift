@@ -1,0 +1,12 @@
+extension Collection {
+    /// When the first member expires that is shown at `now`, in milliseconds since 1970; nil if none has an expiry.
+    package func nextExpiry(after now: UInt64) -> UInt64? {
+        guard self.hasExpiringMembers else { return nil }
+        var next: UInt64?
+        self.members.forEach(0..<self.count(at: 0)) { member in
+            if let end = member.end, end > now { next = min(next ?? end, end) }
+            return true
+        }
+        return next
+    }
+}

@@ -1,0 +1,149 @@
+import GyreBase
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// Reports what happens on this node to the nodes that have tracking clients (docs/internals/tracking.md).
+final class ChangeReporter {
+    /// The reports to one peer.
+    private struct Stream {
+        let node: NodeID
+        let id: UInt64
+        var sequence: UInt64 = 0
+        var expiresAt: Instant
+    }
+
+    /// The state of a hash whose next field expiry is scheduled.
+    private struct Scan {
+        let version: KeyVersion
+        let time: UInt64
+    }
+
+    /// A subscription ends if it is not renewed for this long.
+    private static let lease = TimeSpan.seconds(10)
+    /// Events are collected until the end of the turn, or until they have this size.
+    private static let reportBytesMax = 32 << 10
+    /// The most hashes whose next field expiry is scheduled. Any other is reported as soon as it is read.
+    private static let hashesMax = 65_536
+
+    private unowned let service: RedisService
+    private var streams: [Stream] = []
+    private var streamsBegun: UInt64 = 0
+    private var isActive = false
+    private var pending: [TrackingEvent] = []
+    private var pendingBytes = 0
+    private var fieldExpiries = ExpirySchedule()
+    private var scans: [ObjectName: Scan] = [:]
+    private var scanBytes: Reservation
+
+    /// Whether this node itself has tracking clients.
+    var reportsLocally = false {
+        didSet { self.review() }
+    }
+
+    init(_ service: RedisService) {
+        self.service = service
+        self.scanBytes = Reservation(in: service.memory)
+    }
+
+    // MARK: - Subscribers
+
+    func onSubscribe(from node: NodeID) {
+        let expiresAt = self.service.host.instant.advanced(by: Self.lease)
+        self.sendPending()
+        if let index = self.streams.firstIndex(where: { $0.node == node }) {
+            self.streams[index].expiresAt = expiresAt
+            return self.send([], on: index)
+        }
+        self.streamsBegun += 1
+        self.streams.append(
+            Stream(node: node, id: self.service.clientNumber &+ self.streamsBegun, expiresAt: expiresAt))
+        self.review()
+        self.send([], on: self.streams.count - 1)
+    }
+
+    func endStream(to node: NodeID) {
+        self.streams.removeAll { $0.node == node }
+        self.review()
+    }
+
+    func onTick(at now: Instant) {
+        guard self.isActive else { return }
+        self.streams.removeAll { $0.expiresAt <= now }
+        self.review()
+        guard !self.fieldExpiries.isEmpty else { return }
+        for name in self.fieldExpiries.takeDue(at: self.service.host.clusterTime.milliseconds) {
+            self.scans[name] = nil
+            self.scanBytes.bytes -= Self.scanBytes(of: name)
+            self.report(.expired(name))
+        }
+    }
+
+    /// Turns the sources of events on or off.
+    private func review() {
+        let isWanted = self.reportsLocally || !self.streams.isEmpty
+        guard isWanted != self.isActive else { return }
+        self.isActive = isWanted
+        self.service.host.reportStoredChanges(isWanted)
+        if isWanted {
+            self.service.executor.onExpiringFields = { [unowned self] in self.scheduleFieldExpiry(of: $0) }
+        } else {
+            self.service.executor.onExpiringFields = nil
+            self.fieldExpiries = ExpirySchedule()
+            self.scans = [:]
+            self.scanBytes.bytes = 0
+        }
+    }
+
+    // MARK: - Events
+
+    func report(_ event: TrackingEvent) {
+        guard self.isActive else { return }
+        switch event {
+        case .stored(let name, _), .expired(let name):
+            guard Database.buckets.contains(name.bucket) else { return }
+        case .flush: break
+        }
+        if !self.streams.isEmpty {
+            if self.pending.isEmpty { self.service.host.schedule(after: .zero) { self.sendPending() } }
+            self.pending.append(event)
+            self.pendingBytes += event.bytes
+            if self.pendingBytes >= Self.reportBytesMax { self.sendPending() }
+        }
+        if self.reportsLocally { self.service.tracking.onEvent(event, from: self.service.host.nodeID) }
+    }
+
+    private func sendPending() {
+        guard !self.pending.isEmpty else { return }
+        let events = self.pending.takeAll()
+        self.pendingBytes = 0
+        for index in self.streams.indices { self.send(events, on: index) }
+    }
+
+    private func send(_ events: [TrackingEvent], on index: Int) {
+        self.streams[index].sequence += 1
+        let stream = self.streams[index]
+        let message = TrackingMessage.report(stream: stream.id, sequence: stream.sequence, events)
+        self.service.send(message.encoded, on: .tracking, to: stream.node)
+    }
+
+    /// Nothing is written when a field expires, so each node reports that for the hashes that it has read or written.
+    private func scheduleFieldExpiry(of key: KeyState) {
+        if let scan = self.scans[key.name], scan.version == key.version, scan.time <= key.now, !key.isModified {
+            return
+        }
+        guard let expiry = key.nextFieldExpiry else { return }
+        let name = key.name.copied
+        if self.scans[name] == nil {
+            guard self.scans.count < Self.hashesMax, self.scanBytes.grow(by: Self.scanBytes(of: name)) else {
+                // The report must follow the registration of the read that is ending now.
+                self.service.host.schedule(after: .zero) { self.report(.expired(name)) }
+                return
+            }
+        }
+        self.scans[name] = Scan(version: key.version, time: key.now)
+        self.fieldExpiries.add(name, at: expiry)
+    }
+
+    private static func scanBytes(of name: ObjectName) -> Int { name.key.readableBytes + 3 * Reservation.itemBytes }
+}

@@ -1,0 +1,46 @@
+package import GyreBase
+import NIOCore
+
+/// What the process around the node tells and asks about client-side caching.
+extension RedisService {
+    /// This node's disk has stored a change of a key, whose record now has that digest.
+    package func onStored(_ name: ObjectName, digest: UInt64) {
+        self.changeReporter.report(.stored(name, digest: digest))
+    }
+
+    /// The rights of a user, or the access mode, have changed.
+    package func onRightsChange() { self.tracking.onRightsChange() }
+
+    /// `tracking_clients` of `INFO`.
+    package var trackingClientCount: Int { self.tracking.trackers.count }
+
+    /// `tracking-table-max-keys`.
+    package var trackingKeysMax: Int { self.tracking.table.keysMax }
+
+    /// The lines about tracking in the section `stats` of `INFO`.
+    package var trackingStats: [String] {
+        [
+            "tracking_total_keys:\(self.tracking.table.keyCount)",
+            "tracking_total_items:\(self.tracking.table.itemCount)",
+            "tracking_total_prefixes:\(self.tracking.broadcasts.prefixCount)",
+        ]
+    }
+
+    func receiveTracking(_ bytes: ByteBuffer, from node: NodeID) {
+        // An older node forwards whatever a client publishes on this channel.
+        guard self.host.hasLink(to: node, format: .tracking), let message = TrackingMessage(decoding: bytes) else {
+            return
+        }
+        switch message {
+        case .subscribe: self.changeReporter.onSubscribe(from: node)
+        case .unsubscribe: self.changeReporter.endStream(to: node)
+        case .report(let stream, let sequence, let events):
+            self.tracking.onReport(events, stream: stream, sequence: sequence, from: node)
+        }
+    }
+}
+
+/// An entry in the directory of a node's clients, which does not keep its client alive.
+struct ClientReference {
+    weak var client: Client?
+}

@@ -1,0 +1,37 @@
+import GyreBase
+
+/// The streams of reports that a tracking node receives, and whether any report is missing. Pure value.
+struct ReportStreams {
+    private struct Stream {
+        let id: UInt64
+        var sequence: UInt64
+        var heardAt: Instant
+    }
+
+    /// A stream is broken after so long without a report.
+    private static let silenceMax = TimeSpan.seconds(3)
+
+    private var streams: [NodeID: Stream] = [:]
+
+    /// Whether that peer is known to report its changes.
+    func contains(_ node: NodeID) -> Bool { self.streams[node] != nil }
+
+    /// Notes a report. Returns false if the peer may have had changes that no earlier report has brought.
+    mutating func accept(stream id: UInt64, sequence: UInt64, from node: NodeID, at now: Instant) -> Bool {
+        let known = self.streams[node]
+        // A report that was overtaken has already counted as a gap.
+        if let known, known.id == id, sequence <= known.sequence { return true }
+        self.streams[node] = Stream(id: id, sequence: sequence, heardAt: now)
+        return known?.id == id && known?.sequence == sequence - min(sequence, 1)
+    }
+
+    /// Returns whether the peer had a stream.
+    mutating func remove(_ node: NodeID) -> Bool { self.streams.removeValue(forKey: node) != nil }
+
+    /// Removes the streams that are silent, and returns whether there were any.
+    mutating func removeSilent(at now: Instant) -> Bool {
+        let count = self.streams.count
+        self.streams = self.streams.filter { now.since($0.value.heardAt) < Self.silenceMax }
+        return self.streams.count < count
+    }
+}

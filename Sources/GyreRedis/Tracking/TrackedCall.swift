@@ -1,0 +1,90 @@
+import GyreBase
+import GyreData
+import GyreMessages
+
+/// The keys that the commands of a script have read and changed. Pure value.
+struct KeyUse: Sendable {
+    var read: Set<ObjectName> = []
+    var changed: Set<ObjectName> = []
+
+    /// Adds a data command that has just run.
+    mutating func note(_ flags: Command.Flags, on names: [ObjectName], in transaction: borrowing Transaction) {
+        if flags.contains(.write) {
+            self.changed.formUnion(transaction.namesChangedByCommand)
+        } else {
+            self.read.formUnion(flags.contains(.readsAnyKey) ? transaction.keys.map(\.name) : names)
+        }
+    }
+}
+
+/// One command of a tracking client. It collects what the command uses, and registers that if the command succeeds.
+final class TrackedCall {
+    /// What a read has found.
+    struct Read {
+        let name: ObjectName
+        /// Nil if its own transaction has changed the key, so that the version is not known.
+        let version: KeyVersion?
+        let expiry: UInt64?
+    }
+
+    let tracker: Tracker
+    /// How far tracking had come before the command read anything.
+    let position: Tracking.Position
+    /// False where `OPTIN` or `OPTOUT` excludes the command, and in `BCAST` mode.
+    let tracksReads: Bool
+    private let interruptions: Int
+    private var reads: [ObjectName: Read] = [:]
+    /// The keys that it has changed, and whether no other work shares that write.
+    private var changes: [ObjectName: Bool] = [:]
+
+    init(_ tracker: Tracker, position: Tracking.Position, tracksReads: Bool) {
+        self.tracker = tracker
+        self.position = position
+        self.tracksReads = tracksReads
+        self.interruptions = tracker.interruptions
+    }
+
+    /// Notes a data command that has just run.
+    func note(_ flags: Command.Flags, on names: [ObjectName], in transaction: borrowing Transaction) {
+        var use = KeyUse()
+        use.note(flags, on: names, in: transaction)
+        self.note(use, in: transaction)
+    }
+
+    func note(_ use: KeyUse, in transaction: borrowing Transaction) {
+        if self.tracker.options.skipsOwnWrites {
+            for name in use.changed { self.changes[name] = !transaction.isShared }
+        }
+        guard self.tracksReads else { return }
+        for name in use.read {
+            let key = transaction.key(named: name)
+            let version = key?.isModified == false ? key?.version : nil
+            self.reads[name] = Read(name: name, version: version, expiry: key?.expiry)
+        }
+    }
+
+    /// The work that used these keys has failed, or begins again.
+    func forget(_ names: [ObjectName]? = nil) {
+        guard let names else {
+            self.reads = [:]
+            self.changes = [:]
+            return
+        }
+        for name in names {
+            self.reads[name] = nil
+            self.changes[name] = nil
+        }
+    }
+
+    /// The work has succeeded, and its reply has not been sent yet. `names` limits this to one part of the command.
+    func finish(_ names: [ObjectName]? = nil) {
+        for name in names ?? self.changes.keys.sorted() {
+            guard let isExclusive = self.changes.removeValue(forKey: name) else { continue }
+            let isUninterrupted = self.interruptions == self.tracker.interruptions
+            self.tracker.onOwnWrite(of: name, isIdentifiable: isExclusive && isUninterrupted)
+        }
+        for name in names ?? self.reads.keys.sorted() {
+            if let read = self.reads.removeValue(forKey: name) { self.tracker.onRead(read, since: self.position) }
+        }
+    }
+}

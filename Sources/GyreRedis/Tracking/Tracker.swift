@@ -1,0 +1,246 @@
+import GyreBase
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// The tracking state of one client, and the invalidations that it has not been sent yet.
+///
+/// An invalidation waits for the replies that were outstanding when it arose, so it never overtakes the value that it
+/// invalidates.
+final class Tracker {
+    private struct Invalidation {
+        /// Nil for all keys.
+        let name: ObjectName?
+        /// In `BCAST` mode, the length of the prefix. The keys of one prefix share a message.
+        var prefixLength: Int?
+        /// Whether a write has caused it, which `NOLOOP` may find to be the client's own.
+        var isWrite = false
+        /// The number of the last command whose reply must be sent first.
+        var barrier: UInt32?
+        var queuedAt = Instant.start
+        var wasSentEarly = false
+
+        var bytes: Int { (self.name?.key.readableBytes ?? 0) + Reservation.itemBytes }
+    }
+
+    /// Waiting invalidations of more bytes are replaced by one of all keys.
+    private static let queueBytesMax = 4 << 20
+    /// The most keys in one message.
+    private static let messageKeysMax = 1_024
+    /// After this long, an invalidation no longer waits for a reply, such as that of `BLPOP`.
+    private static let waitMax = TimeSpan.milliseconds(250)
+    /// How long `NOLOOP` expects the announcement of an own write, and for how many keys.
+    private static let ownWriteSpan = TimeSpan.seconds(1)
+    private static let ownWritesMax = 1_024
+    private static let channel = "__redis__:invalidate"
+
+    private weak var client: Client?
+    private unowned let service: RedisService
+    var options: TrackingOptions
+    /// In `BCAST` mode, its prefixes in ascending order.
+    var prefixes: [ByteBuffer] = []
+    /// Its keys in the table, which maintains this set.
+    var keys: Set<ObjectName> = []
+    /// Whether `CLIENT CACHING` applies to the next command.
+    var hasCachingChoice = false
+    /// False until `CLIENT TRACKING ON` is answered, and after the end.
+    var isActive = false
+    private(set) var isRedirectBroken = false
+    /// How often waiting invalidations were dropped, or sent before their replies.
+    private(set) var interruptions = 0
+    /// The user under whose rights it has cached keys.
+    private var user: User
+    private var queue = CircularBuffer<Invalidation>()
+    private var queued: Reservation
+    private var isSendScheduled = false
+    /// The number of the last unanswered command that may return a value which is already invalidated.
+    private var lastRead: UInt32?
+    /// In `BCAST` mode with `NOLOOP`, the own writes that were not announced yet, and until when they are expected.
+    private var ownWrites: [ObjectName: Instant] = [:]
+
+    init(_ client: Client, options: TrackingOptions) {
+        self.client = client
+        self.service = client.service
+        self.options = options
+        self.user = client.user
+        self.queued = Reservation(in: client.service.memory)
+    }
+
+    /// Whether the reads of the current command are tracked.
+    var tracksReads: Bool {
+        switch self.options.mode {
+        case .standard: true
+        case .optIn: self.hasCachingChoice
+        case .optOut: !self.hasCachingChoice
+        case .broadcast: false
+        }
+    }
+
+    // MARK: - The client's commands
+
+    func onRead(_ read: TrackedCall.Read, since position: Tracking.Position) {
+        guard self.isActive else { return }
+        self.lastRead = self.client?.pipeline.last?.number
+        self.service.tracking.register(read, for: self, since: position)
+    }
+
+    /// The command that was entered last reads these keys in a way that cannot be tracked.
+    func onUntrackableRead(of names: [ObjectName]) {
+        guard self.tracksReads else { return }
+        self.lastRead = self.client?.pipeline.last?.number
+        for name in names { self.invalidate(name) }
+    }
+
+    /// With `NOLOOP`, the client has changed a key. `isIdentifiable` is false if other work shares the write, or if its
+    /// announcement may have left the queue. Skipping an announcement could then hide the write of another client.
+    func onOwnWrite(of name: ObjectName, isIdentifiable: Bool) {
+        guard self.isActive else { return }
+        let isBroadcast = self.options.mode == .broadcast
+        if isBroadcast, !(isIdentifiable && self.service.tracking.claimWrite(of: name)) { return }
+        self.service.tracking.table.remove(self, from: name)
+        // An invalidation that waits for the reply to an earlier read is still needed.
+        guard isBroadcast || self.lastRead == nil else { return self.invalidateUnlessQueued(name) }
+        if let index = self.queue.firstIndex(where: { $0.isWrite && $0.name == name }) {
+            self.queued.bytes -= self.queue.remove(at: index).bytes
+        } else if isBroadcast, self.ownWrites.count < Self.ownWritesMax {
+            self.ownWrites[name.copied] = self.service.host.instant.advanced(by: Self.ownWriteSpan)
+        }
+    }
+
+    private func invalidateUnlessQueued(_ name: ObjectName) {
+        if !self.queue.contains(where: { $0.name == name }) { self.invalidate(name) }
+    }
+
+    // MARK: - Invalidating
+
+    func invalidate(_ name: ObjectName, isWrite: Bool = false) {
+        self.enqueue(Invalidation(name: name, isWrite: isWrite))
+        self.sendDue()
+    }
+
+    func invalidateAll() {
+        self.dropQueue()
+        self.enqueue(Invalidation(name: nil))
+        self.sendDue()
+    }
+
+    /// A key with one of its prefixes has changed. Keys that change in the same turn share a message.
+    func broadcast(_ name: ObjectName, prefixLength: Int, isWrite: Bool) {
+        guard self.isActive, self.client?.user.rights()?.mayRead(name) ?? true else { return }
+        if isWrite, let until = self.ownWrites.removeValue(forKey: name), self.service.host.instant < until { return }
+        self.enqueue(Invalidation(name: name, prefixLength: prefixLength, isWrite: isWrite))
+        guard !self.isSendScheduled else { return }
+        self.isSendScheduled = true
+        self.service.host.schedule(after: .zero) {
+            self.isSendScheduled = false
+            self.sendDue()
+        }
+    }
+
+    func end() {
+        self.isActive = false
+        self.dropQueue()
+    }
+
+    private func dropQueue() {
+        self.interruptions += 1
+        self.queue.removeAll()
+        self.queued.bytes = 0
+    }
+
+    private func enqueue(_ invalidation: Invalidation) {
+        guard self.isActive else { return }
+        var invalidation = invalidation
+        if self.queued.bytes >= Self.queueBytesMax {
+            self.dropQueue()
+            invalidation = Invalidation(name: nil)
+        }
+        invalidation.barrier = self.client?.pipeline.last?.number
+        invalidation.queuedAt = self.service.host.instant
+        self.queue.append(invalidation)
+        self.queued.bytes += invalidation.bytes
+    }
+
+    // MARK: - Sending
+
+    /// Sends the invalidations that no longer wait for a reply.
+    func sendDue() {
+        if self.isAnswered(self.lastRead) { self.lastRead = nil }
+        var due: [Invalidation] = []
+        while let first = self.queue.first, self.isAnswered(first.barrier) {
+            due.append(self.queue.removeFirst())
+            self.queued.bytes -= first.bytes
+        }
+        self.send(due)
+    }
+
+    /// Called several times a second.
+    func review(at now: Instant) {
+        if !self.ownWrites.isEmpty { self.ownWrites = self.ownWrites.filter { now < $0.value } }
+        if let user = self.client?.user, user !== self.user {
+            // Changes of keys that the new user may not read are not announced.
+            if self.options.mode == .broadcast, user.name != self.user.name { self.invalidateAll() }
+            self.user = user
+        }
+        guard let first = self.queue.first, now.since(first.queuedAt) >= Self.waitMax else { return }
+        let overdue: [Invalidation] = self.queue.filter { !$0.wasSentEarly }
+        if self.isAnswered(self.lastRead) {
+            self.dropQueue()
+        } else {
+            // They are sent again behind the reply that may carry an old value.
+            self.interruptions += 1
+            for index in self.queue.indices { self.queue[index].wasSentEarly = true }
+        }
+        self.send(overdue)
+    }
+
+    private func isAnswered(_ number: UInt32?) -> Bool {
+        guard let number, let first = self.client?.pipeline.first else { return true }
+        return Int32(truncatingIfNeeded: first.number &- number) > 0
+    }
+
+    private func send(_ invalidations: [Invalidation]) {
+        var groups: [[ByteBuffer]] = []
+        var groupOfPrefix: [ByteBuffer: Int] = [:]
+        for invalidation in invalidations {
+            guard let key = invalidation.name?.key else {
+                self.push(.null)
+                continue
+            }
+            let prefix = invalidation.prefixLength.flatMap { key.getSlice(at: key.readerIndex, length: $0) }
+            if let prefix, let place = groupOfPrefix[prefix], groups[place].count < Self.messageKeysMax {
+                groups[place].append(key)
+            } else {
+                if let prefix { groupOfPrefix[prefix] = groups.count }
+                groups.append([key])
+            }
+        }
+        for keys in groups { self.push(.bulks(keys)) }
+    }
+
+    private func push(_ keys: Reply) {
+        guard let client = self.client else { return }
+        var receiver = client
+        if let number = self.options.redirect {
+            guard let target = self.service.clients[number]?.client else {
+                self.isRedirectBroken = true
+                if client.state.version != .two {
+                    client.push(.push([.text("tracking-redir-broken"), .count(number)]))
+                }
+                return
+            }
+            receiver = target
+        }
+        if receiver.state.version != .two {
+            receiver.push(.push([.text("invalidate"), keys]))
+        } else if self.options.redirect != nil, receiver.isSubscribed {
+            receiver.push(.push([.text("message"), .text(Self.channel), keys]))
+        }
+    }
+
+    /// `CLIENT TRACKING ON` was sent again.
+    func update(_ options: TrackingOptions) {
+        self.options = options
+        self.isRedirectBroken = false
+    }
+}

@@ -1,0 +1,247 @@
+import GyreBase
+import GyreCausality
+import GyreData
+import GyreMessages
+import NIOCore
+
+/// Client-side caching on a node with tracking clients: it receives the reports of all nodes, and decides what to
+/// invalidate (docs/internals/tracking.md).
+final class Tracking {
+    /// A moment in the sequence of reports.
+    struct Position {
+        let resets: UInt64
+        let serial: UInt64
+    }
+
+    /// A `CLIENT TRACKING ON` that waits for the first reports of the peers.
+    private struct Start {
+        let tracker: Tracker
+        let deadline: Instant
+        let done: () -> Void
+    }
+
+    private static let startWaitMax = TimeSpan.seconds(1)
+    private static let subscribeInterval = TimeSpan.seconds(1)
+    private static let reviewInterval = TimeSpan.milliseconds(100)
+    /// If the cluster's time goes back by more than this, expired keys may be back.
+    private static let clockStepMilliseconds: UInt64 = 100
+    /// The most keys that are being verified. Any other is invalidated instead.
+    private static let verificationsMax = 256
+
+    private unowned let service: RedisService
+    let table: TrackingTable
+    let broadcasts: Broadcasts
+    private(set) var trackers: [Tracker] = []
+    /// How often everything was invalidated.
+    private(set) var resets: UInt64 = 0
+    private var starts: [Start] = []
+    private var isSubscribed = false
+    private var streams = ReportStreams()
+    private var recent = RecentChanges()
+    /// The keys that are being read for comparison, and whether another read must follow.
+    private var verifications: [ObjectName: Bool] = [:]
+    private var lastWritten: Set<ObjectName> = []
+    private var routingStamp: UInt64 = 0
+    private var lastClusterTime: UInt64 = 0
+    private var subscribeAt = Instant.start
+    private var reviewAt = Instant.start
+
+    init(_ service: RedisService) {
+        self.service = service
+        self.table = TrackingTable(memory: service.memory)
+        self.broadcasts = Broadcasts(service)
+    }
+
+    var position: Position { Position(resets: self.resets, serial: self.recent.serial) }
+
+    // MARK: - Clients
+
+    /// Adds a client. `done` is called once the peers report to this node, or when that takes too long.
+    func add(_ tracker: Tracker, done: @escaping () -> Void) {
+        let host = self.service.host
+        self.trackers.append(tracker)
+        self.starts.append(Start(tracker: tracker, deadline: host.instant.advanced(by: Self.startWaitMax), done: done))
+        if !self.isSubscribed {
+            self.isSubscribed = true
+            self.routingStamp = host.routingStamp
+            self.lastClusterTime = host.clusterTime.milliseconds
+            self.service.changeReporter.reportsLocally = true
+            self.subscribe(at: host.instant)
+        }
+        self.finishStarts()
+    }
+
+    func remove(_ tracker: Tracker) {
+        tracker.end()
+        self.trackers.removeAll { $0 === tracker }
+        self.starts.removeAll { $0.tracker === tracker }
+        self.broadcasts.remove(tracker)
+        for name in tracker.keys { self.table.remove(tracker, from: name) }
+    }
+
+    private func finishStarts() {
+        guard !self.starts.isEmpty else { return }
+        let isReady = !self.hasSilentPeer
+        let now = self.service.host.instant
+        while let start = self.starts.first, isReady || start.deadline <= now {
+            self.starts.removeFirst()
+            start.tracker.isActive = true
+            start.done()
+        }
+    }
+
+    // MARK: - Reads
+
+    /// A client is about to get the result of a read that began at `position`.
+    func register(_ read: TrackedCall.Read, for tracker: Tracker, since position: Position) {
+        guard let version = read.version, position.resets == self.resets, self.hasReportingOwner(read.name) else {
+            return tracker.invalidate(read.name)
+        }
+        if let known = self.table.version(of: read.name), known != version { self.invalidate(read.name) }
+        self.table.add(tracker, to: read.name, version: version, expiry: read.expiry)
+        if self.recent.mayHaveChanged(read.name, since: position.serial) { self.verify(read.name) }
+        self.enforceLimits()
+    }
+
+    /// Without such an owner, the key is read from hints, whose changes are not reported.
+    private func hasReportingOwner(_ name: ObjectName) -> Bool {
+        let host = self.service.host
+        return host.reachableOwners(of: name).contains { $0 == host.nodeID || self.streams.contains($0) }
+    }
+
+    func enforceLimits() {
+        while let name = self.table.takeExcess() { self.invalidate(name) }
+    }
+
+    /// Reads the key, and invalidates it unless it has the version that its readers have seen.
+    private func verify(_ name: ObjectName) {
+        guard self.table.version(of: name) != nil else { return }
+        guard self.verifications[name] == nil else {
+            self.verifications[name] = true
+            return
+        }
+        guard self.verifications.count < Self.verificationsMax else { return self.invalidate(name, isWrite: true) }
+        self.verifications[name] = false
+        self.service.executor.read(name, headOnly: true) { result in
+            let mustRepeat = self.verifications.removeValue(forKey: name) ?? false
+            guard case .success(let key) = result, key.version == self.table.version(of: name) else {
+                return self.invalidate(name, isWrite: true)
+            }
+            if mustRepeat { self.verify(name) }
+        }
+    }
+
+    private func invalidate(_ name: ObjectName, isWrite: Bool = false) {
+        for reader in self.table.remove(name) { reader.invalidate(name, isWrite: isWrite) }
+    }
+
+    /// Invalidates everything.
+    func reset() {
+        self.resets += 1
+        self.table.removeAll()
+        for tracker in self.trackers { tracker.invalidateAll() }
+    }
+
+    // MARK: - Reports
+
+    func onReport(_ events: [TrackingEvent], stream: UInt64, sequence: UInt64, from node: NodeID) {
+        guard self.isSubscribed else { return }
+        let now = self.service.host.instant
+        if !self.streams.accept(stream: stream, sequence: sequence, from: node, at: now) { self.reset() }
+        for event in events { self.onEvent(event, from: node) }
+        self.finishStarts()
+    }
+
+    func onEvent(_ event: TrackingEvent, from node: NodeID) {
+        switch event {
+        case .stored(let name, let digest):
+            // The readers since the first report of this record may or may not have seen it.
+            if self.recent.note(name, digest: digest) {
+                self.verify(name)
+            } else {
+                self.invalidate(name, isWrite: true)
+            }
+            self.broadcasts.onStored(name, digest: digest, at: node)
+        case .expired(let name):
+            _ = self.recent.note(name, digest: nil)
+            if self.table.version(of: name)?.stamp != nil { self.invalidate(name) }
+            self.broadcasts.onExpired(name)
+        case .flush: self.reset()
+        }
+    }
+
+    /// A transaction of this node has committed. Its replicas may report only after its client has the reply.
+    func onCommit(_ transaction: borrowing Transaction) {
+        guard self.isSubscribed else { return }
+        let names = transaction.namesToWrite
+        self.lastWritten = Set(names)
+        for name in names {
+            let version = transaction.key(named: name)?.version
+            if self.table.version(of: name) == version { self.invalidate(name, isWrite: true) }
+        }
+    }
+
+    /// Whether the last commit has written that key. It is true once, however many commands have changed the key.
+    func claimWrite(of name: ObjectName) -> Bool { self.lastWritten.remove(name) != nil }
+
+    /// A client in `BCAST` mode is no longer told about keys that its user may not read any more.
+    func onRightsChange() {
+        for tracker in self.trackers where tracker.options.mode == .broadcast { tracker.invalidateAll() }
+    }
+
+    // MARK: - Peers
+
+    func onPeerUp(_ node: NodeID) {
+        if self.isSubscribed { self.service.send(TrackingMessage.subscribe.encoded, on: .tracking, to: node) }
+    }
+
+    func onPeerDown(_ node: NodeID) {
+        if self.streams.remove(node) { self.reset() }
+    }
+
+    /// Whether a peer may serve reads without reporting its changes, as one of an older version does.
+    private var hasSilentPeer: Bool {
+        let links = self.service.links
+        return (links.current + links.older).contains { !self.streams.contains($0) && self.service.host.canReach($0) }
+    }
+
+    private func subscribe(at now: Instant) {
+        self.subscribeAt = now.advanced(by: Self.subscribeInterval)
+        self.service.send(TrackingMessage.subscribe.encoded, on: .tracking)
+    }
+
+    func onTick(at now: Instant) {
+        guard self.isSubscribed else { return }
+        guard !self.trackers.isEmpty else { return self.unsubscribe() }
+        let host = self.service.host
+        let time = host.clusterTime
+        var mayHaveMissed = time.milliseconds + Self.clockStepMilliseconds < self.lastClusterTime
+        mayHaveMissed = mayHaveMissed || host.routingStamp != self.routingStamp
+        self.lastClusterTime = time.milliseconds
+        self.routingStamp = host.routingStamp
+        if now >= self.subscribeAt {
+            mayHaveMissed = self.streams.removeSilent(at: now) || mayHaveMissed || self.hasSilentPeer
+            self.subscribe(at: now)
+        }
+        if mayHaveMissed { self.reset() }
+        if self.table.hasExpiries {
+            for name in self.table.takeExpired(at: time) { self.invalidate(name) }
+        }
+        self.broadcasts.onTick(at: now)
+        self.finishStarts()
+        guard now >= self.reviewAt else { return }
+        self.reviewAt = now.advanced(by: Self.reviewInterval)
+        for tracker in self.trackers { tracker.review(at: now) }
+    }
+
+    private func unsubscribe() {
+        self.isSubscribed = false
+        self.streams = ReportStreams()
+        self.recent.removeAll()
+        self.lastWritten = []
+        self.table.removeAll()
+        self.broadcasts.onTick(at: .distantFuture)
+        self.service.changeReporter.reportsLocally = false
+        self.service.send(TrackingMessage.unsubscribe.encoded, on: .tracking)
+    }
+}
