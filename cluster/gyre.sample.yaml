@@ -37,9 +37,13 @@ listen: 127.0.0.1:7400
 # used.
 # resp:
 
-# Address announced to Sentinel clients, if it differs from "resp". Set it behind NAT, or to announce a host name from
-# the certificate.
+# Address announced to Sentinel and cluster clients, if it differs from "resp". Set it behind NAT, or to announce a host
+# name from the certificate.
 # resp-advertise:
+
+# Whether to accept Redis Cluster clients. With "on", only one node reports keys in SCAN, KEYS and DBSIZE, because these
+# clients combine the replies of all nodes.
+# resp-cluster: off
 
 # Address for the HTTP API, metrics and status page, such as 10.0.0.1:7401.
 # http:

@@ -65,6 +65,9 @@ package final class RedisService {
     private(set) var links = PeerLinks()
     private(set) lazy var notifications = Notifications(self)
     private(set) lazy var sentinel = Sentinel(self)
+    private(set) lazy var clusterMode = ClusterMode(self)
+    /// Whether the node runs in cluster mode and reaches too few nodes for a read. Every command checks it.
+    var lacksQuorum = false
     private(set) lazy var monitors = Monitors(self)
     private(set) lazy var tracking = Tracking(self)
     private(set) lazy var changeReporter = ChangeReporter(self)
@@ -98,6 +101,9 @@ package final class RedisService {
     package var hasSubscribers: Bool { !self.subscriptions.isEmpty }
     /// How many clients of the cluster get a message on this channel.
     package func subscribers(of channel: ByteBuffer) -> Int { self.subscriptions.receivers(of: channel) }
+
+    /// Whether the node answers Redis Cluster clients.
+    package var isClusterNode: Bool { self.sentinel.settings?.isClusterNode ?? false }
 
     /// Whether the cluster is too large for frequent messages to every node.
     var isLargeCluster: Bool { self.host.memberCount > PeerLinks.smallClusterMax }

@@ -34,6 +34,8 @@ package struct ServerOptions: Sendable {
     package var resp: PeerAddress?
     /// Where Sentinel clients are sent to reach it, when that is not `resp`; port 0 for the port of `resp`.
     package var respAdvertise: PeerAddress?
+    /// Whether the node answers Redis Cluster clients.
+    package var isRespCluster = false
     /// How connections are encrypted; nil for not at all.
     package var tls: TLSSettings?
     /// What this node asks of everybody at least, whatever the cluster has agreed on.
@@ -186,6 +188,9 @@ package struct ServerOptions: Sendable {
             )
         }
         if let port = self.advertise?.port, port == 0 { throw .invalidOption("--advertise needs a port other than 0") }
+        if self.isRespCluster, self.resp == nil {
+            throw .invalidOption("--resp-cluster on requires a Redis listener; add --resp HOST:PORT")
+        }
         if let given = self.respAdvertise {
             guard self.resp != nil else {
                 throw .invalidOption("--resp-advertise requires a Redis listener; add --resp HOST:PORT")

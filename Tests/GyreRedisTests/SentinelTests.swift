@@ -160,6 +160,24 @@ struct SentinelTests {
         }
     }
 
+    @Test func valkeyNamesAndHealthChecksAreAnswered() throws {
+        let connection = self.cluster.connect(1)
+        let synonyms = [
+            "PRIMARIES": "MASTERS", "PRIMARY shop": "MASTER shop",
+            "GET-PRIMARY-ADDR-BY-NAME shop": "GET-MASTER-ADDR-BY-NAME shop",
+        ]
+        for (new, old) in synonyms {
+            let reply = try self.cluster.ask(connection, ["SENTINEL \(new)"])
+            #expect(try reply.hasPrefix("*") && reply == self.cluster.ask(connection, ["SENTINEL \(old)"]))
+        }
+        try converse(
+            """
+            SENTINEL MYID -> $16 \(self.cluster.id(of: 1))
+            SENTINEL CKQUORUM shop -> +OK 4 usable Sentinels. Quorum and failover authorization can be reached
+            SENTINEL CKQUORUM other -> -ERR No such master with that name
+            """, in: self.cluster, on: connection)
+    }
+
     @Test func otherNamesAreUnknown() throws {
         try converse(
             """

@@ -47,9 +47,10 @@ enum BannedWords {
     /// Lower case; what clients of other systems look for in exactly these words.
     static let ofProtocols = ["role:master", "+switch-master", #""master", "replica", "slave""#]
 
-    /// Files about Redis Sentinel, whose commands and replies are made of those words.
+    /// Files about Redis Sentinel and Redis Cluster, whose commands and replies are made of those words.
     static func speaksOtherField(_ path: String) -> Bool {
-        path.contains("/Sentinel") || path == "docs/using/failover.md"
+        path.contains("/Sentinel") || path.hasSuffix("/ClusterCommands.swift")
+            || path.hasSuffix("/ClusterModeTests.swift") || path == "docs/using/failover.md"
     }
 
     /// True for a `.now` of a clock type (`ContinuousClock.now`, `.now`), not of a value that was passed in.

@@ -68,7 +68,7 @@ package final class Client {
     /// `number` counts the connections of the node.
     package init(number: UInt64, of service: RedisService, over connection: any Connection) {
         (self.service, self.connection, self.last) = (service, connection, (nil, service.host.instant))
-        self.state = ClientState(number: number, client: service.clientNumber)
+        self.state = ClientState(number: number, client: service.clientNumber, cluster: service.clusterMode.newSession)
         self.requests = Account(most: .max, of: service.requests)
         self.queued = Reservation(in: self.requests)
         self.held = Reservation(in: service.memory)
@@ -107,6 +107,7 @@ package final class Client {
             guard let command else { throw Self.unknown(arguments) }
             guard command.accepts(arguments.count) else { throw ReplyError.arity(arguments) }
             try command.checkLengths(of: arguments)
+            if self.service.lacksQuorum, self.state.cluster.isOn, !command.keys.isNone { throw ClusterMode.noQuorum }
             if !self.service.monitors.isEmpty, !self.isMonitor {
                 let (bucket, origin) = (self.state.queue?.bucket ?? self.state.bucket, self.connection?.remote ?? "")
                 self.service.monitors.show(Monitors.line(command, arguments, in: bucket, from: origin))
@@ -311,6 +312,7 @@ package final class Client {
         (self.connection, self.hasLeft, self.state.queue, self.state.watch) = (nil, true, nil, nil)
         self.chargeQueue()
         self.blocked?.cancel()
+        self.service.clusterMode.removeListener(self)
         if self.outliving == 0 { self.dropPending() }
     }
 

@@ -30,13 +30,18 @@ package struct ClientState {
     package var queue: QueuedCommands?
     /// The keys that it watches.
     var watch: Watch?
+    var cluster: ClusterSession
     /// Which commands get replies (`CLIENT REPLY`).
     private var replies = Replies.on
     /// Names its writes, for deduplication.
     private let client: UInt64
     private var sequence: UInt64 = 0
 
-    init(number: UInt64, client: UInt64) { (self.number, self.client) = (number, client) }
+    init(number: UInt64, client: UInt64, cluster: ClusterSession) {
+        self.number = number
+        self.client = client
+        self.cluster = cluster
+    }
 
     mutating func select(_ database: Int) { (self.database, self.bucket) = (database, Database.buckets[database]) }
 
@@ -45,6 +50,7 @@ package struct ClientState {
         (self.version, self.name, self.queue, self.watch) = (.two, ByteBuffer(), nil, nil)
         (self.replies, self.isSilent) = (.on, false)
         self.select(0)
+        self.cluster.reset()
     }
 
     mutating func beginCommand() {
@@ -69,7 +75,8 @@ package struct ClientState {
         return .map([
             (.text("server"), .text("redis")), (.text("version"), .text(Self.redisVersion)),
             (.text("proto"), .count(version.rawValue)), (.text("id"), .count(self.number)),
-            (.text("mode"), .text("standalone")), (role[0], role[1]), (.text("modules"), .array([])),
+            (.text("mode"), .text(self.cluster.isOn ? "cluster" : "standalone")), (role[0], role[1]),
+            (.text("modules"), .array([])),
         ])
     }
 

@@ -12,7 +12,7 @@ package enum CommandTable {
         ("sortedset", SortedSets.commands + SortedSetAlgebra.commands),
         ("stream", Streams.commands + StreamRead.commands + StreamGroups.commands + StreamInfo.commands),
         ("transaction", Transactions.commands), ("scripting", Scripting.commands), ("pubsub", PubSub.commands),
-        ("connection", Connections.commands + Wait.commands),
+        ("connection", Connections.commands + Wait.commands + ClusterCommands.connectionCommands),
         (nil, Server.commands + SentinelCommands.commands + [Monitors.command]), ("gyre", SiblingCommands.commands),
     ]
 

@@ -82,6 +82,7 @@ enum Connections {
             let text = String(buffer: try Self.clientName(arguments[3], called: arguments.shown(2, 8)))
             if isName { client.state.library.name = text } else { client.state.library.version = text }
         case ("NO-EVICT", 3), ("NO-TOUCH", 3): break
+        case ("MAINT_NOTIFICATIONS", 3...): try ClusterCommands.chooseNotifications(arguments, client)
         case ("REPLY", 3): try client.state.chooseReplies(arguments.keyword(2))
         case ("TRACKING", 3...): return try client.setTracking(arguments)
         case ("CACHING", 3): try client.chooseCaching(arguments.keyword(2))
@@ -127,10 +128,7 @@ enum Server {
             default: throw ReplyError.subcommand(arguments)
             }
         },
-        // Any node answers for any key, as a single server does.
-        .client("cluster", arity: -2, .container) { _, _ in
-            throw ReplyError("ERR This instance has cluster support disabled")
-        },
+        ClusterCommands.cluster,
     ]
 
     @Sendable private static func config(_ arguments: Arguments, _ client: Client) throws -> Reply? {

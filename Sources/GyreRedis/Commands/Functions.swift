@@ -25,8 +25,10 @@ enum Functions {
         case ("LOAD", 3...): try Self.load(arguments, client)
         case ("RESTORE", 3...4): try Self.restore(arguments, client)
         case ("DELETE", 3):
+            let mayRepeat = client.state.cluster.isOn
             Self.change(arguments, client) { key, _ in
                 guard let old = try FunctionCatalog(&key).library(arguments[2]) else {
+                    if mayRepeat { return .ok }
                     throw ReplyError("ERR Library not found")
                 }
                 try FunctionCatalog.replace([old], with: [], in: &key)
@@ -86,7 +88,12 @@ enum Functions {
             throw ReplyError("ERR Unknown option given: \(arguments.shown(other, 64))")
         }
         let library = try FunctionLibrary(arguments[arguments.count - 1], hash: client.service.host.hash)
+        // A cluster client sends each change to every node, and all nodes share one catalog.
+        let mayRepeat = client.state.cluster.isOn
         Self.change(arguments, client, adding: [library]) { key, libraries in
+            if mayRepeat, try FunctionCatalog(&key).library(library.name)?.code == library.code {
+                return .bulk(library.name)
+            }
             guard try arguments.count > 3 || FunctionCatalog(&key).library(library.name) == nil else {
                 throw ReplyError("ERR Library '\(String(buffer: library.name))' already exists")
             }
@@ -101,6 +108,7 @@ enum Functions {
             throw ReplyError("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
         }
         let libraries = try Self.texts(in: arguments[2]).map { try FunctionLibrary($0, hash: client.service.host.hash) }
+        let mayRepeat = client.state.cluster.isOn
         Self.change(arguments, client, adding: libraries) { key, libraries in
             // On a copy, so that a refusal leaves all as it was.
             var changed = key
@@ -110,6 +118,7 @@ enum Functions {
                 try FunctionCatalog.replace(old, with: [], in: &changed)
             }
             for library in libraries {
+                if mayRepeat, try FunctionCatalog(&changed).library(library.name)?.code == library.code { continue }
                 guard try FunctionCatalog(&changed).library(library.name) == nil else {
                     throw ReplyError("ERR Library \(String(buffer: library.name)) already exists")
                 }

@@ -16,7 +16,10 @@ enum Listings {
             listing.request.limit = 1
             return { [user = client.user] in Self.firstKey(of: listing, for: user, client.service, $0) }
         },
-        .server("dbsize", arity: 1, [.readOnly, .fast, .walks]) { _, client in Self.size(for: client) },
+        .server("dbsize", arity: 1, [.readOnly, .fast, .walks]) { _, client in
+            guard try client.service.clusterMode.listsKeys(for: client) else { return { $0(.integer(0)) } }
+            return Self.size(for: client)
+        },
         .server("flushdb", arity: -1, [.write, .walks, .deletes]) { try Self.flush([$1.state.bucket], $0, $1) },
         .server("flushall", arity: -1, [.write, .walks, .deletes, .allDatabases]) {
             try Self.flush(Database.buckets, $0, $1)
@@ -59,6 +62,10 @@ enum Listings {
         let (listing, service, user) = (
             try Listing(scan: arguments, in: client.state.bucket), client.service, client.user
         )
+        // A scan that has begun covers the whole database, even if another node has become the listing node since.
+        if listing.request.from == .start, try !service.clusterMode.listsKeys(for: client) {
+            return { $0(Listing.reply([], next: nil)) }
+        }
         return { done in
             Self.list(listing, for: user, service, done) { page in
                 guard listing.type != nil else { return done(Listing.reply(page.names, next: page.next)) }
@@ -74,6 +81,7 @@ enum Listings {
 
     @Sendable private static func keys(_ arguments: Arguments, _ client: Client) throws -> Command.Job {
         let listing = Listing(client.state.bucket, pattern: try GlobPattern(arguments[1]))
+        guard try client.service.clusterMode.listsKeys(for: client) else { return { $0(.array([])) } }
         var pages: [ByteBuffer] = []
         var (count, bytes) = (0, 0)
         var reservation = Reservation(in: client.service.memory)

@@ -17,10 +17,17 @@ enum PubSub {
         .client("pubsub", arity: -2, .container) { arguments, client in
             let (all, rights) = (client.service.subscriptions, client.user.rights())
             func hears(_ channel: ByteBuffer) -> Bool { rights?.hears(ByteBuffer(), on: channel) ?? true }
+            // Cluster clients add up the replies of all nodes.
+            let isLocal = client.state.cluster.isOn
+            func subscribers(of channel: ByteBuffer) -> Int {
+                isLocal ? all.localCount(of: Subscription(name: channel, isPattern: false)) : all.count(of: channel)
+            }
             switch (arguments.keyword(1), arguments.count) {
             case ("CHANNELS", 2...3), ("SHARDCHANNELS", 2...3):
                 let isShard = arguments.keyword(1) != "CHANNELS"
-                let names = all.channelNames.filter { Channel.isShard($0) == isShard }.map(Channel.shown).filter(hears)
+                let names = all.channelNames.filter { Channel.isShard($0) == isShard && subscribers(of: $0) > 0 }.map(
+                    Channel.shown
+                ).filter(hears)
                 guard let found = arguments.count == 2 ? names : try GlobPattern(arguments[2]).filter(names) else {
                     throw GlobPattern.tooCostly
                 }
@@ -28,10 +35,10 @@ enum PubSub {
             case ("NUMSUB", _), ("SHARDNUMSUB", _):
                 let isShard = arguments.keyword(1) != "NUMSUB"
                 func count(_ name: ByteBuffer) -> Int {
-                    hears(name) && !Channel.isShard(name) ? all.count(of: isShard ? Channel.shard(name) : name) : 0
+                    hears(name) && !Channel.isShard(name) ? subscribers(of: isShard ? Channel.shard(name) : name) : 0
                 }
                 return .array(arguments.from(2).flatMap { [.bulk($0), .count(count($0))] })
-            case ("NUMPAT", 2): return .count(all.patternCount)
+            case ("NUMPAT", 2): return .count(isLocal ? all.local.count(where: \.isPattern) : all.patternCount)
             default: throw ReplyError.subcommand(arguments)
             }
         },
@@ -191,7 +198,8 @@ extension Client {
         return .push([.text(arguments.name), .value(name), .count(kind == .shard ? shards : all - shards)])
     }
 
-    private func confirm(_ confirmation: Reply) {
+    /// Sends a push message after the replies that are pending.
+    func confirm(_ confirmation: Reply) {
         // `CLIENT REPLY` silences no push.
         let wasSilent = self.state.isSilent
         self.state.isSilent = false

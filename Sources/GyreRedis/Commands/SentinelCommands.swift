@@ -11,6 +11,9 @@ enum SentinelCommands {
         },
     ]
 
+    /// These names are too long for a `Keyword`.
+    private static let addressRequests = ["get-master-addr-by-name", "get-primary-addr-by-name"]
+
     @Sendable private static func sentinel(_ arguments: Arguments, _ client: Client) throws -> Reply? {
         let sentinel = client.service.sentinel
         sentinel.isAsked = true
@@ -28,13 +31,15 @@ enum SentinelCommands {
                 ])
         }
         switch (arguments.keyword(1), arguments.count) {
-        case ("MASTERS", 2): return .array(sentinel.names.map(master))
-        case ("MASTER", 3): return name.map(master) ?? unknown
+        case ("MASTERS", 2), ("PRIMARIES", 2): return .array(sentinel.names.map(master))
+        case ("MASTER", 3), ("PRIMARY", 3): return name.map(master) ?? unknown
+        case ("MYID", 2): return .text(client.service.host.nodeID.description)
+        case ("CKQUORUM", 3): return name == nil ? unknown : Self.checkQuorum(sentinel, hasMaster: chosen != nil)
         case ("SENTINELS", 3):
             return name == nil ? unknown : .array(others.map { Self.instance("\($0.node)", $0, flags: "sentinel") })
         // Libraries refuse a replica whose `ROLE` is `master`, and most read from the master where there is none.
         case ("REPLICAS", 3), ("SLAVES", 3): return name == nil ? unknown : .array([])
-        case (_, 3) where arguments.shown(1, 32).lowercased() == "get-master-addr-by-name":
+        case (_, 3) where Self.addressRequests.contains(arguments.shown(1, 32).lowercased()):
             guard name != nil else { return .nullArray }
             if let address = chosen?.address { return .array([.text(address.host), .text("\(address.port)")]) }
             // Only this sends every library on to the next Sentinel: Predis gives up at a null, and redis-rb at an error.
@@ -42,6 +47,16 @@ enum SentinelCommands {
             return nil
         default: throw ReplyError.subcommand(arguments)
         }
+    }
+
+    /// Health checks look at the first word and the number.
+    private static func checkQuorum(_ sentinel: Sentinel, hasMaster: Bool) -> Reply {
+        let usable = "\(sentinel.heardCount) usable Sentinels."
+        guard sentinel.isInTouch else {
+            return .error("NOQUORUM \(usable) This node cannot reach enough nodes for a read quorum")
+        }
+        guard hasMaster else { return .error("NOQUORUM \(usable) No node is ready to serve Redis clients") }
+        return .raw(ByteBuffer(string: "+OK \(usable) Quorum and failover authorization can be reached\r\n"))
     }
 
     /// Predis finds the first five fields by their places.

@@ -21,6 +21,22 @@ struct Offer: Equatable {
         case open = 2
     }
 
+    /// What the node is to Redis Cluster clients.
+    enum ClusterRole: Equatable {
+        /// It runs without `--resp-cluster on`.
+        case standalone
+        /// It is starting, joining, leaving, stopping or degraded.
+        case withoutSlots
+        /// `since` is a cluster time in milliseconds, and never 0.
+        case holdsSlots(since: UInt64)
+
+        /// The value of `since` on the wire.
+        var since: UInt64 {
+            guard case .holdsSlots(let since) = self else { return 0 }
+            return since
+        }
+    }
+
     let node: NodeID
     let standing: Standing
     let address: RedisAddress
@@ -30,6 +46,7 @@ struct Offer: Equatable {
     let isAsked: Bool
     /// Whether it sends its offer with every beat. If not, its silence means nothing.
     var beats = true
+    var clusterRole = ClusterRole.standalone
 
     /// The flags on the wire.
     private struct Flags: OptionSet {
@@ -39,6 +56,7 @@ struct Offer: Equatable {
         static let isAsked = Flags(rawValue: 2)
         static let skipsBeats = Flags(rawValue: 4)
         static let wantsReply = Flags(rawValue: 8)
+        static let isClusterNode = Flags(rawValue: 16)
     }
 
     /// With `wantsReply`, the receiver answers with its own offer.
@@ -48,11 +66,13 @@ struct Offer: Equatable {
         if self.isAsked { flags.insert(.isAsked) }
         if !self.beats { flags.insert(.skipsBeats) }
         if wantsReply { flags.insert(.wantsReply) }
+        if self.clusterRole != .standalone { flags.insert(.isClusterNode) }
         var writer = ByteWriter()
         writer.writeInteger(self.standing.rawValue)
         writer.writeInteger(flags.rawValue)
         writer.writeCounted(self.address.host)
         writer.writeInteger(self.address.port)
+        if flags.contains(.isClusterNode) { writer.writeInteger(self.clusterRole.since) }
         return writer.finish()
     }
 }
@@ -64,9 +84,13 @@ extension Offer {
             let flags = (try? reader.readFixed(as: UInt8.self)).map(Flags.init(rawValue:)),
             let host = try? reader.readCountedString(bytesMax: 255), let port = try? reader.readFixed(as: UInt16.self)
         else { return nil }
-        let offer = Offer(
+        var offer = Offer(
             node: node, standing: standing, address: RedisAddress(host: host, port: port),
             syncs: flags.contains(.syncs), isAsked: flags.contains(.isAsked), beats: !flags.contains(.skipsBeats))
+        if flags.contains(.isClusterNode) {
+            guard let since = try? reader.readFixed(as: UInt64.self) else { return nil }
+            offer.clusterRole = since == 0 ? .withoutSlots : .holdsSlots(since: since)
+        }
         return (offer, flags.contains(.wantsReply))
     }
 }
@@ -78,9 +102,13 @@ extension [Offer] {
         func isLoopback(_ host: String) -> Bool { host.hasPrefix("127.") || host == "::1" || host == "localhost" }
         // That is how a node that listens on `::` sees an IPv4 client.
         let host = clientHost.hasPrefix("::ffff:") ? String(clientHost.dropFirst(7)) : clientHost
-        func rank(_ offer: Offer) -> (Int, UInt8, UInt64) {
+        let listingNode = self.slotHolders.first?.node
+        func rank(_ offer: Offer) -> (Int, Int, UInt8, UInt64) {
             let isInReach = isLoopback(host) || !isLoopback(offer.address.host)
-            return (isInReach ? 1 : 0, offer.standing.rawValue, StableHash.xxh3(host, seed: offer.node.rawValue))
+            // A Sentinel client sends `SCAN` to one node only.
+            let listsKeys = offer.clusterRole == .standalone || offer.node == listingNode
+            let hash = StableHash.xxh3(host, seed: offer.node.rawValue)
+            return (isInReach ? 1 : 0, listsKeys ? 1 : 0, offer.standing.rawValue, hash)
         }
         return self.max { rank($0) < rank($1) }
     }

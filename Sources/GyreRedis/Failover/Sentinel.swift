@@ -7,10 +7,15 @@ package struct SentinelSettings: Sendable {
     let cluster: String
     let address: RedisAddress?
     let syncs: Bool
+    /// `--resp-cluster on`.
+    let isClusterNode: Bool
 
     /// `address` is nil for a node without a Redis port; `syncs` stands for `--durability always`.
-    package init(cluster: String, address: RedisAddress?, syncs: Bool) {
-        (self.cluster, self.address, self.syncs) = (cluster, address, syncs)
+    package init(cluster: String, address: RedisAddress?, syncs: Bool, isClusterNode: Bool) {
+        self.cluster = cluster
+        self.address = address
+        self.syncs = syncs
+        self.isClusterNode = isClusterNode
     }
 }
 
@@ -41,6 +46,8 @@ final class Sentinel {
     /// Members that may have acknowledged a write for this node, and have not said that they sync first.
     private var unsynced: Set<NodeID> = []
     private var servedBeats = 0
+    /// Whether the node was paused for so long that its peers may have reassigned its slots.
+    private var hasMissedBeats = false
     private var beatAt = Instant.start
     private var rotation: Rotation
     private var rotateAt = Instant.start
@@ -54,12 +61,23 @@ final class Sentinel {
     var names: [String] { (self.settings.map { [$0.cluster] } ?? []).filter { $0 != "mymaster" } + ["mymaster"] }
     /// How many nodes, this one included, may acknowledge a write that is not synced.
     var unsyncedCount: Int { self.unsynced.count + (self.settings?.syncs ?? false ? 0 : 1) }
+    /// How many nodes, this one included, it has heard from lately.
+    var heardCount: Int {
+        1 + self.service.host.peerCount - self.peers.values.count { $0.silentBeats >= Self.beatsUntilDoubt }
+    }
+    /// Whether it hears enough nodes for a read.
+    var isInTouch: Bool {
+        let host = self.service.host
+        // A node that is cut off finds itself isolated before its membership has declared the first peer dead.
+        return self.heardCount >= host.nodesNeeded && !(self.service.isLargeCluster && host.isIsolated)
+    }
 
     // MARK: - Inputs
 
     func onTick() {
         let host = self.service.host
         guard self.settings != nil, host.instant >= self.beatAt else { return }
+        self.hasMissedBeats = host.instant.since(self.beatAt) >= Self.beat * Int64(Self.beatsUntilDoubt)
         self.beatAt = host.instant.advanced(by: Self.beat)
         self.peers = self.peers.mapValues { peer in
             guard !peer.offer.beats else { return (peer.offer, peer.silentBeats + 1) }
@@ -69,6 +87,7 @@ final class Sentinel {
         self.servedBeats += 1
         let previous = self.own
         self.review()
+        self.hasMissedBeats = false
         // A changed offer has just been sent to all.
         if self.own == previous { self.repeatOffer() }
     }
@@ -114,9 +133,7 @@ final class Sentinel {
     func review() {
         guard let settings = self.settings else { return }
         let host = self.service.host
-        let heard = 1 + host.peerCount - self.peers.values.count { $0.silentBeats >= Self.beatsUntilDoubt }
-        // A node that is cut off finds itself isolated before its membership has declared the first peer dead.
-        let isInTouch = heard >= host.nodesNeeded && !(self.service.isLargeCluster && host.isIsolated)
+        let isInTouch = self.isInTouch
         let canServe = isInTouch && settings.address != nil && host.servesClients && !host.isStopping
         let serves = canServe && !host.shedsClients
         if !serves { self.servedBeats = 0 }
@@ -124,7 +141,8 @@ final class Sentinel {
         let own = Offer(
             node: host.nodeID, standing: isOpen ? .open : serves ? .reserve : .closed,
             address: settings.address ?? RedisAddress(host: "", port: 0), syncs: settings.syncs, isAsked: self.isAsked,
-            beats: !self.service.isLargeCluster)
+            beats: !self.service.isLargeCluster,
+            clusterRole: settings.isClusterNode ? self.clusterRole(serves: serves, isOpen: isOpen) : .standalone)
         if own != self.own {
             self.own = own
             self.send(to: nil)
@@ -133,12 +151,39 @@ final class Sentinel {
         self.offers = all.filter { isInTouch && $0.standing != .closed }.sorted { $0.node.rawValue < $1.node.rawValue }
         // A degraded node still serves some requests, whereas a client without any address can send none.
         if canServe, self.offers.isEmpty { self.offers = [own] }
+        if settings.isClusterNode {
+            self.service.lacksQuorum = !isInTouch
+            self.service.clusterMode.update(self.offers.slotHolders)
+        }
         // One that is out of touch still knows that its own clients are better off anywhere else.
         self.announce(isInTouch ? self.offers : self.announced.filter { $0.node != own.node })
     }
 
+    private func clusterRole(serves: Bool, isOpen: Bool) -> Offer.ClusterRole {
+        let host = self.service.host
+        guard serves, host.isNormalMember else { return .withoutSlots }
+        let held = self.own?.clusterRole ?? .withoutSlots
+        if held.since != 0, !self.hasMissedBeats { return held }
+        let offers = self.peers.values.map(\.offer)
+        // When the whole cluster starts, clients need not wait until the first node is open.
+        let isNeeded =
+            offers.count >= host.peerCount && !offers.contains { $0.standing == .open && $0.clusterRole.since != 0 }
+        guard isOpen || isNeeded else { return .withoutSlots }
+        // Even with a slow clock, the node must not displace the listing node.
+        let latest = offers.map(\.clusterRole.since).max() ?? 0
+        return .holdsSlots(since: max(host.clusterTime.milliseconds, min(latest, .max - 1) + 1))
+    }
+
     private func send(to node: NodeID?, wantsReply: Bool = false) {
-        if let own = self.own { self.service.send(own.encoded(wantsReply: wantsReply), on: .offers, to: node) }
+        guard let own = self.own else { return }
+        guard own.clusterRole != .standalone else {
+            return self.service.send(own.encoded(wantsReply: wantsReply), on: .offers, to: node)
+        }
+        for peer in node.map({ [$0] }) ?? (self.service.links.current + self.service.links.older) {
+            var offer = own
+            if !self.service.host.hasLink(to: peer, format: .tracking) { offer.clusterRole = .standalone }
+            self.service.send(offer.encoded(wantsReply: wantsReply), on: .offers, to: peer)
+        }
     }
 
     private func announce(_ offers: [Offer]) {

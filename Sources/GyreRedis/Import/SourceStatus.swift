@@ -64,8 +64,12 @@ package struct SourceStatus: Sendable {
 
     /// Identifies the server's process; nil if the server does not say.
     package var runID: Substring? { self.fields["run_id"] }
-    /// Whether the server runs in cluster mode.
-    package var isClusterNode: Bool { self.fields["cluster_enabled"] == "1" }
+    /// Whether the server is a node of a Redis Cluster, and so has only some of the keys.
+    package var isClusterNode: Bool { self.fields["cluster_enabled"] == "1" && !self.isGyreInClusterMode }
+    /// Such a node has all keys, but is sure to list them only after `GYRE.STANDALONE`.
+    package var isGyreInClusterMode: Bool {
+        self.fields["cluster_enabled"] == "1" && self.fields["gyre_version"] != nil
+    }
     /// Whether the server replicates another one.
     package var isReplica: Bool { self.fields["master_link_status"] != nil }
     /// Such a replica does not pass the writes of its own clients on to its replicas.

@@ -157,7 +157,7 @@ package struct ReplyError: Error, Sendable {
     /// A word that follows a command without meaning anything there.
     package static func subcommand(_ arguments: Arguments) -> ReplyError {
         let name = arguments.name.uppercased()
-        let page = name == "SENTINEL" ? "failover" : "redis"
+        let page = ["SENTINEL": "failover", "CLUSTER": "cluster-clients"][name] ?? "redis"
         return ReplyError(
             "ERR unknown subcommand or wrong number of arguments for '\(arguments.shown(1, 64))'."
                 + " For the \(name) subcommands that Gyre supports, see docs/using/\(page).md.")

@@ -60,7 +60,7 @@ struct Info {
             return [
                 "used_cpu_sys:\(Self.seconds(usage.ru_stime))", "used_cpu_user:\(Self.seconds(usage.ru_utime))",
             ]
-        case .cluster: return ["cluster_enabled:0"]
+        case .cluster: return ["cluster_enabled:\(self.shell.redis.isClusterNode ? 1 : 0)"]
         case .keyspace: return self.keyspace(for: user)
         }
     }
@@ -80,7 +80,8 @@ struct Info {
         let now = self.shell.now
         let seconds = now.instant.nanoseconds / 1_000_000_000
         return [
-            "redis_version:\(ClientState.redisVersion)", "gyre_version:\(gyreVersion)", "redis_mode:standalone",
+            "redis_version:\(ClientState.redisVersion)", "gyre_version:\(gyreVersion)",
+            "redis_mode:\(self.shell.redis.isClusterNode ? "cluster" : "standalone")",
             "gyre_node:\(self.shell.identity.node)", "gyre_cluster:\(self.shell.identity.cluster)", "os:Linux",
             "arch_bits:\(UInt.bitWidth)", "multiplexing_api:epoll", "process_id:\(getpid())", "tcp_port:\(self.port)",
             "server_time_usec:\(now.wall.milliseconds * 1_000)", "uptime_in_seconds:\(seconds)",
@@ -129,7 +130,8 @@ struct Info {
     private var settings: [(name: String, value: String)] {
         let limits = self.shell.limits
         return [
-            ("appendonly", "yes"), ("cluster-enabled", "no"), ("databases", String(Database.count)),
+            ("appendonly", "yes"), ("cluster-enabled", self.shell.redis.isClusterNode ? "yes" : "no"),
+            ("databases", String(Database.count)),
             ("maxclients", String(limits.connectionsMax)), ("maxmemory", "0"), ("maxmemory-policy", "noeviction"),
             ("notify-keyspace-events", self.shell.redis.notificationSetting), ("port", String(self.port)),
             ("proto-max-bulk-len", String(limits.resp.bulkBytesMax)), ("requirepass", ""), ("save", ""),

@@ -17,7 +17,9 @@ extension NodeShell {
         self.settings = SettingsInForce(options, level: self.log.logLevel)
         let address = options.advertisedResp.map { RedisAddress(host: $0.host, port: $0.port) }
         self.redis.beginSentinel(
-            SentinelSettings(cluster: options.cluster, address: address, syncs: options.durability == .always))
+            SentinelSettings(
+                cluster: options.cluster, address: address, syncs: options.durability == .always,
+                isClusterNode: options.isRespCluster))
     }
 
     /// All settings, as they are now.

@@ -108,7 +108,7 @@ package struct SettingsInForce: Sendable {
             ("name", options.name), ("data", options.dataDirectory), ("cluster", options.cluster),
             ("zone", options.zone), ("listen", options.listen.description), ("resp", options.resp?.description),
             ("advertise", (options.advertise ?? options.listen).description),
-            ("resp-advertise", options.advertisedResp?.description),
+            ("resp-advertise", options.advertisedResp?.description), ("resp-cluster", onOff(options.isRespCluster)),
             ("region", options.region), ("advertise-region", options.regionAdvertise?.description),
             ("region-links", onOff(options.hasRegionLinks)),
             ("seed", Set(options.seeds).sorted().map(\.description).joined(separator: ",")),

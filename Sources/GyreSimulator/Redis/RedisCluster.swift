@@ -145,9 +145,10 @@ package final class RedisCluster {
     package func id(of node: Int) -> NodeID { self.world.nodes[node].id }
 
     /// Lets a node answer as a Sentinel until it ends, for the cluster `shop`. Its port is 7000 and its number.
-    package func beginSentinel(_ node: Int, host: String? = "h", syncs: Bool = true) {
+    package func beginSentinel(_ node: Int, host: String? = "h", syncs: Bool = true, isClusterNode: Bool = false) {
         let address = host.map { RedisAddress(host: $0, port: UInt16(7_000 + node)) }
-        self.host(node).service.beginSentinel(SentinelSettings(cluster: "shop", address: address, syncs: syncs))
+        self.host(node).service.beginSentinel(
+            SentinelSettings(cluster: "shop", address: address, syncs: syncs, isClusterNode: isClusterNode))
     }
 
     /// Tells the Redis layer of a node that it is about to stop.

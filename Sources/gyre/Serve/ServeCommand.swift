@@ -167,8 +167,15 @@ struct ServeCommand: AsyncParsableCommand {
     )
     var httpAllowedHost: [String] = []
     @Option(help: "HOST:PORT for Redis clients. Disabled by default.") var resp: String?
-    @Option(help: "HOST:PORT announced to Sentinel clients, if it differs from --resp (for example behind NAT).")
+    @Option(help: "HOST:PORT announced to Sentinel and cluster clients, if it differs from --resp (as behind NAT).")
     var respAdvertise: String?
+    @Option(
+        help: """
+            Accept Redis Cluster clients: on or off. With on, only one node reports keys in SCAN, KEYS and DBSIZE, \
+            because these clients combine the replies of all nodes. Default: off.
+            """,
+        completion: .list(["on", "off"]))
+    var respCluster: String?
     @Option(help: "Region name of this cluster, such as eu. Use 'gyre region add' to link regions.") var region: String?
     @Option(help: "HOST:PORT that other regions use to reach this node, if it differs from --advertise.")
     var advertiseRegion: String?
@@ -369,6 +376,7 @@ struct ServeCommand: AsyncParsableCommand {
         let listeners = try self.readListeners(settings, host: options.listen.host)
         options.resp = try settings.address(self.resp, "resp", host: options.listen.host)
         options.respAdvertise = try settings.address(self.respAdvertise, "resp-advertise", port: 0)
+        options.isRespCluster = try settings.isOn(self.respCluster, "resp-cluster") ?? false
         options.otherListeners = listeners.http.map { [$0] } ?? []
         options.tls = try self.tls.settings(settings)
         options.leastAccess =

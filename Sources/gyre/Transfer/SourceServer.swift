@@ -90,6 +90,10 @@ final class SourceServer: KeySource {
             // Without it, a node that is a replica, or becomes one in a failover, redirects all reads. A primary does not need it.
             _ = try await connection.ask("READONLY")
         }
+        if status.isGyreInClusterMode {
+            let reply = try await connection.ask("GYRE.STANDALONE")
+            if case .error = reply { throw self.refusal("GYRE.STANDALONE", reply) }
+        }
         self.isClusterNode = status.isClusterNode
         self.connection = connection
         return connection

@@ -1,0 +1,127 @@
+import GyreBase
+import GyreData
+import NIOCore
+
+/// The commands with which Redis Cluster clients discover the nodes (docs/using/cluster-clients.md).
+enum ClusterCommands {
+    static let cluster = Command.client("cluster", arity: -2, [.anytime, .container], run: Self.run)
+
+    static let connectionCommands: [Command] = [
+        Self.accepted("readonly"), Self.accepted("readwrite"), Self.accepted("asking"),
+        .client("gyre.standalone", arity: 1, [.noScript, .anytime, .fast]) { _, client in
+            client.state.cluster.isStandalone = true
+            return .ok
+        },
+    ]
+
+    private static let disabled = ReplyError("ERR This instance has cluster support disabled")
+    private static let noHolders = ReplyError(
+        "CLUSTERDOWN no node with --resp-cluster on is ready to serve clients; try again later")
+
+    /// Every node serves every key, so these commands have nothing to change.
+    private static func accepted(_ name: String) -> Command {
+        .client(name, arity: 1, [.anytime, .fast]) { _, client in
+            guard client.state.cluster.isOffered else { throw Self.disabled }
+            return .ok
+        }
+    }
+
+    /// `CLIENT MAINT_NOTIFICATIONS ON|OFF [option value]...`. The options concern messages that Gyre never sends.
+    static func chooseNotifications(_ arguments: Arguments, _ client: Client) throws {
+        guard client.state.cluster.isOffered else { throw ReplyError.subcommand(arguments) }
+        guard arguments.count % 2 == 1 else { throw ReplyError.syntax }
+        client.state.cluster.wantsNotifications = try arguments.isFirst(of: ("ON", "OFF"), at: 2)
+        client.service.clusterMode.addListener(client)
+    }
+
+    @Sendable private static func run(_ arguments: Arguments, _ client: Client) throws -> Reply? {
+        guard client.state.cluster.isOffered else { throw Self.disabled }
+        let service = client.service
+        switch (arguments.keyword(1), arguments.count) {
+        case ("SLOTS", 2): return Self.slots(try Self.map(of: service))
+        case ("SHARDS", 2): return Self.shards(try Self.map(of: service), service.clusterMode.holders)
+        case ("NODES", 2): return .text(Self.nodes(try Self.map(of: service), service))
+        case ("INFO", 2): return .text(Self.info(service))
+        case ("MYID", 2), ("MYSHARDID", 2): return .text(Self.id(of: service.host.nodeID))
+        case ("KEYSLOT", 3): return .count(ClusterShard.slot(of: arguments[2]))
+        case ("REPLICAS", 3), ("SLAVES", 3):
+            let nodes = service.clusterMode.holders.map(\.node) + [service.host.nodeID]
+            guard nodes.contains(where: { ByteBuffer(string: Self.id(of: $0)) == arguments[2] }) else {
+                throw ReplyError("ERR Unknown node \(arguments.shown(2, 64))")
+            }
+            return .array([])
+        default: throw ReplyError.subcommand(arguments)
+        }
+    }
+
+    /// An error sends a client on to the next node, whereas it would adopt an empty map.
+    private static func map(of service: RedisService) throws(ReplyError) -> SlotMap {
+        guard !service.clusterMode.holders.isEmpty else {
+            throw service.lacksQuorum ? ClusterMode.noQuorum : Self.noHolders
+        }
+        return service.clusterMode.map
+    }
+
+    /// Clients expect 40 hexadecimal digits.
+    private static func id(of node: NodeID) -> String { node.description + String(repeating: "0", count: 24) }
+
+    private static func slots(_ map: SlotMap) -> Reply {
+        let entries = map.runs.map { run -> Reply in
+            let address = run.holder.address
+            let node: [Reply] = [
+                .text(address.host), .count(address.port), .text(Self.id(of: run.holder.node)), .map([]),
+            ]
+            return .array([.count(run.slots.lowerBound), .count(run.slots.upperBound), .array(node)])
+        }
+        return .array(entries)
+    }
+
+    private static func shards(_ map: SlotMap, _ holders: [SlotHolder]) -> Reply {
+        let shards = holders.map { holder -> Reply in
+            let bounds: [Int] = map.slots(of: holder.node).flatMap { [$0.lowerBound, $0.upperBound] }
+            let fields: KeyValuePairs<String, Reply> = [
+                "id": .text(Self.id(of: holder.node)), "port": .count(holder.address.port),
+                "ip": .text(holder.address.host), "endpoint": .text(holder.address.host), "role": .text("master"),
+                "replication-offset": .integer(0), "health": .text("online"),
+            ]
+            let node = Reply.map(fields.map { (.text($0.key), $0.value) })
+            return .map([(.text("slots"), .array(bounds.map { .count($0) })), (.text("nodes"), .array([node]))])
+        }
+        return .array(shards)
+    }
+
+    private static func nodes(_ map: SlotMap, _ service: RedisService) -> String {
+        let ownNode = service.host.nodeID
+        func line(_ node: NodeID, _ address: RedisAddress) -> String {
+            let fields: [String] = [
+                Self.id(of: node), "\(address.host):\(address.port)@0", node == ownNode ? "myself,master" : "master",
+                "-", "0", "0", "\(service.clusterMode.epoch(of: node))", "connected",
+            ]
+            let slots = map.slots(of: node).map { "\($0.lowerBound)-\($0.upperBound)" }
+            return (fields + slots).joined(separator: " ") + "\n"
+        }
+        let holders = service.clusterMode.holders
+        var lines = holders.map { line($0.node, $0.address) }
+        // Clients expect a line with `myself`.
+        if !holders.contains(where: { $0.node == ownNode }), let address = service.sentinel.settings?.address {
+            lines.append(line(ownNode, address))
+        }
+        return lines.joined()
+    }
+
+    private static func info(_ service: RedisService) -> String {
+        let mode = service.clusterMode
+        let slotCount = mode.holders.isEmpty ? 0 : ClusterShard.slotCount
+        let isUp = slotCount > 0 && service.host.servesClients && !service.host.isStopping
+        let ownEpoch = mode.epoch(of: service.host.nodeID)
+        let highestEpoch = mode.holders.map { mode.epoch(of: $0.node) }.max() ?? 0
+        let lines: [String] = [
+            "cluster_state:\(isUp ? "ok" : "fail")", "cluster_slots_assigned:\(slotCount)",
+            "cluster_slots_ok:\(slotCount)", "cluster_slots_pfail:0", "cluster_slots_fail:0",
+            "cluster_known_nodes:\(mode.holders.count + (ownEpoch == 0 ? 1 : 0))",
+            "cluster_size:\(mode.holders.count)", "cluster_current_epoch:\(highestEpoch)",
+            "cluster_my_epoch:\(ownEpoch)",
+        ]
+        return lines.map { $0 + "\r\n" }.joined()
+    }
+}

@@ -1,0 +1,158 @@
+"""Redis Cluster clients work with `--resp-cluster on`, count each key once, and continue when a node is killed."""
+
+import contextlib
+import subprocess
+
+import glide_sync as glide
+import pytest
+import redis
+from harness import SECRET, is_error, until
+from redis.backoff import ConstantBackoff
+from redis.retry import Retry
+
+KEYS = sorted(f"key{number}" for number in range(200))
+LIBRARY = "#!lua name=shop\nredis.register_function('echo', function(keys, args) return args[1] end)"
+
+
+def slot_ports(node, **options):
+    """The port of each range of slots in the map of a node, or an empty list if it has no map."""
+    with node.client(**options) as client:
+        reply = client("CLUSTER", "SLOTS")
+    return [] if is_error(reply) else [(first, last, owner[1]) for first, last, owner in reply]
+
+
+def agreed_map(nodes, **options):
+    """Waits until the running nodes give the same map, in which exactly they have slots."""
+
+    def agreed():
+        first, *others = (slot_ports(node, **options) for node in nodes.running)
+        ports = {node.ports["resp"] for node in nodes.running}
+        return {port for _, _, port in first} == ports and all(other == first for other in others) and first
+
+    return until(agreed, "all nodes give the same slot map")
+
+
+def listing_node(nodes):
+    port = agreed_map(nodes)[0][2]
+    return next(node for node in nodes if node.ports["resp"] == port)
+
+
+def redis_py(node, **options):
+    retry = Retry(ConstantBackoff(0.1), 50)
+    return redis.RedisCluster(node.host, node.ports["resp"], decode_responses=True, socket_timeout=20, retry=retry, **options)
+
+
+def valkey_glide(node, **options):
+    addresses = [glide.NodeAddress(node.host, node.ports["resp"])]
+    options.setdefault("advanced_config", glide.AdvancedGlideClusterClientConfiguration(connection_timeout=20_000))
+    configuration = glide.GlideClusterClientConfiguration(addresses, request_timeout=20_000, **options)
+    return contextlib.closing(glide.GlideClusterClient.create(configuration))
+
+
+def glide_scan(client, after_first_page=lambda: None):
+    cursor = glide.ClusterScanCursor()
+    found = []
+    while not cursor.is_finished():
+        cursor, keys = client.scan(cursor, count=50)
+        if keys and not found:
+            after_first_page()
+        found += [key.decode() for key in keys]
+    return sorted(found)
+
+
+def assert_each_key_once(python):
+    assert python.dbsize(target_nodes=python.PRIMARIES) == len(KEYS)
+    assert sorted(python.keys(target_nodes=python.PRIMARIES)) == KEYS
+    assert sorted(python.scan_iter(count=50)) == KEYS
+
+
+def tool(name, node, *words):
+    command = [name, "-h", node.host, "-p", str(node.ports["resp"]), *words]
+    return subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout
+
+
+def check_commands(python, valkey):
+    """Commands that a cluster client splits, sends to every node, or routes by the reply of COMMAND."""
+    assert python.evalsha(python.script_load("return redis.call('INCR', KEYS[1])"), 1, "count") == 1
+    assert set(python.function_load(LIBRARY).values()) == {"shop"}
+    assert valkey.fcall("echo", ["key"], ["hello"]) == b"hello"
+    with pytest.raises(redis.ResponseError, match="already exists"):
+        python.function_load(LIBRARY + " -- changed")
+    assert valkey.function_restore(valkey.function_dump()) == "OK"
+    assert valkey.function_delete("shop") == "OK"
+    assert python.xgroup_create("stream", "group", mkstream=True)
+    entry = python.xadd("stream", {"a": "1"})
+    assert entry in str(python.xreadgroup("group", "reader", {"stream": ">"}))
+    with python.pipeline(transaction=True) as transaction:
+        assert transaction.set("{a}1", 1).incr("{a}2").execute() == [True, 1]
+    assert valkey.wait(1, 0) == 1
+    assert valkey.random_key()
+    with contextlib.closing(python.pubsub()) as subscriber:
+        subscriber.ssubscribe("news")
+        until(subscriber.get_sharded_message, "the subscription is confirmed")
+        assert valkey.pubsub_shardnumsub(["news"]) == {b"news": 1}
+        assert valkey.publish("hello", "news", sharded=True) == 1
+        assert until(subscriber.get_sharded_message, "the message arrives")["data"] == "hello"
+    assert valkey.flushall() == "OK"
+    assert valkey.dbsize() == 0
+
+
+def test_cluster_clients_count_each_key_once_and_survive_a_killed_node(cluster):
+    nodes = cluster(5, partitions=16, resp_cluster="on")
+    victim = listing_node(nodes)
+    survivor = next(node for node in nodes if node is not victim)
+    with redis_py(victim) as python, valkey_glide(victim) as valkey:
+        check_commands(python, valkey)
+        assert valkey.mset(dict.fromkeys(KEYS, "1")) == "OK"
+        assert_each_key_once(python)
+        assert valkey.dbsize() == len(KEYS)
+        assert glide_scan(valkey) == KEYS
+
+        assert sorted(set(glide_scan(valkey, after_first_page=victim.kill))) == KEYS
+        agreed_map(nodes)
+        assert [python.incr(key) for key in KEYS] == [2] * len(KEYS)
+        assert valkey.mget(KEYS) == [b"2"] * len(KEYS)
+        assert_each_key_once(python)
+        assert tool("redis-cli", survivor, "-c", "GET", KEYS[0]) == "2\n"
+
+        # This client is not told that the node has returned.
+        with redis_py(survivor, protocol=2) as outdated:
+            nodes.start()
+            agreed_map(nodes)
+            assert len(outdated.get_primaries()) == 4
+            assert_each_key_once(outdated)
+        until(lambda: python.mget_nonatomic(KEYS) and len(python.get_primaries()) == 5, "redis-py uses the node again")
+        assert_each_key_once(python)
+
+    report = tool("redis-cli", survivor, "--cluster", "check", f"{survivor.host}:{survivor.ports['resp']}")
+    assert f"{len(KEYS)} keys in 5 " in report
+    assert "All nodes agree about slots configuration" in report
+    assert "All 16384 slots covered" in report
+    assert tool("redis-benchmark", survivor, "--cluster", "-t", "set,get", "-n", "500", "-c", "5", "-q").count("requests per second") == 2
+
+
+def test_cluster_clients_use_tls_and_log_in(cluster):
+    nodes = cluster(2, partitions=16, resp_cluster="on", certificates=True)
+    nodes[0].add_user("shop", "read,write,list:redis")
+    nodes[0].require_login()
+    agreed_map(nodes, user="shop")
+    assert is_error(nodes[0].client()("CLUSTER", "SLOTS"), "NOAUTH")
+    authority = nodes[0].certificates.ca
+    with redis_py(nodes[0], ssl=True, ssl_ca_certs=str(authority), username="shop", password=SECRET) as python:
+        python.mset_nonatomic(dict.fromkeys(KEYS, "1"))
+        assert_each_key_once(python)
+    tls = glide.TlsAdvancedConfiguration(root_pem_cacerts=authority.read_bytes())
+    advanced = glide.AdvancedGlideClusterClientConfiguration(connection_timeout=20_000, tls_config=tls)
+    with valkey_glide(nodes[1], use_tls=True, credentials=glide.ServerCredentials(SECRET, "shop"), advanced_config=advanced) as valkey:
+        assert glide_scan(valkey) == KEYS
+
+
+def test_import_reads_all_keys_from_any_node_in_cluster_mode(cluster):
+    nodes = cluster(2, partitions=16, resp_cluster="on")
+    (target,) = cluster(1, partitions=16, prefix="target")
+    lister = listing_node(nodes)
+    source = next(node for node in nodes if node is not lister)
+    assert source.client().pipeline([["SET", key, 1] for key in KEYS]) == ["OK"] * len(KEYS)
+    assert target.client().pipeline([["SET", key, 1] for key in [*KEYS[:100], "extra"]]) == ["OK"] * 101
+    target.gyre("import", f"redis://{source.host}:{source.ports['resp']}", "--prune")
+    assert sorted(target.client()("KEYS", "*")) == KEYS
