@@ -1,7 +1,14 @@
-import Glibc
 package import GyreBase
 import GyreMembership
 import GyreMessages
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#elseif canImport(Darwin)
+    import Darwin
+#endif
 
 /// How long a change of the ring takes when clients leave the nodes alone: as long as `--wait` waits. Pure value.
 package struct ChangeEstimate: Sendable {

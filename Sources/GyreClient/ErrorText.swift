@@ -1,8 +1,15 @@
-import Glibc
 import GyreRing
 import GyreWire
 import NIOCore
 import NIOPosix
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#elseif canImport(Darwin)
+    import Darwin
+#endif
 
 /// Describes the errors of lower layers without the names of Swift types and cases.
 enum ErrorText {

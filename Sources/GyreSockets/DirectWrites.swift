@@ -1,5 +1,12 @@
-import Glibc
 package import NIOCore
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#elseif canImport(Darwin)
+    import Darwin
+#endif
 
 /// Stands first on a connection, and hands a single short write to the socket by itself while the channel has nothing to send.
 ///
@@ -49,7 +56,7 @@ package final class DirectWrites: ChannelOutboundHandler, Outlet {
     package func send(_ bytes: UnsafeRawBufferPointer) -> Int {
         guard self.isDrained, let (channel, descriptor) = self.socket, channel.isActive
         else { return 0 }
-        return max(0, Glibc.send(descriptor, bytes.baseAddress, bytes.count, Int32(MSG_NOSIGNAL)))
+        return max(0, sendWithoutSignal(bytes, to: descriptor))
     }
 
     package func flush(context: ChannelHandlerContext) {
@@ -62,4 +69,14 @@ package final class DirectWrites: ChannelOutboundHandler, Outlet {
         context.flush()
         self.isBehind = (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) != 0
     }
+}
+
+/// Calls `send` so that a closed socket does not raise `SIGPIPE`.
+private func sendWithoutSignal(_ bytes: UnsafeRawBufferPointer, to descriptor: NIOBSDSocket.Handle) -> Int {
+    #if canImport(Darwin)
+        // NIO has turned the signal off for the socket.
+        send(descriptor, bytes.baseAddress, bytes.count, 0)
+    #else
+        send(descriptor, bytes.baseAddress, bytes.count, Int32(MSG_NOSIGNAL))
+    #endif
 }

@@ -1,4 +1,10 @@
-import Glibc
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#elseif canImport(Darwin)
+    import Darwin
+#endif
 
 /// A file that appears under its name complete or not at all, even after a crash or a power failure.
 ///
@@ -45,7 +51,7 @@ package final class AtomicFile {
         case .random:
             temporaryPath = "\(path).\(UInt32.random(in: 0 ... .max)).part"
         }
-        let descriptor = open(temporaryPath, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, mode)
+        let descriptor = open(temporaryPath, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, mode_t(mode))
         // The temporary name only helps the reader when something else has that name.
         guard descriptor >= 0 else { throw FileError("create", errno == EEXIST ? temporaryPath : path) }
         var status = stat()

@@ -1,4 +1,10 @@
-import Glibc
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#elseif canImport(Darwin)
+    import Darwin
+#endif
 
 /// Makes the entries of directories durable. A file that was created or renamed survives a power failure only after that.
 package enum Directories {
@@ -23,7 +29,7 @@ package enum Directories {
         do { try self.sync(path) } catch {
             switch error.code {
             // A directory that can be written but not read cannot be opened for fsync. On Linux, sync waits for the writes.
-            case EACCES: Glibc.sync()
+            case EACCES: syncAllFileSystems()
             // Some network file systems have no fsync for directories.
             case EINVAL: break
             default: throw error
@@ -31,3 +37,6 @@ package enum Directories {
         }
     }
 }
+
+/// Inside `Directories`, a method hides the name of this system call.
+private func syncAllFileSystems() { sync() }

@@ -1,4 +1,10 @@
-import Glibc
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#elseif canImport(Darwin)
+    import Darwin
+#endif
 
 /// Reads and writes through a file descriptor. The calls block.
 package enum FileBytes {
@@ -9,7 +15,7 @@ package enum FileBytes {
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
         while bytes.count <= bytesMax {
             let wanted = min(chunk.count, bytesMax + 1 - bytes.count)
-            let count = chunk.withUnsafeMutableBytes { Glibc.read(descriptor, $0.baseAddress, wanted) }
+            let count = chunk.withUnsafeMutableBytes { systemRead(descriptor, $0.baseAddress, wanted) }
             if count < 0 {
                 if errno == EINTR { continue }
                 return nil
@@ -25,7 +31,7 @@ package enum FileBytes {
         func write(_ buffer: UnsafeBufferPointer<UInt8>) -> FileError? {
             var rest = UnsafeRawBufferPointer(buffer)
             while !rest.isEmpty {
-                let count = Glibc.write(descriptor, rest.baseAddress, rest.count)
+                let count = systemWrite(descriptor, rest.baseAddress, rest.count)
                 guard count >= 0 || errno == EINTR else { return FileError("write", path) }
                 rest = UnsafeRawBufferPointer(rebasing: rest.dropFirst(max(0, count)))
             }
@@ -34,4 +40,14 @@ package enum FileBytes {
         let failure = bytes.withContiguousStorageIfAvailable(write) ?? Array(bytes).withUnsafeBufferPointer(write)
         if let failure { throw failure }
     }
+}
+
+// Inside `FileBytes`, methods hide the names of these system calls, and the name of their module depends on the platform.
+
+private func systemRead(_ descriptor: Int32, _ bytes: UnsafeMutableRawPointer?, _ count: Int) -> Int {
+    read(descriptor, bytes, count)
+}
+
+private func systemWrite(_ descriptor: Int32, _ bytes: UnsafeRawPointer?, _ count: Int) -> Int {
+    write(descriptor, bytes, count)
 }

@@ -1,4 +1,10 @@
-import Glibc
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#elseif canImport(Darwin)
+    import Darwin
+#endif
 
 /// A file operation that failed. It prints as `cannot create /data/identity.json: No space left on device`.
 package struct FileError: Error, CustomStringConvertible {

@@ -1,5 +1,12 @@
-import Glibc
 package import GyreBase
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#elseif canImport(Darwin)
+    import Darwin
+#endif
 
 /// Timestamps such as `2026-12-21T15:30:00.123Z` (RFC 3339). Pure functions.
 package enum RFC3339 {

@@ -1,5 +1,12 @@
-import Glibc
 package import GyreBase
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#elseif canImport(Darwin)
+    import Darwin
+#endif
 
 extension WallTime {
     /// The time on this machine's clock. A clock that is set before 1970 reads as zero.

@@ -1,8 +1,15 @@
-import Glibc
 import GyreSystem
 package import NIOCore
 import NIOSSL
 import Synchronization
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#elseif canImport(Darwin)
+    import Darwin
+#endif
 
 /// Makes the handlers of encrypted connections to nodes, and takes renewed files. Sendable: a lock around what was read.
 package final class TLSClient: Sendable {
@@ -107,8 +114,13 @@ package final class TLSClient: Sendable {
     private static func stamp(_ path: String) -> Stamp? {
         var status = stat()
         guard stat(path, &status) == 0 else { return nil }
+        #if canImport(Darwin)
+            let modified = status.st_mtimespec
+        #else
+            let modified = status.st_mtim
+        #endif
         return Stamp(
-            inode: UInt(status.st_ino), seconds: status.st_mtim.tv_sec, nanoseconds: status.st_mtim.tv_nsec,
+            inode: UInt(status.st_ino), seconds: modified.tv_sec, nanoseconds: modified.tv_nsec,
             bytes: Int(status.st_size))
     }
 }
