@@ -22,7 +22,8 @@ let nioLocks = Target.Dependency.product(name: "NIOConcurrencyHelpers", package:
 let nioHTTP1 = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
 let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collections")
 let bitSet = Target.Dependency.product(name: "BitCollections", package: "swift-collections")
-let logging = product("Logging", of: "swift-log", for: "Server")
+// The client's initializer takes a `Logger`. swift-log has no dependencies of its own, so it is not worth a trait.
+let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let coreMetrics = product("CoreMetrics", of: "swift-metrics", for: "Server")
 let lifecycle = product("ServiceLifecycle", of: "swift-service-lifecycle", for: "Server")
 let clientLifecycle = product("ServiceLifecycle", of: "swift-service-lifecycle", for: "ServiceLifecycle")
@@ -64,6 +65,8 @@ func tests(_ name: String, _ needs: [Target.Dependency], data: [String] = []) ->
 
 let package = Package(
     name: "gyre",
+    // For GyreClient, which uses `Int128` and `Mutex`. Only Linux is tested.
+    platforms: [.macOS(.v15), .iOS(.v18)],
     products: [
         .executable(name: "gyre", targets: ["gyre"]),
         .library(name: "GyreClient", targets: ["GyreClient"]),
@@ -154,7 +157,7 @@ let package = Package(
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreWire", "GyreSockets",
                 "GyreData",
-                "GyreSystem", nioCore, nioPosix, nioLocks, heap, clientLifecycle,
+                "GyreSystem", nioCore, nioPosix, nioLocks, heap, logging, clientLifecycle,
                 .target(name: "GyreTLS", condition: .when(traits: ["TLS"])),
             ]
         ),
@@ -335,6 +338,10 @@ let package = Package(
         // A program for the client of 8569ea5. It has neither `settings` nor `package` access, as in a package of its own.
         .executableTarget(
             name: "earlier-client", dependencies: ["GyreClient", nioCore], path: "Tests/package", packageAccess: false),
+        // The Swift program of docs/using/siblings.md, and concurrent updates for Tests/integration/siblings.
+        .executableTarget(name: "cart", dependencies: ["GyreClient"], path: "Tests/Tools/Cart", packageAccess: false),
+        .executableTarget(
+            name: "update-load", dependencies: ["GyreClient"], path: "Tests/Tools/UpdateLoad", packageAccess: false),
         tests(
             "GyreHTTPTests",
             [

@@ -175,7 +175,10 @@ extension GyreClient {
     /// When this returns, the change is on the disk of the node that took it and was sent to all peers that it can reach; the
     /// others hear of it within seconds of being reachable. Concurrent changes of different properties all take effect.
     /// Of two concurrent changes of the same property, one wins on all nodes.
-    /// - Parameter properties: 1 to 32.
+    /// - Parameters:
+    ///   - name: the bucket.
+    ///   - properties: 1 to 32.
+    ///   - timeout: the time limit; nil for the client's default.
     /// - Returns: all properties of the bucket.
     /// - Throws: `GyreError`; `badRequest` says which property is not possible, and then nothing was changed.
     @discardableResult

@@ -56,7 +56,8 @@ extension GyreClient {
             try await self.expiryTime(for: response, timeout: timeout)
         }
         let read: FeedFollower<KeyChange>.Read = { key, _ throws(GyreError) in
-            let change = try await KeyChange(reading: key, isKeyOnly: keysOnly, ask: ask, clock: clock)
+            var change = try await KeyChange(reading: key, isKeyOnly: keysOnly, ask: ask, clock: clock)
+            change.decoder = self.decoder
             return FeedRead(change: change, bytes: change.record.readableBytes)
         }
         let follower = try FeedFollower<KeyChange>(

@@ -72,9 +72,23 @@ public struct Sibling: Hashable, Sendable {
     public let expiryMilliseconds: UInt64?
     /// The name of the put that wrote it: node and counter.
     public let dot: String
+    /// The type of collection whose internal encoding `value` is; nil for an ordinary value.
+    let collectionKind: StoredCollection.Kind?
+    let reader: Reader
+
+    /// The decoder of the client that read a sibling. It does not take part in comparisons.
+    struct Reader: Hashable, Sendable {
+        let decoder: (any ValueDecoder)?
+
+        static func == (left: Reader, right: Reader) -> Bool { true }
+
+        func hash(into hasher: inout Hasher) {}
+    }
 
     /// What a record says about one version.
-    init(_ version: Version) {
+    init(_ version: Version, decoder: (any ValueDecoder)?) {
+        self.collectionKind = version.collectionKind.map { StoredCollection.Kind($0) }
+        self.reader = Reader(decoder: decoder)
         self.value = version.value
         self.contentType = String(buffer: version.metadata.contentType)
         self.metadata = version.metadata.shownFields.map { UserMetadata(name: $0.name, value: $0.value) }

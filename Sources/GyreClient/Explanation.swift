@@ -88,7 +88,8 @@ extension Explanation {
                 role: isPrimary ? .primary : .keeper, isReachable: inspection != nil,
                 digest: known == nil ? nil : inspection?.digest,
                 context: known.map { CausalContext($0.context, of: name) },
-                siblings: known.map { $0.versions.map(Sibling.init) } ?? [], bytes: inspection?.bytes ?? 0,
+                siblings: known.map { $0.versions.map { Sibling($0, decoder: nil) } } ?? [],
+                bytes: inspection?.bytes ?? 0,
                 hintsWaiting: targets.count { $0 == entry.node }, isCorrupt: inspection?.isCorrupt ?? false,
                 leafSum: inspection?.leaf, isBehind: isPrimary && inspection != nil && (known ?? Siblings()) != all,
                 vector: known?.context, ballots: known?.ballots.entries ?? []
@@ -109,8 +110,10 @@ extension Explanation {
 
 extension GyreClient {
     /// Asks every node that has something to do with a key what it knows of it.
-    /// - Parameter timeout: how long it may take; nil for the client's default. Nodes that take longer are shown as not
-    ///   reachable.
+    /// - Parameters:
+    ///   - bucket: the bucket of the key.
+    ///   - key: the key to explain.
+    ///   - timeout: the time limit; nil for the client's default. Nodes that take longer are shown as not reachable.
     public func explain(bucket: String, key: String, timeout: Duration? = nil) async throws(GyreError) -> Explanation {
         try await self.explain(try Self.name(bucket, key), timeout: timeout)
     }

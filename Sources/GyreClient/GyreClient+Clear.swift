@@ -19,7 +19,10 @@ extension GyreClient {
     ///
     /// The nodes do the work, and it goes on when one of them dies. If this throws, some keys may be deleted and others not; to call it
     /// again does the rest.
-    /// - Parameter progress: told now and then how far it has come.
+    /// - Parameters:
+    ///   - bucket: the bucket to clear.
+    ///   - prefix: what the deleted keys begin with.
+    ///   - progress: called periodically with the progress so far.
     /// - Returns: how many keys were deleted.
     /// - Throws: `GyreError` when nothing went forward for ten times `ClientOptions.timeout`.
     @discardableResult

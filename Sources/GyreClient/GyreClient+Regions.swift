@@ -38,7 +38,11 @@ extension GyreClient {
     }
 
     /// Lets only one region write a bucket, or with nil all. When the home moves, nobody writes it until the new one has the old one's writes.
-    /// - Parameter force: moves it at once, as when the old home is lost. That goes on writing until it hears of the move.
+    /// - Parameters:
+    ///   - bucket: the bucket whose home is set.
+    ///   - region: the new home; nil for none.
+    ///   - force: moves the home immediately, as when the old home is lost. The old home accepts writes until it learns of the move.
+    ///   - timeout: how long to wait for the move to complete.
     /// - Throws: `GyreError`.
     @discardableResult
     public func setHome(of bucket: String, to region: String?, force: Bool = false, timeout: Duration = .seconds(60))

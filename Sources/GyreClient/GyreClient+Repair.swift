@@ -8,7 +8,9 @@ extension GyreClient {
     /// Starts to compare the owners of each partition and to mend what differs; returns at once with the first counts.
     ///
     /// The node that happens to be asked coordinates the repair. It goes on without this client, and ends with that node.
-    /// - Parameter timeout: how long the start may take; nil for the client's default.
+    /// - Parameters:
+    ///   - options: what to repair.
+    ///   - timeout: how long the start may take; nil for the client's default.
     /// - Throws: `badRequest` for a partition, bucket or node that is not there; `connectionLost` with `mayHaveHappened`
     ///   when it may have started all the same.
     public func startRepair(
@@ -33,14 +35,18 @@ extension GyreClient {
     }
 
     /// How far a repair has come, from the node that coordinates it.
-    /// - Parameter timeout: how long the answer may take; nil for the client's default.
+    /// - Parameters:
+    ///   - id: the repair, as `startRepair` returned it.
+    ///   - timeout: how long the answer may take; nil for the client's default.
     /// - Throws: `unavailable` when that node cannot be reached; `badRequest` when it knows no such repair.
     public func repairProgress(_ id: RepairID, timeout: Duration? = nil) async throws(GyreError) -> RepairProgress {
         try await self.askCoordinator(of: id, .admin(.repairCounts(id: id.number)), timeout: timeout)
     }
 
     /// Stops a repair; what it has repaired stays repaired. Stopping one that is over changes nothing.
-    /// - Parameter timeout: how long the answer may take; nil for the client's default.
+    /// - Parameters:
+    ///   - id: the repair, as `startRepair` returned it.
+    ///   - timeout: how long the answer may take; nil for the client's default.
     /// - Throws: as `repairProgress`.
     @discardableResult
     public func cancelRepair(_ id: RepairID, timeout: Duration? = nil) async throws(GyreError) -> RepairProgress {

@@ -2,9 +2,16 @@ package import GyreBase
 import GyreCausality
 import GyreMembership
 package import GyreMessages
+public import Logging
 import NIOConcurrencyHelpers
 public import NIOCore
 import NIOPosix
+
+#if canImport(FoundationEssentials)
+    public import FoundationEssentials
+#else
+    public import Foundation
+#endif
 
 /// A client of a Gyre cluster.
 ///
@@ -17,13 +24,17 @@ import NIOPosix
 /// import GyreClient
 ///
 /// let client = try GyreClient(nodes: ["127.0.0.1:7400"])
-/// try await client.put(bucket: "greetings", key: "ada", value: "hello")
-/// let greeting = try await client.get(bucket: "greetings", key: "ada", as: String.self)
+/// try await client.update(bucket: "carts", key: "ada", as: Set<String>.self, merge: { $0.union($1) }) { cart in
+///     (cart ?? []).union(["apples"])
+/// }
 /// await client.close()
 /// ```
 public final class GyreClient: Sendable {
     /// How this client behaves.
     public let options: ClientOptions
+    let logger: Logger?
+    let encoder: any ValueEncoder
+    let decoder: any ValueDecoder
     let loop: any EventLoop
     private let core: NIOLoopBoundBox<RoutedClient?>
     let requests: RequestIDs
@@ -38,17 +49,24 @@ public final class GyreClient: Sendable {
     ///     directory, over which that node is asked, with all rights.
     ///   - options: how the client behaves.
     ///   - group: where its one event loop comes from; nil for the process's shared group.
+    ///   - logger: receives messages about unreachable nodes and retries. With nil, the client logs nothing.
+    ///   - encoder: encodes `Encodable` values, unless a call specifies another encoder.
+    ///   - decoder: decodes `Decodable` values, unless a call specifies another decoder.
     /// - Throws: `badRequest` when `nodes` is empty, one of them is not `host:port`, or `options.clusterID` is not a cluster ID.
     public convenience init(
-        nodes: [String], options: ClientOptions = ClientOptions(), group: (any EventLoopGroup)? = nil
+        nodes: [String], options: ClientOptions = ClientOptions(), group: (any EventLoopGroup)? = nil,
+        logger: Logger? = nil, encoder: any ValueEncoder = JSONEncoder(), decoder: any ValueDecoder = JSONDecoder()
     ) throws(GyreError) {
-        try self.init(nodes: nodes, options: options, encryption: nil, group: group)
+        try self.init(
+            nodes: nodes, options: options, encryption: nil, group: group, logger: logger, encoder: encoder,
+            decoder: decoder)
     }
 
     /// As the public one, with connections that are encrypted in another way than `options` say.
     package init(
         nodes: [String], options: ClientOptions, encryption: ConnectionEncryption?,
-        group: (any EventLoopGroup)? = nil
+        group: (any EventLoopGroup)? = nil, logger: Logger? = nil, encoder: any ValueEncoder = JSONEncoder(),
+        decoder: any ValueDecoder = JSONDecoder()
     ) throws(GyreError) {
         var seeds: [PeerAddress] = []
         for node in nodes {
@@ -72,11 +90,15 @@ public final class GyreClient: Sendable {
         let loop = (group ?? MultiThreadedEventLoopGroup.singleton).next()
         let core = NIOLoopBoundBox<RoutedClient?>.makeEmptyBox(valueType: RoutedClient.self, eventLoop: loop)
         self.options = options
+        self.logger = logger
+        self.encoder = encoder
+        self.decoder = decoder
         self.loop = loop
         self.core = core
         self.requests = RequestIDs()
         loop.execute { [seeds, isOver] in
-            let client = RoutedClient(seeds: seeds, options: options, encryption: encryption, loop: loop)
+            let client = RoutedClient(
+                seeds: seeds, options: options, encryption: encryption, loop: loop, logger: logger)
             client.onLoopEnd = { isOver.withLockedValue { $0 = true } }
             core.value = client
         }
@@ -168,8 +190,14 @@ public final class GyreClient: Sendable {
             name: name, reads: options.reads.size, primaryReads: options.primaryReads.size, headOnly: options.headOnly
         )
         let response = try await self.call(.get(request), within: self.time(options.timeout))
+        return (try self.result(of: response, for: name), response)
+    }
+
+    /// What the response to a get means to a program.
+    func result(of response: ClientResponse, for name: ObjectName) throws(GyreError) -> GetResult {
         let (context, versions) = try Self.found(response)
-        return (GetResult(context: CausalContext(context, of: name), siblings: versions.map(Sibling.init)), response)
+        let siblings = versions.map { Sibling($0, decoder: self.decoder) }
+        return GetResult(context: CausalContext(context, of: name), siblings: siblings)
     }
 
     /// As the public one, for names that are not text.

@@ -1,6 +1,12 @@
 import GyreMembership
 package import GyreMessages
 
+#if canImport(FoundationEssentials)
+    public import FoundationEssentials
+#else
+    public import Foundation
+#endif
+
 /// Why an operation did not succeed: a stable code for programs, one sentence for people, and what to try.
 ///
 /// Pure value; safe from any thread.
@@ -23,7 +29,7 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
         case notMember
         /// Every replica that answered holds a corrupt record, or a part of the value is missing.
         case corrupt
-        /// A live value is there, and the put asked for none; or a transaction had a conflict in every attempt.
+        /// A live value is there, and the put asked for none; or a transaction or an update had a conflict in every attempt.
         case exists
         /// No node could be connected to.
         case noNodeReachable
@@ -106,6 +112,11 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
     private func text(_ hint: String) -> String {
         "\(self.name): \(self.message)" + (hint.isEmpty ? "" : " (try: \(hint))")
     }
+}
+
+extension GyreError: LocalizedError {
+    /// The same as `description`. Foundation returns it as `localizedDescription`.
+    public var errorDescription: String? { self.description }
 }
 
 /// What a client says without asking a node.

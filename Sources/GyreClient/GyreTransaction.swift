@@ -2,6 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreData
 import GyreMessages
+import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 
@@ -21,7 +22,10 @@ extension GyreClient {
         _ body: nonisolated(nonsending) (GyreTransaction) async throws -> Value
     ) async throws -> Value {
         for attempt in 0..<max(1, attempts) {
-            if attempt > 0 { try await Self.backOff(after: attempt) }
+            if attempt > 0 {
+                self.logger?.debug("repeating a transaction after a conflict", metadata: ["attempt": "\(attempt + 1)"])
+                try await Self.backOff(after: attempt)
+            }
             let transaction = GyreTransaction(self, timeout: timeout)
             let value: Value
             do { value = try await body(transaction) } catch {
@@ -38,10 +42,22 @@ extension GyreClient {
     }
 
     /// Waits for a random time up to 4 ms, doubling to 256 ms, so that transactions in conflict do not come back together.
-    private static func backOff(after conflicts: Int) async throws(GyreError) {
+    static func backOff(after conflicts: Int) async throws(GyreError) {
         let most: Int = 2_000 << min(conflicts, 7)
         do { try await Task.sleep(for: .microseconds(Int.random(in: 0...most))) } catch {
             throw GyreError.cancelled(mayHaveHappened: false)
+        }
+    }
+
+    /// Has a node validate the reads and do the writes. Returns false after a conflict, which has no effect.
+    func commit(_ commit: ClientCommit, timeout: Duration?) async throws(GyreError) -> Bool {
+        do throws(GyreError) {
+            let response = try await self.call(.admin(.transact(commit)), timeout: timeout)
+            guard case .stored = response else { throw Self.unexpectedResponse }
+            return true
+        } catch {
+            guard error.code == .exists else { throw error }
+            return false
         }
     }
 }
@@ -52,6 +68,8 @@ public final class GyreTransaction: Sendable {
         var found: GetResult?
         var read: ClientCommit.Read?
         var write: ClientCommit.Write?
+        /// The value of `write`; nil for a delete.
+        var written: EncodedValue?
     }
 
     private let client: GyreClient
@@ -66,49 +84,51 @@ public final class GyreTransaction: Sendable {
 
     /// The value of a key, with the writes of this transaction; nil when there is none. Siblings are treated as by `GyreClient.get`.
     public func get<Value: Decodable>(
-        bucket: String, key: String, as type: Value.Type, merge: ((Value, Value) -> Value)? = nil
+        bucket: String, key: String, as type: Value.Type, decoder: (any ValueDecoder)? = nil,
+        merge: ((Value, Value) -> Value)? = nil
     ) async throws(GyreError) -> Value? {
         let name = try GyreClient.name(bucket, key)
         var known = try self.update(name) { _ in }
         if known.read == nil, known.write == nil { known = try await self.fetch(name) }
-        guard let write = known.write else { return try known.found?.value(as: type, merge: merge) }
-        guard let bytes = write.value else { return nil }
-        let value: Value = try Sibling.decode(bytes, as: type)
+        guard known.write != nil else { return try known.found?.value(as: type, decoder: decoder, merge: merge) }
+        guard let written = known.written else { return nil }
+        let value: Value = try written.decoded(as: type, decoder: decoder ?? self.client.decoder)
         return value
     }
 
     /// Stores `value` at the commit in place of all siblings, encoded as by `GyreClient.put`.
     public func put<Value: Encodable>(
         bucket: String, key: String, value: Value, contentType: String = "", metadata: [UserMetadata] = [],
-        timeToLive: Duration? = nil
+        timeToLive: Duration? = nil, encoder: (any ValueEncoder)? = nil
     ) throws(GyreError) {
         let name = try GyreClient.name(bucket, key)
-        let encoded = try EncodedValue(value)
-        let stored = try GyreClient.metadata(contentType.isEmpty ? encoded.contentType : contentType, metadata)
-        let write = ClientCommit.Write(
-            name, value: encoded.bytes, metadata: stored,
-            timeToLiveMilliseconds: timeToLive.map { UInt64(max(1, $0.span.wholeMilliseconds)) })
-        try self.update(name) { $0.write = write }
+        let encoded = try EncodedValue(
+            value, contentType: contentType, metadata: metadata, encoder: encoder ?? self.client.encoder)
+        let write = try ClientCommit.Write(name, storing: encoded, timeToLive: timeToLive)
+        try self.update(name) { key in
+            key.write = write
+            key.written = encoded
+        }
     }
 
     /// Deletes the key at the commit.
     public func delete(bucket: String, key: String) throws(GyreError) {
         let name = try GyreClient.name(bucket, key)
-        try self.update(name) { $0.write = ClientCommit.Write(name, value: nil) }
+        try self.update(name) { key in
+            key.write = ClientCommit.Write(name, value: nil)
+            key.written = nil
+        }
     }
 
     private func fetch(_ name: ObjectName) async throws(GyreError) -> Key {
         let (found, response) = try await self.client.getWithRecord(
             name, GetOptions(reads: .quorum, timeout: self.timeout))
-        // The node compares the version of the head, which does not depend on the time.
-        guard let head = try? KeyState(response, name, at: WallTime(milliseconds: 0), isHead: true) else {
-            throw GyreClient.unexpectedResponse
-        }
+        let read = try ClientCommit.Read(name, in: response)
         return try self.update(name) { key in
             // Concurrent gets of one key all show the read that is validated.
             guard key.read == nil else { return }
             key.found = found
-            key.read = ClientCommit.Read(name, version: head.version)
+            key.read = read
         }
     }
 
@@ -140,13 +160,26 @@ public final class GyreTransaction: Sendable {
         let commit = ClientCommit(
             reads: keys.compactMap { $0.read }, writes: withWrites ? keys.compactMap { $0.write } : [])
         guard !commit.reads.isEmpty || !commit.writes.isEmpty else { return true }
-        do throws(GyreError) {
-            let response = try await self.client.call(.admin(.transact(commit)), timeout: self.timeout)
-            guard case .stored = response else { throw GyreClient.unexpectedResponse }
-            return true
-        } catch {
-            guard error.code == .exists else { throw error }
-            return false
+        return try await self.client.commit(commit, timeout: self.timeout)
+    }
+}
+
+extension ClientCommit.Read {
+    /// The version of the key in the response to a get.
+    init(_ name: ObjectName, in response: ClientResponse) throws(GyreError) {
+        // The node compares the version of the head, which does not depend on the time.
+        guard let head = try? KeyState(response, name, at: WallTime(milliseconds: 0), isHead: true) else {
+            throw GyreClient.unexpectedResponse
         }
+        self.init(name, version: head.version)
+    }
+}
+
+extension ClientCommit.Write {
+    /// A put of `value`.
+    init(_ name: ObjectName, storing value: EncodedValue, timeToLive: Duration?) throws(GyreError) {
+        self.init(
+            name, value: value.bytes, metadata: try GyreClient.metadata(value.contentType, value.metadata),
+            timeToLiveMilliseconds: timeToLive.map { UInt64(max(1, $0.span.wholeMilliseconds)) })
     }
 }

@@ -17,13 +17,15 @@ public struct KeyChange: Sendable {
     public private(set) var isLongList = false
     /// Whether it has no value.
     public private(set) var isDeleted = false
+    /// The decoder of the client that follows the feed.
+    var decoder: (any ValueDecoder)?
 
     /// Its bucket.
     public var bucket: String { String(buffer: self.name.bucket) }
     /// The key, which need not be text.
     public var key: ByteBuffer { self.name.key }
     /// What `GyreClient.get` returns for it.
-    public var state: GetResult { GetResult(shown: self.shown, of: self.name) }
+    public var state: GetResult { GetResult(shown: self.shown, of: self.name, decoder: self.decoder) }
     /// Its members, if it is a collection.
     public var collection: StoredCollection? {
         self.isKeyOnly ? nil : StoredCollection(shown: self.shown, at: self.readAt)

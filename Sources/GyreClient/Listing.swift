@@ -19,6 +19,9 @@ extension GyreClient {
     /// Whoever goes on from `cursor` until there is none sees every key at least once that was there all the while; keys that came
     /// or went meanwhile may be among them or not. A page may hold fewer keys than `limit`, none even, although more follow.
     /// - Parameters:
+    ///   - bucket: the bucket to list.
+    ///   - prefix: what the keys begin with.
+    ///   - cursor: the cursor of the previous page; nil for the first page.
     ///   - limit: 1 to 10,000.
     ///   - timeout: for this page; ten times `ClientOptions.timeout` unless given.
     /// - Throws: `GyreError`; `unavailable` when fewer than R owners of a part of the ring can be reached.

@@ -20,24 +20,24 @@ extension GyreClient {
     /// The one value of each of `keys`, nil where there is none; `merge` and errors are as for one key.
     public func get<Value: Decodable>(
         bucket: String, keys: some Sequence<String>, as type: Value.Type, options: GetOptions = GetOptions(),
-        merge: ((Value, Value) -> Value)? = nil
+        decoder: (any ValueDecoder)? = nil, merge: ((Value, Value) -> Value)? = nil
     ) async -> [String: Result<Value?, GyreError>] {
         await self.get(bucket: bucket, keys: keys, options: options).mapValues { result in
-            Result { () throws(GyreError) in try result.get().value(as: type, merge: merge) }
+            Result { () throws(GyreError) in try result.get().value(as: type, decoder: decoder, merge: merge) }
         }
     }
 
     /// Stores each value under its key, as `put` does with one.
     @discardableResult
     public func put<Value: Encodable>(
-        bucket: String, values: [String: Value], options: PutOptions = PutOptions()
+        bucket: String, values: [String: Value], options: PutOptions = PutOptions(), encoder: (any ValueEncoder)? = nil
     ) async -> [String: Result<WriteResult, GyreError>] {
         let encoded = values.map { key, value in
-            (key, Result { () throws(GyreError) in try EncodedValue(value) })
+            (key, Result { () throws(GyreError) in try EncodedValue(value, options, encoder: encoder ?? self.encoder) })
         }
         return await self.each(encoded) { (key, value) throws(GyreError) in
             let value = try value.get()
-            return try await self.put(bucket: bucket, key: key, value: value.bytes, options: value.typed(options))
+            return try await self.put(bucket: bucket, key: key, value: value.bytes, options: value.applied(to: options))
         }
     }
 

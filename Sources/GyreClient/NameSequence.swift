@@ -61,6 +61,7 @@ extension GyreClient {
     /// Every key comes that was there all the while; keys that came or went meanwhile may come or not, and a key may come twice when
     /// the members of the cluster change.
     /// - Parameters:
+    ///   - bucket: the bucket to list.
     ///   - prefix: what the keys begin with.
     ///   - pageSize: keys that are asked for at once, 1 to 10,000.
     ///   - timeout: for each page; ten times `ClientOptions.timeout` unless given.

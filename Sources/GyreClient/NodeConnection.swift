@@ -25,6 +25,16 @@ package enum CallFailure: Error, Equatable, Sendable {
     case unencodable(WireError)
     /// The node runs a version that does not know the request; nothing was sent. The reason is for people.
     case unsupported(reason: String)
+
+    /// A phrase for the log.
+    var reason: String {
+        switch self {
+        case .notSent(let reason), .lost(let reason), .loginRefused(let reason), .unsupported(let reason): reason
+        case .timeout, .noTurn: "a request timed out"
+        case .overloaded: "too many requests are waiting"
+        case .unencodable(let error): error.description
+        }
+    }
 }
 
 /// One connection to one node, with many calls in flight.

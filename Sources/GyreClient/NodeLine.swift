@@ -2,6 +2,7 @@ import GyreBase
 import GyreMembership
 import GyreMessages
 import HeapModule
+import Logging
 import NIOCore
 
 /// The connections to one address, opened when needed, what waits for room on them, and how well that address does.
@@ -28,6 +29,8 @@ final class NodeLine {
     }
 
     let address: PeerAddress
+    /// Nil once the client has ended the line, because the calls that fail then say nothing about the node.
+    var logger: Logger?
     /// The members believe that it does not answer.
     var isBelievedDead = false
     /// A probe is on its way.
@@ -48,8 +51,9 @@ final class NodeLine {
 
     init(
         address: PeerAddress, options: ClientOptions, encryption: ConnectionEncryption?, loop: any EventLoop,
-        admission: @escaping NodeConnection.Admission
+        logger: Logger?, admission: @escaping NodeConnection.Admission
     ) {
+        self.logger = logger
         self.admission = admission
         self.address = address
         self.options = options
@@ -74,12 +78,16 @@ final class NodeLine {
 
     /// The node answered.
     func noteSuccess() {
+        if !self.isHealthy { self.logger?.info("node is available again", metadata: ["node": "\(self.address)"]) }
         self.failures = 0
         self.isBelievedDead = false
     }
 
     /// The node could not be reached or did not answer: it is avoided, and probed after 250 ms, doubling up to 2 s.
-    func noteFailure(at now: NIODeadline) {
+    func noteFailure(at now: NIODeadline, reason: String) {
+        if self.isHealthy {
+            self.logger?.warning("node is unavailable", metadata: ["node": "\(self.address)", "reason": "\(reason)"])
+        }
         let doublings = min(self.failures, Self.doublingsMax)
         self.failures += 1
         self.retryAt = now + Self.retryDelayLeast * (1 << doublings)

@@ -2,6 +2,7 @@ package import GyreBase
 package import GyreMembership
 package import GyreMessages
 import GyreWire
+package import Logging
 package import NIOCore
 
 /// Sends each operation straight to the first healthy owner of its key, and elsewhere when that is safe.
@@ -36,6 +37,7 @@ package final class RoutedClient {
     private let seeds: [PeerAddress]
     private let options: ClientOptions
     private let encryption: ConnectionEncryption?
+    private let logger: Logger?
     private let keepsView: Bool
     /// Nil if the client never changes its cluster.
     private var survey: ClusterSurvey?
@@ -56,13 +58,14 @@ package final class RoutedClient {
     /// are encrypted in another way than `options` say.
     package init(
         seeds: [PeerAddress], options: ClientOptions, encryption: ConnectionEncryption? = nil, loop: any EventLoop,
-        sharing view: ClusterView? = nil
+        sharing view: ClusterView? = nil, logger: Logger? = nil
     ) {
         loop.preconditionInEventLoop()
         self.seeds = seeds
         self.options = options
         self.encryption = encryption ?? options.makeEncryption()
         self.loop = loop
+        self.logger = logger
         self.keepsView = view == nil
         self.view = view ?? ClusterView(clusterID: options.clusterID.flatMap { ClusterID(hexadecimal: $0) })
         if options.clusterID == nil, options.adoptsNewCluster {
@@ -160,6 +163,10 @@ package final class RoutedClient {
             if self.survey?.isWorthRetrying == true { return self.startOver(operation, after: error) }
             return self.fail(operation, error)
         }
+        if let error {
+            self.logger?.debug(
+                "retrying a request", metadata: ["node": "\(line.address)", "reason": "\(error.message)"])
+        }
         operation.tried.append(line)
         self.send(operation, over: line)
     }
@@ -197,7 +204,7 @@ package final class RoutedClient {
             switch result {
             case .success(.failed(.notMember)):
                 // It stops, or has not begun: what is sent there now could be under way when its connection ends.
-                line.noteFailure(at: .now())
+                line.noteFailure(at: .now(), reason: "it is joining the cluster or shutting down")
                 operation.nonMember = self.name(of: line)
                 self.onFailure(.notMember, of: operation)
             case .success(.failed(let failure)):
@@ -341,7 +348,7 @@ package final class RoutedClient {
     private func onTrouble(_ failure: CallFailure, with line: NodeLine) {
         switch failure {
         case .notSent, .lost, .timeout, .loginRefused:
-            line.noteFailure(at: .now())
+            line.noteFailure(at: .now(), reason: failure.reason)
             self.view.onStale?()
         case .overloaded, .noTurn, .unencodable, .unsupported: break
         }
@@ -400,7 +407,7 @@ package final class RoutedClient {
             case .success(.failed(.denied(let reason))): completion(.failure(.init(reason: reason, isRefusal: true)))
             case .success: completion(.failure(.init()))
             case .failure(let failure):
-                line.noteFailure(at: .now())
+                line.noteFailure(at: .now(), reason: failure.reason)
                 completion(.failure(.init(failure, over: connection)))
             }
         }
@@ -431,6 +438,7 @@ package final class RoutedClient {
     }
 
     private func end(_ line: NodeLine, _ reason: String) {
+        line.logger = nil
         line.dismissWaiting(reason)
         line.close()
     }
@@ -440,7 +448,9 @@ package final class RoutedClient {
         // A node of another cluster may have got the address of a member.
         if let cluster = self.view.report?.cluster { options.cluster = cluster }
         options.isAddressUnconfirmed = self.view.report == nil && address.socketPath == nil
-        return NodeLine(address: address, options: options, encryption: self.encryption, loop: self.loop) {
+        return NodeLine(
+            address: address, options: options, encryption: self.encryption, loop: self.loop, logger: self.logger
+        ) {
             [weak self] welcome in
             guard let self else { return "responded after the client was closed" }
             guard let objection = self.view.admit(welcome) else { return nil }
@@ -452,6 +462,9 @@ package final class RoutedClient {
     /// Leaves the old cluster for the one that has replaced it.
     private func adopt(_ cluster: ExpectedCluster) {
         guard !self.isClosed else { return }
+        self.logger?.warning(
+            "the nodes now belong to a different cluster, which the client uses from now on",
+            metadata: ["nodes": .array(self.seeds.map { .string($0.description) })])
         self.view.reset(to: cluster)
         self.adoptView()
         for line in self.allLines {

@@ -5,8 +5,10 @@ import GyreMessages
 
 extension GetResult {
     /// What a get returns that is shown these siblings.
-    package init(shown siblings: Siblings, of name: ObjectName) {
-        self.init(context: CausalContext(siblings.context, of: name), siblings: siblings.versions.map(Sibling.init))
+    package init(shown siblings: Siblings, of name: ObjectName, decoder: (any ValueDecoder)? = nil) {
+        self.init(
+            context: CausalContext(siblings.context, of: name),
+            siblings: siblings.versions.map { Sibling($0, decoder: decoder) })
     }
 }
 

@@ -1,10 +1,18 @@
-import FoundationEssentials
 import GyreMessages
 import NIOCore
 
-/// Values of a program instead of bytes: a `String` or a `ByteBuffer` is stored as it is, whatever else is `Codable` as JSON.
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
+
+/// Typed values. `EncodedValue` has the rules for their bytes.
 extension GyreClient {
-    /// Stores `value`, a text with the content type `text/plain;charset=utf-8`, bytes with none, anything else as `application/json`.
+    /// Stores `value`. To change a value that you have read, call `update` instead.
+    ///
+    /// A `String` and a `ByteBuffer` are stored unchanged, and so is `Data` if the content type is not JSON. Any other value goes
+    /// through the encoder, which writes JSON by default.
     ///
     /// What is not given is the bucket's default; `PutOptions` says what each means.
     /// - Throws: `GyreError`; look at `mayHaveHappened` before doing it again.
@@ -13,21 +21,21 @@ extension GyreClient {
         bucket: String, key: String, value: Value, mode: WriteMode = .readFirst, contentType: String = "",
         metadata: [UserMetadata] = [], timeToLive: Duration? = nil, ifAbsent: Bool = false,
         reads: ReplicaCount = .standard, writes: ReplicaCount = .standard, primaryWrites: ReplicaCount = .standard,
-        timeout: Duration? = nil
+        timeout: Duration? = nil, encoder: (any ValueEncoder)? = nil
     ) async throws(GyreError) -> WriteResult {
         let options = PutOptions(
             mode: mode, contentType: contentType, metadata: metadata, timeToLive: timeToLive, ifAbsent: ifAbsent,
             reads: reads, writes: writes, primaryWrites: primaryWrites, timeout: timeout)
-        return try await self.put(bucket: bucket, key: key, value: value, options: options)
+        return try await self.put(bucket: bucket, key: key, value: value, options: options, encoder: encoder)
     }
 
     /// As the other, with options that were put together before.
     @discardableResult @_disfavoredOverload
     public func put<Value: Encodable>(
-        bucket: String, key: String, value: Value, options: PutOptions
+        bucket: String, key: String, value: Value, options: PutOptions, encoder: (any ValueEncoder)? = nil
     ) async throws(GyreError) -> WriteResult {
-        let encoded = try EncodedValue(value)
-        return try await self.put(bucket: bucket, key: key, value: encoded.bytes, options: encoded.typed(options))
+        let encoded = try EncodedValue(value, options, encoder: encoder ?? self.encoder)
+        return try await self.put(bucket: bucket, key: key, value: encoded.bytes, options: encoded.applied(to: options))
     }
 
     /// Reads a key; a key that is not there is a result without siblings, not an error.
@@ -43,14 +51,16 @@ extension GyreClient {
     /// The one value of a key; nil when there is none.
     ///
     /// Concurrent puts leave several values. `merge` makes one of two, again and again; without it they are an error, which carries
-    /// them (`GyreError.found`). To store what was merged, put it with the context of a get, as `GetResult.values(as:)` says.
+    /// them (`GyreError.found`). To change the value and store it again, call `update` instead.
     /// - Throws: `GyreError`; `badRequest` with `found` when there are several values, or one that is no `Value`.
     public func get<Value: Decodable>(
         bucket: String, key: String, as type: Value.Type, reads: ReplicaCount = .standard,
-        primaryReads: ReplicaCount = .standard, timeout: Duration? = nil, merge: ((Value, Value) -> Value)? = nil
+        primaryReads: ReplicaCount = .standard, timeout: Duration? = nil, decoder: (any ValueDecoder)? = nil,
+        merge: ((Value, Value) -> Value)? = nil
     ) async throws(GyreError) -> Value? {
         let options = GetOptions(reads: reads, primaryReads: primaryReads, timeout: timeout)
-        return try await self.get(bucket: bucket, key: key, options: options).value(as: type, merge: merge)
+        return try await self.get(bucket: bucket, key: key, options: options)
+            .value(as: type, decoder: decoder, merge: merge)
     }
 
     /// Removes what the mode covers; concurrent values stay.
@@ -71,10 +81,12 @@ extension GetResult {
     ///
     /// A put with the mode `.given(context)` replaces exactly these, and no value that came later.
     /// - Throws: `badRequest` with `found` when one of them is no `Value`.
-    public func values<Value: Decodable>(as type: Value.Type) throws(GyreError) -> [Value] {
+    public func values<Value: Decodable>(as type: Value.Type, decoder: (any ValueDecoder)? = nil) throws(GyreError)
+        -> [Value]
+    {
         var values: [Value] = []
         for sibling in self.siblings {
-            do throws(GyreError) { values.append(try sibling.decoded(as: type)) } catch {
+            do throws(GyreError) { values.append(try sibling.decoded(as: type, decoder: decoder)) } catch {
                 var error = error
                 error.found = self
                 throw error
@@ -84,7 +96,9 @@ extension GetResult {
     }
 
     /// The one value, merged if there are several; nil when there is none.
-    func value<Value: Decodable>(as type: Value.Type, merge: ((Value, Value) -> Value)?) throws(GyreError) -> Value? {
+    func value<Value: Decodable>(
+        as type: Value.Type, decoder: (any ValueDecoder)?, merge: ((Value, Value) -> Value)?
+    ) throws(GyreError) -> Value? {
         guard merge != nil || self.siblings.count <= 1 else {
             var error = GyreError(
                 .badRequest, "the key has \(self.siblings.count) siblings from concurrent writes",
@@ -92,7 +106,7 @@ extension GetResult {
             error.found = self
             throw error
         }
-        let values = try self.values(as: type)
+        let values = try self.values(as: type, decoder: decoder)
         guard let first = values.first, let merge else { return values.first }
         return values.dropFirst().reduce(first, merge)
     }
@@ -100,68 +114,18 @@ extension GetResult {
 
 extension Sibling {
     /// The value, decoded as `put` encodes it.
-    /// - Throws: `badRequest` when it is no `Value`.
-    public func decoded<Value: Decodable>(as type: Value.Type) throws(GyreError) -> Value {
-        try Self.decode(self.value, as: type)
-    }
-
-    static func decode<Value: Decodable>(_ stored: ByteBuffer, as type: Value.Type) throws(GyreError) -> Value {
-        let bytes = stored.readableBytesView
-        do {
-            if let value = stored as? Value { return value }
-            if type == String.self, let value = String(validating: bytes, as: UTF8.self) as? Value { return value }
-            guard type != String.self else { throw NotText() }
-            return try JSONDecoder().decode(type, from: Data(bytes))
-        } catch {
+    /// - Parameters:
+    ///   - type: the type to decode.
+    ///   - decoder: nil for the decoder of the client that read the value.
+    /// - Throws: `badRequest` if the value is a collection or cannot be decoded as `type`.
+    public func decoded<Value: Decodable>(
+        as type: Value.Type, decoder: (any ValueDecoder)? = nil
+    ) throws(GyreError) -> Value {
+        if let kind = self.collectionKind {
             throw GyreError(
-                .badRequest, "the value cannot be decoded as \(type): \(reason(of: error))",
-                try: "check its contentType and raw bytes")
+                .badRequest, "the key holds a \(kind.rawValue), which cannot be decoded as \(type)",
+                try: "read it with collection(bucket:key:)")
         }
+        return try EncodedValue(self).decoded(as: type, decoder: decoder ?? self.reader.decoder ?? JSONDecoder())
     }
-}
-
-/// A value as it is stored.
-struct EncodedValue {
-    let bytes: ByteBuffer
-    let contentType: String
-
-    /// - Throws: `badRequest` when it cannot be written as JSON.
-    init(_ value: some Encodable) throws(GyreError) {
-        if let bytes = value as? ByteBuffer {
-            (self.bytes, self.contentType) = (bytes, "")
-        } else if let text = value as? String {
-            (self.bytes, self.contentType) = (ByteBuffer(string: text), "text/plain;charset=utf-8")
-        } else {
-            do {
-                self.bytes = ByteBuffer(bytes: try JSONEncoder().encode(value))
-            } catch {
-                throw GyreError(.badRequest, "the value cannot be encoded as JSON: \(reason(of: error))")
-            }
-            self.contentType = "application/json"
-        }
-    }
-
-    /// `options` with the content type, unless they have one.
-    func typed(_ options: PutOptions) -> PutOptions {
-        var options = options
-        if options.contentType.isEmpty { options.contentType = self.contentType }
-        return options
-    }
-}
-
-private struct NotText: Error {}
-
-/// What a coder found wrong, and where, in one line.
-private func reason(of error: any Error) -> String {
-    let context: (path: [any CodingKey], text: String)
-    switch error {
-    case DecodingError.typeMismatch(_, let found), DecodingError.valueNotFound(_, let found),
-        DecodingError.keyNotFound(_, let found), DecodingError.dataCorrupted(let found):
-        context = (found.codingPath, found.debugDescription)
-    case EncodingError.invalidValue(_, let found): context = (found.codingPath, found.debugDescription)
-    case is NotText: return "it is not valid UTF-8"
-    default: return "\(error)"
-    }
-    let path = context.path.map(\.stringValue).joined(separator: ".")
-    return path.isEmpty ? context.text : "\(path): \(context.text)"
 }

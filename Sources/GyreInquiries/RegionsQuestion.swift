@@ -26,7 +26,7 @@ package struct RegionsQuestion: Question {
     package static let topic = Inquiry.Topic.regions
 
     /// The counter of a status report that is 1 where the node has a region.
-    package static let counter = "has_region"
+    package static let counter = StatusReport.hasRegion
 
     /// The question has no parts.
     package init() {}

@@ -68,6 +68,8 @@ package struct StatusReport: Hashable, Sendable {
     package static let missedPartitions = "missed_partitions_"
     /// The counter that says what the cluster's clocks show, in milliseconds since 1970: what values are dated and live by.
     package static let clusterClock = "cluster_clock_ms"
+    /// The counter that is present if the node belongs to a region.
+    package static let hasRegion = "has_region"
     /// The counters of what is left on the disk of the answering node, and of its size.
     package static let diskFree = "disk_free_bytes"
     /// See `diskFree`.

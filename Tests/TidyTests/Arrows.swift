@@ -34,7 +34,7 @@ enum Arrows {
         ).union(platform),
         "GyreClient": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreWire GyreData GyreSockets GyreTLS GyreSystem NIOCore NIOPosix"
-                + " NIOConcurrencyHelpers HeapModule ServiceLifecycle"
+                + " NIOConcurrencyHelpers HeapModule Logging ServiceLifecycle"
         ).union(platform),
         "GyreSockets": words("NIOCore").union(platform),
         "GyreSystem": words("GyreBase").union(platform),
@@ -67,7 +67,18 @@ enum Arrows {
     ]
 
     /// What the operating system brings; for the modules that touch the world.
-    static let platform = words("Foundation FoundationEssentials Glibc Musl Dispatch Synchronization")
+    static let platform = words("Foundation FoundationEssentials Glibc Musl Darwin Dispatch Synchronization")
+
+    /// `GyreClient` and every module that it may import, directly or not. Applications compile them on their own platforms.
+    static var client: Set<String> {
+        var found: Set<String> = []
+        var pending = ["GyreClient"]
+        while let module = pending.popLast() {
+            guard let imports = self.allowed[module], found.insert(module).inserted else { continue }
+            pending += imports
+        }
+        return found
+    }
 
     private static func words(_ text: String) -> Set<String> { Set(text.split(separator: " ").map(String.init)) }
 }

@@ -31,6 +31,11 @@ struct BadSample: Sendable, CustomTestStringConvertible {
             testDescription: "a test behind the face", rule: Rules.testableImports, path: "Tests/GyreRingTests/A.swift",
             text: "@testable import GyreRing"
         ),
+        BadSample(testDescription: "a bare Glibc", rule: Rules.unguardedPlatformImports, text: "import Glibc"),
+        BadSample(
+            testDescription: "Glibc as the fallback", rule: Rules.unguardedPlatformImports,
+            text: "#if canImport(Darwin)\n    import Darwin\n#else\n    import Glibc\n#endif", line: 4
+        ),
         BadSample(testDescription: "a wall clock", rule: Rules.impureWords, text: "let a = Date()"),
         BadSample(testDescription: "a monotonic clock", rule: Rules.impureWords, text: "let a = Clock.now"),
         BadSample(testDescription: "a clock by inference", rule: Rules.impureWords, text: "let a: Clock = .now"),

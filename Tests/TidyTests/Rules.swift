@@ -23,6 +23,18 @@ enum Rules {
         }
     }
 
+    /// A module that only some platforms have may be imported only directly below a check that it exists.
+    static func unguardedPlatformImports(_ file: SourceFile) -> [Finding] {
+        file.code.indices.compactMap { index in
+            guard let module = self.importedModule(file.code[index]),
+                ["Glibc", "Musl", "Darwin", "FoundationEssentials"].contains(module),
+                index == 0 || !file.code[index - 1].hasSuffix("if canImport(\(module))")
+            else { return nil }
+            let advice = "GyreClient depends on this file; put the import below '#if canImport(\(module))'"
+            return Finding(path: file.path, line: index + 1, advice: advice)
+        }
+    }
+
     /// Tests go through the face of a pure module, which is small enough for that.
     static func testableImports(_ file: SourceFile) -> [Finding] {
         self.findings(file) { line in

@@ -22,6 +22,12 @@ import Testing
         }
     }
 
+    @Test func theClientImportsNoModuleOfOnePlatformUnconditionally() {
+        let modules = Arrows.client
+        #expect(modules.isSuperset(of: ["GyreClient", "GyreBase", "GyreSystem", "GyreTLS"]))
+        expectNone(Project.sources.filter { modules.contains($0.module) }.flatMap(Rules.unguardedPlatformImports))
+    }
+
     @Test func theLibrariesInCHaveOneRoomEach() {
         for (library, room) in [
             ("CXXHash", "GyreBase"), ("CLevelDB", "GyreLevelDB"), ("CYAML", "gyre"), ("CArguments", "gyre"),
