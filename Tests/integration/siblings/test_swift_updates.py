@@ -1,0 +1,72 @@
+"""`GyreClient.update` from several processes at once, in every kind of bucket, while an owner of the key is killed."""
+
+import contextlib
+import json
+import os
+import subprocess
+
+import pytest
+from harness.cli import ROOT
+from harness.wait import until
+
+BUCKETS = {"siblings": [], "latest": ["conflicts=lww"], "strict": ["conflicts=lww", "sloppy=off"]}
+WRITERS = 4
+
+
+def items(node, bucket):
+    """The union of the siblings of the cart."""
+    _, siblings = node.client()("GYRE.GET", bucket, "cart")
+    return {item for value, *_ in siblings for item in json.loads(value)}
+
+
+def request_updates(writers, count):
+    for writer in writers:
+        os.write(writer.stdin.fileno(), b"\n" * count)
+
+
+@pytest.mark.parametrize("count", [20, pytest.param(300, marks=pytest.mark.long)])
+def test_no_acknowledged_update_is_lost(cluster, count):
+    nodes = cluster(5, partitions=64)
+    for bucket, properties in BUCKETS.items():
+        if properties:
+            nodes[0].gyre("bucket", "set", bucket, *properties)
+    for node in nodes:
+        until(lambda node=node: "in force" in node.gyre("bucket", "show", "strict").stdout, "the bucket is strict")
+    # The keys have different owners, so the victim is the node that owns most of them.
+    explained = [entry for bucket in BUCKETS for entry in nodes[0].json("explain", "cart", f"--bucket={bucket}")["nodes"]]
+    owners = [entry["name"] for entry in explained if entry["role"] == "primary"]
+    victim = max(nodes, key=lambda node: owners.count(node.name))
+    assert owners.count(victim.name) >= 2
+    survivor = next(node for node in nodes if node is not victim)
+
+    with contextlib.ExitStack() as stack:
+        writers = {}
+        for bucket in BUCKETS:
+            for number in range(WRITERS):
+                words = [ROOT / ".build/debug/update-load", bucket, f"w{number}", *[node.address for node in nodes]]
+                writer = stack.enter_context(subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+                stack.callback(writer.kill)
+                writers[writer] = bucket
+        request_updates(writers, count)
+        until(lambda: all(len(items(survivor, bucket)) >= count // 2 for bucket in BUCKETS), "the writers are under way")
+        victim.kill()
+        request_updates(writers, count)
+        outcomes = {bucket: {"ok": set(), "unknown": set(), "failed": set()} for bucket in BUCKETS}
+        for writer, bucket in writers.items():
+            for line in writer.communicate(timeout=600)[0].splitlines():
+                outcome, item, *_ = line.split()
+                outcomes[bucket][outcome].add(item)
+            assert writer.returncode == 0
+
+    def check(node):
+        for bucket, outcome in outcomes.items():
+            stored = items(node, bucket)
+            assert outcome["ok"] - stored == set(), f"{bucket}: acknowledged updates were lost"
+            assert outcome["failed"] & stored == set(), f"{bucket}: updates that reported no effect were stored"
+
+    for bucket, outcome in outcomes.items():
+        print(bucket, {name: len(found) for name, found in outcome.items()})
+        assert len(outcome["ok"]) > WRITERS * count, f"{bucket}: the updates did not continue after the kill"
+    check(survivor)
+    nodes.start()
+    check(victim)
