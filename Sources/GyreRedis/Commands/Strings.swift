@@ -16,8 +16,11 @@ enum Strings {
         Command(
             "set", arity: -3, [Self.stores, .blind, .headOnly], keys: .first, plain: Self.plainSet,
             refine: { arguments, flags in
-                let returnsOld = (3..<max(3, arguments.count)).contains { arguments.keyword($0) == "GET" }
-                if returnsOld { flags.subtract([.blind, .headOnly]) }
+                // A comparison reveals the value as well, so it requires permission to read.
+                let readsValue = (3..<max(3, arguments.count)).contains {
+                    arguments.keyword($0) == "GET" || arguments.keyword($0) == "IFEQ"
+                }
+                if readsValue { flags.subtract([.blind, .headOnly]) }
             }, handler: .data(Self.set)),
         Self.setWithTTL("setex", unit: 1_000), Self.setWithTTL("psetex", unit: 1),
         Command("setnx", arity: 3, [Self.stores, .fast, .blind, .headOnly]) { arguments, transaction in
@@ -34,6 +37,11 @@ enum Strings {
             let old = try transaction.key.string()
             transaction.delete()
             return .value(old)
+        },
+        Command("delifeq", arity: 3, [.write, .fast, .deletes]) { arguments, transaction in
+            guard try transaction.key.holds(arguments[2]) else { return .flag(false) }
+            transaction.delete()
+            return .flag(true)
         },
         Command("getex", arity: -2, [.write, .fast], run: Self.getAndExpire),
         Command(
@@ -104,6 +112,7 @@ enum Strings {
         let options = try SetOptions(arguments, from: 3, at: transaction.key.now)
         let old = options.returnsOld ? Reply.value(try transaction.key.string()) : nil
         guard transaction.key.exists ? !options.onlyIfNew : !options.onlyIfThere else { return old ?? .null }
+        if let expected = options.expected, try !transaction.key.holds(expected) { return old ?? .null }
         if options.keepsTTL {
             try transaction.key.put(arguments[2], expiry: transaction.key.expiry)
             transaction.notify(.string, "set")
@@ -174,6 +183,13 @@ enum Strings {
     }
 }
 
+extension KeyState {
+    /// Whether the key is a string with exactly these bytes. A key of another type is an error.
+    fileprivate func holds(_ value: ByteBuffer) throws -> Bool {
+        try self.stringLength() == value.readableBytes && self.string() == value
+    }
+}
+
 extension Transaction {
     /// What `SET` does. An expiry in the past deletes the key.
     fileprivate mutating func store(_ value: ByteBuffer, expiry: UInt64? = nil, key: Int = 0) throws {
@@ -189,9 +205,13 @@ private struct SetOptions {
     /// In milliseconds since 1970.
     var expiry: UInt64?
     var (keepsTTL, onlyIfNew, onlyIfThere, returnsOld) = (false, false, false, false)
+    /// The value that the key must have (`IFEQ`).
+    var expected: ByteBuffer?
 
     /// Whether it makes no difference what is there.
-    var isUnconditional: Bool { !(self.keepsTTL || self.onlyIfNew || self.onlyIfThere || self.returnsOld) }
+    var isUnconditional: Bool {
+        self.expected == nil && !(self.keepsTTL || self.onlyIfNew || self.onlyIfThere || self.returnsOld)
+    }
 
     init(_ arguments: Arguments, from first: Int, at now: UInt64) throws(ReplyError) {
         var index = first
@@ -200,6 +220,9 @@ private struct SetOptions {
             switch option {
             case "NX": self.onlyIfNew = true
             case "XX": self.onlyIfThere = true
+            case "IFEQ" where self.expected == nil && index < arguments.count:
+                self.expected = arguments[index]
+                index += 1
             case "GET": self.returnsOld = true
             case "KEEPTTL": self.keepsTTL = true
             default:
@@ -211,5 +234,6 @@ private struct SetOptions {
             }
         }
         if self.onlyIfNew && self.onlyIfThere || self.expiry != nil && self.keepsTTL { throw .syntax }
+        if self.expected != nil, self.onlyIfNew || self.onlyIfThere { throw .syntax }
     }
 }

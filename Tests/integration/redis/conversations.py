@@ -80,6 +80,12 @@ SET n -9223372036854775808 | INCRBY n 9223372036854775807 | INCRBY n 92233720368
 COMMAND GETKEYS MSET a 1 b 2 | COMMAND GETKEYS ZUNIONSTORE d 2 a b | COMMAND GETKEYS EVAL return 1 k v | COMMAND GETKEYS BLPOP a b 0 | COMMAND GETKEYS LMPOP 5 a LEFT | COMMAND GETKEYS NOPE a | COMMAND INFO nope | CLIENT LIST ID xx | CLIENT LIST TYPE xx
 PING | PING hello | PING a b | ECHO x | SELECT 99 | SELECT x | SELECT 0 | FOO bar | foo | gEt k
 """
+# These are compared only if the installed server is Valkey 9 or later.
+VALKEY_9 = """
+SET k v1 IFEQ v0 | SET k v1 IFEQ '' GET | SET k v1 | SET k v2 IFEQ v0 GET | SET k v2 IFEQ v1 EX 100 | TTL k | SET k v3 KEEPTTL IFEQ v2 GET | TTL k | SET k v4 IFEQ v3 PXAT 1 | EXISTS k
+SET k v1 IFEQ | SET k v1 IFEQ v0 NX | SET k v1 XX IFEQ v0 | SET k v1 IFEQ v0 IFEQ v0 | SET k v1 IFEQ v0 EX 0 | RPUSH l 1 | SET l 2 IFEQ 1 | DELIFEQ l 1 | DELIFEQ l
+DELIFEQ k '' | SET k v1 | DELIFEQ k v2 | DELIFEQ k v1 | INCR k | MULTI | SET k 2 IFEQ 1 | DELIFEQ k 1 | EXEC | EVAL "return redis.call('DELIFEQ',KEYS[1],2)" 1 k | EXISTS k
+"""
 
 
 def words_of(text, prefix):

@@ -26,7 +26,8 @@ FIELDS = "FIELDS COUNT [#]"
 # What does not follow from a row. K is a large key of the command's type, whose member 0 is long. The words in brackets repeat as often as
 # they may, COUNT times: # is each time another number and then always 0, and KEY each time another missing key and then always K.
 SHAPES = {
-    "set": "K LONG GET", "getex": "K PERSIST", "setex psetex setrange lset": "K 1 LONG", "setbit": "K 67108863 1", "bitcount": "K 0 -1 BIT",
+    "set": "K LONG GET | K 1 IFEQ LONG",
+    "getex": "K PERSIST", "setex psetex setrange lset": "K 1 LONG", "setbit": "K 67108863 1", "bitcount": "K 0 -1 BIT",
     "getrange substr lrange ltrim zrange zrevrange zremrangebyrank": "K 0 -1", "zrangestore": "new K 0 -1",
     "incr decr": "new", "incrby decrby incrbyfloat": "new 1", "hincrby hincrbyfloat zincrby": "K 1 1", "append": "new LONG",
     "expire pexpire expireat pexpireat": "K 4102444800 [GT]", "copy": "K new [REPLACE]", "rename renamenx rpoplpush": "K new",
