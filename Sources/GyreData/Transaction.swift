@@ -52,6 +52,8 @@ package struct Transaction: Sendable {
     package var fieldExpiries: [(name: ObjectName, expiry: UInt64)] = []
     /// The keys that the last command needs besides its own. It has done nothing then, and runs again when they are read.
     package var missing: [ObjectName] = []
+    /// Whether a script is calling the commands.
+    package var isInScript = false
     /// Whether a list may pass the limit of a collection, since the commit can seal it.
     package internal(set) var maySeal = false
     /// When lists are sealed, and by which region.

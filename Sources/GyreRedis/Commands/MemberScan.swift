@@ -22,6 +22,7 @@ struct MemberScan {
             index += 2
             switch option {
             case "NOVALUES" where kind == .hash: (self.hasValues, index) = (false, index - 1)
+            case "NOVALUES": throw ReplyError("ERR NOVALUES option can only be used in HSCAN")
             case "MATCH" where index <= arguments.count: self.pattern = try GlobPattern(arguments[index - 1])
             case "COUNT" where try index <= arguments.count && arguments.integer(index - 1) > 0:
                 self.count = Int(try arguments.integer(index - 1))
@@ -51,11 +52,21 @@ struct MemberScan {
         }
     }
 
+    /// All members in Redis's order for small collections; nil if the collection takes several pages.
+    private func singlePage(of key: inout KeyState, _ kind: Collection.Kind, size: Int) throws -> [Members.Member]? {
+        if kind == .set, size <= MemberOrder.integerSetMax,
+            let numbers = MemberOrder.integerSet(try key.pairs(.set).map(\.key))
+        {
+            return numbers.map { (key: $0, value: ByteBuffer()) }
+        }
+        guard size <= self.count || size <= Self.small.members && key.bytes <= Self.small.bytes else { return nil }
+        let members = try key.pairs(kind)
+        return kind == .sorted ? MemberOrder.byScore(members) : members
+    }
+
     private func page(of key: inout KeyState, _ kind: Collection.Kind) throws -> ([Members.Member], next: UInt64) {
         let size = try key.collection(kind, byName: true).count(at: 0)
-        if self.cursor == 0, size <= self.count || size <= Self.small.members && key.bytes <= Self.small.bytes {
-            return (try key.pairs(kind), 0)
-        }
+        if self.cursor == 0, let members = try self.singlePage(of: &key, kind, size: size) { return (members, 0) }
         guard let order = key.hashOrder() else { return ([], 0) }
         let first = order.rank { $0.score < Double(self.cursor) }
         var end = first + min(self.count, size - first)

@@ -49,12 +49,13 @@ enum Members {
         let living = length == all.count(at: 0) ? nil : all.pairs(at: now)
         // A shuffle that stops early, with only the places noted that it has moved.
         var moved: [Int: Int] = [:]
-        return (0..<(count < 0 ? Int(-count) : min(Int(count), length))).map { drawn in
+        let members: [Member] = (0..<(count < 0 ? Int(-count) : min(Int(count), length))).map { drawn in
             let first = count < 0 ? 0 : drawn
             var place = first + Int(transaction.random.below(UInt64(length - first)))
             if count > 1 { place = moved.updateValue(moved[first] ?? first, forKey: place) ?? place }
             return living?[place] ?? all[place]
         }
+        return count >= length ? MemberOrder.ofWholeDraw(members, kind) : members
     }
 
     /// `SRANDMEMBER`, `HRANDFIELD` and `ZRANDMEMBER`; with `option` each member comes with its value.

@@ -16,7 +16,9 @@ enum Sets {
                 return .count(count)
             },
             Command("srem", arity: -3, [.write, .fast]) { try Members.remove($0.from(2), .set, "srem", in: &$1) },
-            Command("smembers", arity: 2, .readOnly) { .set(try $1.key.pairs(.set).map { .bulk($0.key) }) },
+            Command("smembers", arity: 2, .readOnly) { _, transaction in
+                .set(MemberOrder.ofSet(try transaction.key.pairs(.set).map(\.key)).map(Reply.bulk))
+            },
             Command("scard", arity: 2, [.readOnly, .fast], run: Members.count(.set)),
             Command("sismember", arity: 3, [.readOnly, .fast]) { .flag(try $1.key.member($0[2], .set) != nil) },
             Command("smismember", arity: -3, [.readOnly, .fast]) { arguments, transaction in
@@ -68,12 +70,12 @@ enum Sets {
         return .flag(true)
     }
 
-    /// The result for the keys from `first` on, in the order of the members' bytes.
+    /// The result for the keys from `first` on, in the order in which `SMEMBERS` would list it.
     private static func combine(from first: Int, in transaction: inout Transaction, _ operation: SetOperation) throws
         -> [ByteBuffer]
     {
         let members = operation.apply(to: try Self.inputs(from: first, in: &transaction)).map(\.member)
-        return members.sorted { Collection.order($0, $1) < 0 }
+        return MemberOrder.integerSet(members) ?? members.sorted { Collection.order($0, $1) < 0 }
     }
 
     private static func inputs(from first: Int, in transaction: inout Transaction) throws -> [StoredOperand] {

@@ -104,6 +104,12 @@ struct Sort {
         }
         let size = all.count(at: 0)
         let shown = (0..<size).dropFirst(self.offset).prefix(self.count)
+        // Redis sorts a set by its bytes in spite of `BY nosort` if a script or a key receives the result.
+        if case .nothing = self.by, kind == .set, self.destination == nil, !transaction.isInScript,
+            size <= MemberOrder.integerSetMax, let numbers = MemberOrder.integerSet(elements(0..<size))
+        {
+            return Array(numbers[shown])
+        }
         let places = self.isDescending ? size - shown.upperBound..<size - shown.lowerBound : shown
         let page: [ByteBuffer]
         if case .nothing = self.by {

@@ -74,8 +74,10 @@ package final class ScriptSequence: @unchecked Sendable {
             scripts, sources, user, isMonitored: !service.monitors.isEmpty,
             mayAssumeAbsentKeys: execution.mayAssumeAbsentKeys)
         swap(&sequence.transaction, &execution.transaction)
+        sequence.transaction.isInScript = true
         service.host.run(sequence, in: execution) {
             precondition(!sequence.ended.isEmpty, "the host has run no script")
+            sequence.transaction.isInScript = false
             swap(&sequence.transaction, &execution.transaction)
             var outcomes: [Outcome] = []
             for (session, var outcome) in sequence.ended {

@@ -91,6 +91,9 @@ def test_walrus(port):
     for name, age in (("ada", 36), ("bob", 20), ("eve", 50)):
         Person.create(name=name, age=age)
     assert sorted(person.name for person in Person.query(Person.age > 30)) == ["ada", "eve"]
+    ranking = Database(port=port).ZSet("ranking")
+    ranking.add({"a": 2, "b": 1})
+    assert list(ranking) == [(b"b", 1), (b"a", 2)]
 
 
 def test_saq(url):
