@@ -118,6 +118,11 @@ private func text(_ need: AccessNeed) -> String {
         #expect(
             try payload(.request(tag: 1, timeoutMilliseconds: 1, .admin(.access(change))))
                 == "00000001" + "0d05" + "03616461" + "0001" + "0a" + "020102612a0101042d64656c" + "000000")
+        let removal = UserChange.removeSecret(.digest(ByteBuffer(repeating: 0xD1, count: 32)))
+        #expect(
+            try payload(
+                .request(tag: 1, timeoutMilliseconds: 1, .admin(.access(.change(ada, [removal], mustBeNew: false)))))
+                == "000000010d050361646100010b0120" + String(repeating: "d1", count: 32))
         let user = UserReport(name: ada, isEnabled: true, secretCount: 0, grants: [], rules: rules)
         let report = ClientResponse.access(AccessReport(mode: .on, users: [user]))
         #expect(

@@ -56,7 +56,7 @@ extension RandomFrames {
     private mutating func userChange() -> UserChange {
         self.pick([
             .enable, .disable, .addSecret(self.secret()), .replaceSecrets(self.secret()), .removeOldSecret,
-            .removeSecrets,
+            .removeSecrets, .removeSecret(self.secret()),
             .grant(self.grant()), .revoke(self.grant()), .remove, .setRules(self.rules(), was: self.rules()),
         ])
     }

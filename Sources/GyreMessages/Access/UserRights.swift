@@ -102,6 +102,8 @@ package enum UserChange: Hashable, Sendable {
     case replaceSecrets(StoredSecret)
     /// Recognise it by its newest secret alone: the end of a rotation.
     case removeOldSecret
+    /// Remove this secret, if the user has it.
+    case removeSecret(StoredSecret)
     /// Recognise it by no secret.
     case removeSecrets
     /// Let it do more.
@@ -120,7 +122,7 @@ package enum UserChange: Hashable, Sendable {
     package var isOwn: Bool {
         switch self {
         case .addSecret, .replaceSecrets, .removeOldSecret: true
-        case .enable, .disable, .removeSecrets, .grant, .revoke, .remove, .setRules: false
+        case .enable, .disable, .removeSecret, .removeSecrets, .grant, .revoke, .remove, .setRules: false
         }
     }
 }
@@ -168,6 +170,9 @@ extension UserRights {
             return true
         case .removeOldSecret:
             self.secrets = self.secrets.suffix(1)
+            return true
+        case .removeSecret(let secret):
+            self.secrets.removeAll { $0 == secret }
             return true
         case .removeSecrets:
             self.secrets = []

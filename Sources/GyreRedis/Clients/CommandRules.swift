@@ -1,3 +1,4 @@
+import GyreMessages
 import NIOCore
 
 /// Which commands rules such as `-@dangerous +info` leave to a user. Pure value.
@@ -31,6 +32,14 @@ struct CommandRules: Sendable {
             let name = "\(command.name)|\(arguments.shown(1, 32).lowercased())"
             if let verdict = self.verdicts[name] { return verdict ? nil : name }
         }
-        return self.allows(command.name) ? nil : command.name
+        return self.allows(command.name) || self.allowsFirstArgument(command, arguments) ? nil : command.name
+    }
+
+    /// Whether a rule such as `+select|0` makes an exception for a command that is denied.
+    private func allowsFirstArgument(_ command: Command, _ arguments: Arguments) -> Bool {
+        guard arguments.count > 1, arguments[1].readableBytes <= UserRules.bytesMax,
+            arguments[1].readableBytesView.allSatisfy({ $0 < 128 })
+        else { return false }
+        return self.verdicts["\(command.name)|\(String(buffer: arguments[1]).lowercased())"] ?? false
     }
 }

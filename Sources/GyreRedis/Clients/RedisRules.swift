@@ -7,19 +7,20 @@ package import NIOCore
 /// What they do not name stays as it is, the user's databases too; a user without any gets all of them. What grants can say is kept as
 /// grants alone, which every version knows. Pure value.
 package struct RedisRules {
-    /// Commands of Redis that Gyre lacks. Any other unknown name is taken for a typing error.
+    /// Commands of Redis and Valkey that Gyre lacks. Any other unknown name is taken for a typing error.
     private static let absent = """
-        asking bgrewriteaof bgsave debug failover lastsave lolwut migrate module pfdebug pfselftest psync readonly \
-        readwrite replconf replicaof save shutdown slaveof swapdb sync
+        asking bgrewriteaof bgsave clusterscan commandlog debug failover lastsave lolwut migrate module msetex \
+        pfdebug pfselftest psync readonly readwrite replconf replicaof save shutdown slaveof swapdb sync
         """.split(separator: " ")
     private static let wordsMax = 1_024
     private static let data: Permissions = [.read, .write, .list]
     private static let star = ByteBuffer(string: "*")
+    private static let unknownCommand = RuleError("Unknown command or category name in ACL")
 
-    /// Passwords to be added, once they are hashed.
-    package private(set) var passwords: [ByteBuffer] = []
-    private var digests: [StoredSecret] = []
-    private var dropsSecrets = false
+    /// The passwords to be added and removed.
+    package private(set) var passwords: PasswordRules
+    /// Whether `alldbs` extends the user's permissions to every database.
+    private var allowsAllDatabases = false
     private var isEnabled: Bool?
     private let before: UserRights
     private var rules: UserRules
@@ -34,24 +35,19 @@ package struct RedisRules {
     /// Reads words in order, for a user that has `rights`, or for a new one.
     package init(_ words: [ByteBuffer], for rights: UserRights?) throws(ReplyError) {
         self.before = rights ?? UserRights(isEnabled: false)
+        self.passwords = PasswordRules(for: self.before.secrets)
         (self.rules, self.permissions) = (self.before.rules, self.before.onDatabases)
         self.fromNothing = self.before.grants.isEmpty ? ["-@all"] : nil
         guard words.count <= Self.wordsMax else {
-            throw Self.refusal("one command accepts at most \(Self.wordsMax) modifiers")
+            throw ReplyError("ERR ACL SETUSER accepts at most \(Self.wordsMax) modifiers")
         }
         // As with Redis a new user is off until a word says something else.
         if rights == nil { self.isEnabled = false }
-        for word in words {
-            try self.read(word)
-            guard self.passwords.count + self.digests.count <= UserRights.secretsMax else {
-                throw ReplyError("ERR a user can have at most \(UserRights.secretsMax) passwords")
-            }
-            guard self.rules.isSound else {
-                throw Self.refusal(
-                    "a user can have at most \(UserRules.patternsMax) key patterns, "
-                        + "\(UserRules.patternsMax) channel patterns and \(UserRules.commandsMax) command rules, "
-                        + "each up to \(UserRules.bytesMax) bytes long")
-            }
+        for (index, word) in words.enumerated() {
+            do throws(RuleError) {
+                try self.read(word)
+                try self.checkLimits()
+            } catch { throw error.reply(about: word, at: index + 1) }
         }
         let hadKeys = !self.before.onDatabases.isEmpty
         if self.permissions.isEmpty {
@@ -65,9 +61,17 @@ package struct RedisRules {
         }
     }
 
+    private func checkLimits() throws(RuleError) {
+        guard !self.rules.isSound else { return }
+        throw RuleError(
+            "a user can have at most \(UserRules.patternsMax) key patterns, "
+                + "\(UserRules.patternsMax) channel patterns and \(UserRules.commandsMax) command rules, "
+                + "each up to \(UserRules.bytesMax) bytes long")
+    }
+
     private var allowsAllKeys: Bool { self.rules.keys == [.init(Self.star)] }
 
-    private mutating func read(_ word: ByteBuffer) throws(ReplyError) {
+    private mutating func read(_ word: ByteBuffer) throws(RuleError) {
         let text = String(decoding: word.readableBytesView.prefix(UserRules.bytesMax + 4), as: UTF8.self).lowercased()
         func rest(_ count: Int) -> ByteBuffer { ByteBuffer(bytes: word.readableBytesView.dropFirst(count)) }
         switch text {
@@ -76,59 +80,67 @@ package struct RedisRules {
         case "reset":
             for word in ["off", "resetpass", "resetkeys", "-@all"] { try self.read(ByteBuffer(string: word)) }
             self.rules.channels = nil
-        case "resetpass": (self.dropsSecrets, self.passwords, self.digests) = (true, [], [])
+        case "resetpass": self.passwords.removeAll()
+        case "alldbs": self.allowsAllDatabases = true
         case "allkeys": try self.add(.init(Self.star))
         case "resetkeys": (self.rules.keys, self.namesKeys) = ([], false)
         case "allchannels", "&*": self.rules.channels = nil
         case "resetchannels": self.rules.channels = []
         case "allcommands": try self.read(command: "+@all")
         case "nocommands": try self.read(command: "-@all")
-        // There are no selectors, and there is no `RESTORE`.
-        case "clearselectors", "sanitize-payload", "skip-sanitize-payload": break
+        // There are no selectors, and `RESTORE` always validates its payload.
+        case "", "clearselectors", "sanitize-payload", "skip-sanitize-payload": break
         case _ where text.utf8.starts(with: "~".utf8): try self.add(.init(rest(1)))
-        case _ where text.utf8.starts(with: "%rw~".utf8): try self.add(.init(rest(4)))
+        case _ where text.utf8.starts(with: "%rw~".utf8) || text.utf8.starts(with: "%wr~".utf8):
+            try self.add(.init(rest(4)))
         case _ where text.utf8.starts(with: "%r~".utf8): try self.add(.init(rest(3), .read))
         case _ where text.utf8.starts(with: "%w~".utf8): try self.add(.init(rest(3), .write))
         case _ where text.utf8.starts(with: "&".utf8):
             self.rules.channels = (self.rules.channels ?? []).filter { $0 != rest(1) } + [rest(1)]
-        case _ where text.utf8.starts(with: ">".utf8) && word.readableBytes > 1: self.passwords.append(rest(1))
-        case _ where text.utf8.starts(with: "#".utf8):
-            let digits = text.dropFirst().compactMap { $0.isASCII ? $0.hexDigitValue : nil }
-            guard digits.count == StoredSecret.hashBytes * 2, word.readableBytes == digits.count + 1 else {
-                throw Self.refusal("a password hash must be a SHA-256 hash of 64 hexadecimal digits")
-            }
-            let bytes = stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] * 16 + digits[$0 + 1]) }
-            self.digests.append(.digest(ByteBuffer(bytes: bytes)))
-        case _ where text.first == "+" || text.first == "-": try self.read(command: text)
-        default:
-            throw Self.refusal(
-                "unknown modifier; the supported modifiers are: on off reset resetpass >password #hash ~keys %R~keys "
-                    + "%W~keys allkeys resetkeys &channels allchannels resetchannels +command -command "
-                    + "+@category -@category")
+        case _ where ["+", "-"].contains(text.first):
+            // Only ASCII has a case-insensitive comparison that cannot match more than in Redis.
+            guard word.readableBytesView.allSatisfy({ $0 < 128 }) else { throw Self.unknownCommand }
+            try self.read(command: text)
+        case _ where text.utf8.first.map({ "><#!".utf8.contains($0) }) == true: try self.passwords.read(word)
+        default: throw Self.unsupported(text)
         }
     }
 
-    /// The word itself is not repeated, as a secret could be in it.
-    private static func refusal(_ reason: String) -> ReplyError {
-        ReplyError("ERR Error in ACL SETUSER modifier: \(reason)")
+    /// Why a word is refused that is not a modifier, or is one that Gyre cannot enforce.
+    private static func unsupported(_ text: String) -> RuleError {
+        if text == "nopass" {
+            return RuleError("a user cannot accept every password; set one with >password")
+        }
+        if text.hasPrefix("(") {
+            return RuleError("selectors are not supported; create a separate user for each set of rules")
+        }
+        if text == "resetdbs" || text.hasPrefix("db=") {
+            return RuleError(
+                "ACL rules cannot restrict databases; first give the user a grant on each of its databases, "
+                    + "as in 'gyre user add NAME --grant read:redis:2', and then omit this modifier")
+        }
+        return RuleError(
+            "Syntax error; the supported modifiers are: on off reset resetpass >password <password #hash !hash ~keys "
+                + "%R~keys %W~keys allkeys resetkeys &channels allchannels resetchannels alldbs +command -command "
+                + "+command|argument +@category -@category")
     }
 
     /// The first pattern narrows a user that has all keys.
-    private mutating func add(_ key: UserRules.KeyPattern) throws(ReplyError) {
+    private mutating func add(_ key: UserRules.KeyPattern) throws(RuleError) {
         defer { self.namesKeys = true }
         guard key != .init(Self.star) else {
             self.rules.keys = [key]
             return
         }
         guard !self.namesKeys || !self.allowsAllKeys else {
-            throw Self.refusal("a key pattern after ~* would have no effect; remove either the pattern or ~*")
+            throw RuleError("a key pattern after ~* would have no effect; remove either the pattern or ~*")
         }
         self.rules.keys = (self.rules.keys ?? []).filter { $0 != key && $0 != .init(Self.star) } + [key]
     }
 
     // MARK: - Commands
 
-    private mutating func read(command rule: String) throws(ReplyError) {
+    private mutating func read(command rule: String) throws(RuleError) {
         let (allows, name) = (rule.first == "+", rule.dropFirst())
         let plain: [Substring: Permissions] = ["@all": Self.data, "@read": [.read, .list], "@write": .write]
         if let permissions = plain[name] {
@@ -143,8 +155,11 @@ package struct RedisRules {
         let isKnown =
             name.first == "@"
             ? CommandTable.categoryNames.contains(String(name.dropFirst()))
-            : commands.contains { parent == name || $0.flags.contains(.container) } || Self.absent.contains(parent)
-        guard isKnown, name.last != "|" else { throw Self.refusal("Unknown command or category name in ACL") }
+            : commands.contains { parent == name || allows || $0.flags.contains(.container) }
+                || Self.absent.contains(parent)
+        // As in Redis, a first argument such as in `+select|0` can only be allowed. An older node ignores such a rule, and
+        // so denies the whole command. It would also ignore a denial, and so allow too much.
+        guard isKnown, name.last != "|", name.count(where: { $0 == "|" }) <= 1 else { throw Self.unknownCommand }
         if allows { self.makeRoom(for: commands) }
         // To allow something is to say nothing as long as nothing is refused.
         if !allows || !self.rules.commands.isEmpty { self.append(rule) }
@@ -191,16 +206,19 @@ package struct RedisRules {
 
     // MARK: - What follows
 
-    /// What makes the user as the words say; `stored` is what is kept of the passwords.
-    package func changes(_ stored: [StoredSecret]) -> [UserChange] {
-        var changes: [UserChange] = self.dropsSecrets ? [.removeSecrets] : []
-        changes += (self.digests + stored).map { .addSecret($0) }
+    /// What makes the user as the words say; see `PasswordRules.changes` for the arguments.
+    package func changes(_ stored: [StoredSecret], matches: [ByteBuffer: [StoredSecret]] = [:]) throws(ReplyError)
+        -> [UserChange]
+    {
+        var changes = try self.passwords.changes(stored, matches)
         if !self.revoked.isEmpty { changes += Database.scopes.map { .revoke(Grant(self.revoked, on: $0)) } }
         let own = Database.buckets.filter { !self.before.permissions(on: $0).isDisjoint(with: Self.data) }
+        let isLimited = !own.isEmpty && own.count < Database.count
         let scopes =
-            own.isEmpty || own.count == Database.count
+            !isLimited || self.allowsAllDatabases
             ? Database.scopes : own.compactMap { try? BucketScope.bucket(BucketName($0)) }
-        if !self.granted.isEmpty { changes += scopes.map { .grant(Grant(self.granted, on: $0)) } }
+        let granted = isLimited && self.allowsAllDatabases ? self.permissions : self.granted
+        if !granted.isEmpty { changes += scopes.map { .grant(Grant(granted, on: $0)) } }
         if self.rules != self.before.rules { changes.append(.setRules(self.rules, was: self.before.rules)) }
         if let isEnabled = self.isEnabled { changes.append(isEnabled ? .enable : .disable) }
         return changes

@@ -105,20 +105,21 @@ extension RedisConnection {
         }
         let most = words.count == 2 ? Int(String(buffer: words[1])) : 10
         guard let most, most >= 0 else { throw .notInteger }
-        done(
-            .array(
-                self.shell.denials.suffix(most).reversed().map { denial in
-                    .map([
-                        (.text("count"), .integer(1)), (.text("reason"), .text(denial.isLogin ? "auth" : "command")),
-                        (.text("context"), .text("toplevel")), (.text("object"), .text(denial.operation)),
-                        (.text("username"), .text(denial.user)),
-                        (
-                            .text("age-seconds"),
-                            .text("\(self.shell.now.instant.since(denial.at).wholeMilliseconds / 1_000)")
-                        ),
-                        (.text("client-info"), .text("addr=\(denial.address)")),
-                    ])
-                }))
+        let newest = self.shell.counters.denialsLogged - 1
+        let denials = self.shell.denials.suffix(most).reversed()
+        done(.array(denials.enumerated().map { self.logEntry($0.element, id: newest - $0.offset) }))
+    }
+
+    private func logEntry(_ denial: Denial, id: Int) -> Reply {
+        let age = self.shell.now.instant.since(denial.at).wholeMilliseconds
+        let timestamp = Reply.count(Int64(clamping: self.shell.now.wall.milliseconds) - Int64(age))
+        return .map([
+            (.text("count"), .integer(1)), (.text("reason"), .text(denial.isLogin ? "auth" : "command")),
+            (.text("context"), .text("toplevel")), (.text("object"), .text(denial.operation)),
+            (.text("username"), .text(denial.user)), (.text("age-seconds"), .text("\(age / 1_000)")),
+            (.text("client-info"), .text("addr=\(denial.address)")), (.text("entry-id"), .count(id)),
+            (.text("timestamp-created"), timestamp), (.text("timestamp-last-updated"), timestamp),
+        ])
     }
 
     // MARK: - What is changed
@@ -132,27 +133,30 @@ extension RedisConnection {
         let bound = NIOLoopBound((connection: self, done: done), eventLoop: self.shell.loop)
         let (loop, board) = (self.shell.loop, self.shell.accessSnapshot)
         Task {
-            let stored = await board.store(passwords)
-            loop.execute {
-                let (connection, done) = bound.value
-                switch stored {
-                case .failure(let error): done(.error("ERR \(error)"))
-                case .success(let stored):
-                    do throws(ReplyError) { try connection.set(name, words, stored, done) } catch {
+            do throws(SecretError) {
+                let stored = try await board.store(passwords.added)
+                let matches = try await board.match(passwords.removed, passwords.candidates)
+                loop.execute {
+                    let (connection, done) = bound.value
+                    do throws(ReplyError) { try connection.set(name, words, stored, matches, done) } catch {
                         done(.error(error.text))
                     }
                 }
+            } catch {
+                let reply = Reply.error("ERR \(error)")
+                loop.execute { bound.value.done(reply) }
             }
         }
     }
 
     /// Hashing takes a while, so both users are looked at again: the one who asks, and the one who is changed.
     private func set(
-        _ name: UserName, _ words: [ByteBuffer], _ stored: [StoredSecret], _ done: @escaping (Reply) -> Void
+        _ name: UserName, _ words: [ByteBuffer], _ stored: [StoredSecret],
+        _ matches: [ByteBuffer: [StoredSecret]], _ done: @escaping (Reply) -> Void
     ) throws(ReplyError) {
         try self.needAdministrator("acl setuser")
         let known = self.shell.access.rights(of: name)
-        let changes = try RedisRules(words, for: known).changes(stored)
+        let changes = try RedisRules(words, for: known).changes(stored, matches: matches)
         guard !changes.isEmpty else { return done(.ok) }
         self.change(name, changes, isNew: known == nil) { done($0 ?? .ok) }
     }

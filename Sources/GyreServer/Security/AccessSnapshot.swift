@@ -82,17 +82,30 @@ package final class AccessSnapshot: Sendable {
     }
 
     /// What is kept of new secrets.
-    func store(_ secrets: [ByteBuffer]) async -> Result<[StoredSecret], SecretError> {
+    func store(_ secrets: [ByteBuffer]) async throws(SecretError) -> [StoredSecret] {
         var stored: [StoredSecret] = []
-        for secret in secrets {
-            do throws(SecretError) { stored.append(try await self.checker.store(String(buffer: secret))) } catch {
-                return .failure(error)
-            }
-        }
-        return .success(stored)
+        for secret in secrets { stored.append(try await self.checker.store(String(buffer: secret))) }
+        return stored
     }
 
-    /// The same for callers that can wait.
+    /// Which of the secrets each password matches.
+    func match(_ passwords: [ByteBuffer], _ secrets: [StoredSecret]) async throws(SecretError)
+        -> [ByteBuffer: [StoredSecret]]
+    {
+        var matches: [ByteBuffer: [StoredSecret]] = [:]
+        for password in passwords {
+            for secret in secrets {
+                switch await self.checker.check(password, against: [secret]) {
+                case .right: matches[password, default: []].append(secret)
+                case .wrong: break
+                case .busy: throw .busy
+                }
+            }
+        }
+        return matches
+    }
+
+    /// The same as `check` for callers that can wait.
     package func check(_ user: ByteBuffer, _ secret: ByteBuffer) async -> LoginResult {
         await withCheckedContinuation { continuation in
             self.check(user, secret) { continuation.resume(returning: $0) }

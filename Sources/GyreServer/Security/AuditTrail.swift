@@ -83,6 +83,7 @@ extension UserChange {
         case .addSecret: "add secret"
         case .replaceSecrets: "replace secrets"
         case .removeOldSecret: "drop old secret"
+        case .removeSecret: "drop secret"
         case .removeSecrets: "drop secrets"
         case .grant(let grant): "grant \(grant)"
         case .revoke(let grant): "revoke \(grant)"

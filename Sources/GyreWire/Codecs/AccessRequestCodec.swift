@@ -14,6 +14,7 @@ extension UserChange {
         static let revoke: UInt8 = 8
         static let remove: UInt8 = 9
         static let setRules: UInt8 = 10
+        static let removeSecret: UInt8 = 11
     }
 
     /// Appends the kind, then what belongs to it.
@@ -40,6 +41,9 @@ extension UserChange {
             buffer.writeInteger(Kind.setRules)
             rules.encode(into: &buffer)
             was.encode(into: &buffer)
+        case .removeSecret(let secret):
+            buffer.writeInteger(Kind.removeSecret)
+            secret.encode(into: &buffer)
         }
     }
 
@@ -56,6 +60,7 @@ extension UserChange {
         case Kind.revoke: self = .revoke(try Grant(decoding: &buffer))
         case Kind.remove: self = .remove
         case Kind.setRules: self = .setRules(try UserRules(decoding: &buffer), was: try UserRules(decoding: &buffer))
+        case Kind.removeSecret: self = .removeSecret(try StoredSecret(decoding: &buffer))
         default: throw .invalid(field: "user change")
         }
     }

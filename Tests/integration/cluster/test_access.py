@@ -108,6 +108,7 @@ LINES = [
     ("resetchannels &news:* +@pubsub", "SPUBLISH news:1 x", "SPUBLISH other x|SSUBSCRIBE news:1 other"),
     ("~* -@all +@read +@connection", "GET k|PING", "SET k v|PUBLISH a b|INFO"),
     ("+@all", "PING", "GET k"),
+    ("sanitize-payload ~* resetchannels alldbs +@all -commandlog -select +select|0", "SELECT 0|GET k", "SELECT 1|CONFIG RESETSTAT"),
 ]
 
 
@@ -122,9 +123,26 @@ def test_common_acl_rules_are_enforced(node):
     assert ops("ACL", "DRYRUN", "line3", "GET", "cached:1") == "OK" != ops("ACL", "DRYRUN", "line3", "GET", "other")
     assert ops("ACL", "SETUSER", "hashed", "on", "#" + hashlib.sha256(b"pass word").hexdigest()) == "OK"
     node.client("hashed", "pass word")
-    for line in ["nopass", "-flushal", "+@nothing", "+get|x", "#12", "~* ~a", "(~a +get)", "~" + "a" * 257]:
+    for line in ["nopass", "-flushal", "+@nothing", "-get|x", "db=0", "<other", "#12", "~* ~a", "(~a +get)", "~" + "a" * 257]:
         assert is_error(ops("ACL", "SETUSER", "wrong", *line.split()), "ERR"), line
     assert ops("ACL", "GETUSER", "wrong") is None
+
+
+def test_passwords_can_be_rotated(node):
+    ops = node.client("ops")
+
+    def accepted():
+        return [password for password in ("old", "new", "hashed") if node.client()("AUTH", "ann", password) == "OK"]
+
+    digest = hashlib.sha256(b"hashed").hexdigest()
+    assert ops("ACL", "SETUSER", "ann", "on", f"#{digest}", ">old") == "OK"
+    assert ops("ACL", "SETUSER", "ann", ">new", "<old") == "OK"
+    assert accepted() == ["new", "hashed"]
+    assert ops("ACL", "SETUSER", "ann", f"!{digest}") == "OK"
+    assert is_error(ops("ACL", "SETUSER", "ann", "off", "!" + hashlib.sha256(b"new").hexdigest()), "ERR")
+    assert accepted() == ["new"]
+    newest = ops("ACL", "LOG", 1)[0]
+    assert newest[newest.index("entry-id") + 1] > 0
 
 
 def test_acl_rules_are_enforced_over_every_protocol(node, tmp_path):

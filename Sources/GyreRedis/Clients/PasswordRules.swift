@@ -1,0 +1,116 @@
+package import GyreMessages
+package import NIOCore
+
+/// The modifiers of one `ACL SETUSER` that add and remove passwords, in their order. Pure value.
+///
+/// Stored passwords are salted and slow to hash. The caller therefore hashes `added` and verifies `removed` on another
+/// thread, and passes the results to `changes`.
+package struct PasswordRules: Sendable {
+    private enum Edit {
+        case add(ByteBuffer)
+        case addHash(StoredSecret)
+        case remove(ByteBuffer)
+        case removeHash(StoredSecret)
+    }
+
+    /// A secret that the user has after some of the edits.
+    private struct Held {
+        let secret: StoredSecret
+        var isNew = true
+        /// The password, if this command has added it.
+        var password: ByteBuffer?
+    }
+
+    private let before: [StoredSecret]
+    private var edits: [Edit] = []
+    private var removesAll = false
+
+    init(for secrets: [StoredSecret]) { self.before = secrets }
+
+    /// The passwords to be added.
+    package var added: [ByteBuffer] {
+        self.edits.compactMap { if case .add(let password) = $0 { password } else { nil } }
+    }
+
+    /// The passwords to be removed.
+    package var removed: [ByteBuffer] {
+        self.edits.compactMap { if case .remove(let password) = $0 { password } else { nil } }
+    }
+
+    /// The secrets against which each of `removed` must be verified.
+    package var candidates: [StoredSecret] {
+        self.before + self.edits.compactMap { if case .addHash(let secret) = $0 { secret } else { nil } }
+    }
+
+    /// `resetpass`.
+    mutating func removeAll() {
+        self.removesAll = true
+        self.edits = []
+    }
+
+    /// Reads a modifier that starts with `>`, `<`, `#` or `!`.
+    mutating func read(_ word: ByteBuffer) throws(RuleError) {
+        let rest = ByteBuffer(bytes: word.readableBytesView.dropFirst())
+        switch word.readableBytesView.first {
+        case UInt8(ascii: "#"): self.edits.append(.addHash(try Self.digest(rest)))
+        case UInt8(ascii: "!"): self.edits.append(.removeHash(try Self.digest(rest)))
+        case _ where rest.readableBytes == 0: throw RuleError("a password cannot be empty")
+        case UInt8(ascii: ">"): self.edits.append(.add(rest))
+        default: self.edits.append(.remove(rest))
+        }
+        let additions = self.added.count + self.candidates.count - self.before.count
+        guard max(additions, self.edits.count - additions) <= UserRights.secretsMax else {
+            throw RuleError("a user can have at most \(UserRights.secretsMax) passwords")
+        }
+    }
+
+    private static func digest(_ text: ByteBuffer) throws(RuleError) -> StoredSecret {
+        let digits = text.readableBytesView.prefix(StoredSecret.hashBytes * 2).compactMap {
+            Character(Unicode.Scalar($0)).hexDigitValue
+        }
+        guard digits.count == StoredSecret.hashBytes * 2, text.readableBytes == digits.count else {
+            throw RuleError("The password hash must be exactly 64 characters: a SHA-256 hash in hexadecimal")
+        }
+        let bytes = stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] * 16 + digits[$0 + 1]) }
+        return .digest(ByteBuffer(bytes: bytes))
+    }
+
+    /// `hashed` has a secret for each of `added`, and `matches` the candidates that each of `removed` has matched.
+    ///
+    /// Removals come first, so that a new password does not displace one that the user keeps.
+    func changes(_ hashed: [StoredSecret], _ matches: [ByteBuffer: [StoredSecret]]) throws(ReplyError) -> [UserChange] {
+        precondition(hashed.count == self.added.count, "every new password must be hashed")
+        let existing = self.removesAll ? [] : self.before
+        var held = existing.map { Held(secret: $0, isNew: false) }
+        var hashed = hashed[...]
+        for edit in self.edits {
+            let count = held.count
+            switch edit {
+            case .add(let password): held.append(Held(secret: hashed.removeFirst(), password: password))
+            case .addHash(let secret): held.append(Held(secret: secret))
+            case .remove(let password):
+                held.removeAll { $0.password == password || matches[password, default: []].contains($0.secret) }
+                guard held.count < count else { throw RuleError(Self.missing).reply(naming: "'<(hidden)'") }
+            case .removeHash(let secret):
+                held.removeAll { $0.secret == secret }
+                guard held.count < count else { throw Self.missingHash(among: held).reply(naming: "'!(hidden)'") }
+            }
+        }
+        let kept = held.filter { !$0.isNew }.map(\.secret)
+        var changes: [UserChange] = self.removesAll ? [.removeSecrets] : []
+        changes += existing.filter { !kept.contains($0) }.map { .removeSecret($0) }
+        changes += held.filter(\.isNew).map { .addSecret($0.secret) }
+        return changes
+    }
+
+    private static let missing = "The password you are trying to remove from the user does not exist"
+
+    private static func missingHash(among held: [Held]) -> RuleError {
+        guard held.contains(where: { if case .password = $0.secret { true } else { false } }) else {
+            return RuleError(Self.missing)
+        }
+        return RuleError(
+            "\(Self.missing) as a hash. A password that was set with > is stored with a salt; "
+                + "remove it with <password or resetpass")
+    }
+}

@@ -1,0 +1,33 @@
+import NIOCore
+
+/// Why a modifier of `ACL SETUSER` is refused. Pure value.
+struct RuleError: Error {
+    /// The most bytes of a modifier that an error repeats.
+    private static let shownBytesMax = 64
+
+    private let reason: String
+
+    init(_ reason: String) { self.reason = reason }
+
+    func reply(naming name: String) -> ReplyError {
+        ReplyError("ERR Error in ACL SETUSER modifier \(name): \(self.reason)")
+    }
+
+    /// The error for the modifier at a position, counted from 1.
+    ///
+    /// Applications log errors, so a password must not be repeated. A word that resembles no modifier could be a
+    /// password whose `>` was forgotten, and is identified by its position.
+    func reply(about word: ByteBuffer, at position: Int) -> ReplyError {
+        let text = String(decoding: word.readableBytesView.prefix(Self.shownBytesMax), as: UTF8.self)
+        let passwordMarks = "><#!".utf8
+        if let first = text.utf8.first, passwordMarks.contains(first) {
+            return self.reply(naming: "'\(Unicode.Scalar(first))(hidden)'")
+        }
+        let isKeyword = text.allSatisfy { $0.isASCII && ($0.isLetter || $0 == "-") }
+        let isRule = ["+", "-", "~", "%", "&", "(", "db="].contains { text.utf8.starts(with: $0.utf8) }
+        guard isKeyword || isRule, !text.utf8.contains(where: { passwordMarks.contains($0) }) else {
+            return self.reply(naming: "number \(position)")
+        }
+        return self.reply(naming: "'\(text)'")
+    }
+}
