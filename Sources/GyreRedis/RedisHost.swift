@@ -108,6 +108,8 @@ package enum ServerRequest {
     case info([ByteBuffer])
     /// `CONFIG GET` with these patterns.
     case settings([ByteBuffer])
+    /// `CONFIG RESETSTAT`.
+    case resetStatistics
     /// `ACL` with what follows it.
     case acl([ByteBuffer])
     /// `SLOWLOG`.

@@ -48,6 +48,8 @@ package final class RedisService {
     package let executor: Executor
     /// Which keys clients ask for, those of other protocols too.
     package let traffic: KeyTraffic
+    /// Which commands they run.
+    package let statistics = CommandStatistics()
     let memory: any Memory
     /// The part of the memory that requests may take.
     let requests: Account

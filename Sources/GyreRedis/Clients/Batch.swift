@@ -49,6 +49,8 @@ final class Batch: Work {
     var commandEnds: Set<Int> = []
     /// The places of the parts whose keys are already counted in the node's traffic.
     var countedParts: Set<Int> = []
+    /// When it began to wait for its keys.
+    private var submittedAt = Instant.start
     /// When its first command ran.
     private var beganAt: Instant?
     private var done: ((Result<[Reply], Refusal>) -> Void)?
@@ -116,6 +118,7 @@ final class Batch: Work {
     /// `done` is called once, with a reply for each part that has run.
     func run(done: @escaping (Result<[Reply], Refusal>) -> Void) {
         let (service, mode) = (self.service, self.mode)
+        self.submittedAt = service.host.instant
         guard self.hasScript else {
             self.done = done
             return service.executor.run(self, on: self.names, mode)
@@ -273,6 +276,10 @@ final class Batch: Work {
             for call in self.calls { call.tracked?.forget() }
         }
         let failedPart = error == .abandoned && replies.count < self.parts.count ? replies.count : nil
+        if refusal == nil {
+            self.service.statistics.count(
+                partsOf: self, replies, took: self.service.host.instant.since(self.submittedAt))
+        }
         self.done.take()?(
             refusal.map { .failure(Refusal(reply: $0, cause: error, failedPart: failedPart)) } ?? .success(replies))
     }

@@ -9,6 +9,8 @@ struct Call {
     let user: User
     /// Nil unless its client tracks keys.
     var tracked: TrackedCall?
+    /// Whether it was sent between `MULTI` and `EXEC`.
+    var isQueued = false
 
     /// Why it may not take effect now; nil if it may.
     var refusal: Reply? { self.user.rights()?.refusal(of: self.command, self.arguments, in: self.database) }

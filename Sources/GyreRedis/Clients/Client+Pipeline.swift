@@ -9,6 +9,7 @@ extension Client {
 
     /// Replies to a command that asks the node nothing.
     package func reply(_ reply: Reply) {
+        self.countImmediateCall(reply)
         guard !self.pipeline.isEmpty else {
             if !self.state.isSilent { self.connection?.write(reply, self.state.version) }
             return
@@ -34,6 +35,7 @@ extension Client {
     /// Keeps the place of a reply that comes later; returns what takes it. With `holdsUp` no further command is run until then.
     package func replyLater(version: ProtocolVersion? = nil, holdsUp: Bool = false) -> (Reply) -> Void {
         let command = PendingCommand(.none, .other, bytes: 0, version: version, of: self)
+        command.row = self.uncounted.take()
         self.pipeline.append(command)
         if holdsUp { self.isHeldUp = true }
         return { reply in
@@ -121,6 +123,7 @@ extension Client {
         if access.isBlindWrite, self.service.host.isRingChanging { access.mode = .update }
         let command = PendingCommand(access, operation, bytes: bytes, of: self)
         (command.values, command.stages) = (values, self.filling)
+        command.row = self.uncounted.take()
         self.pipeline.append(command)
         self.expectedValues += values
         if command.outlivesClient { self.outliving += 1 }
@@ -204,9 +207,9 @@ extension Client {
         self.pipeline.touch(command, .none)
         self.expectedValues -= command.values
         self.heldBytes -= command.replyBytes
-        host.record(
-            command.operation, response, isError: reply.isError, bytes: command.request.bytes,
-            took: host.instant.since(command.startedAt))
+        let took = host.instant.since(command.startedAt)
+        host.record(command.operation, response, isError: reply.isError, bytes: command.request.bytes, took: took)
+        if let row = command.row { self.statistics.count(row, reply, took: command.isBlocking ? .zero : took) }
         (command.request.bytes, command.start, command.call) = (0, nil, nil)
         command.joinable = nil
         if reply.isError, command.access.isWrite { self.written.note(failure: reply, behindWaits: command.waitsBefore) }

@@ -47,6 +47,8 @@ package final class Client {
     private var subcommand: String?
     /// The command that is being begun.
     private(set) var dispatched: (Command, Arguments)?
+    /// The row of that command in the statistics, until it is counted or a `PendingCommand` takes it over.
+    var uncounted: CommandRow?
     /// The `EXEC` whose commands are being entered, where each runs by itself.
     var filling: ExecStages?
     /// Whether the connection has more input, and will call `endInput` once it has run the commands in it.
@@ -103,7 +105,10 @@ package final class Client {
     /// Runs the command, or keeps it for `EXEC`.
     package func run(_ command: Command?, _ arguments: Arguments) {
         do {
-            if let reply = self.replyAsSubscriber(command, arguments) { return self.reply(reply) }
+            if let reply = self.replyAsSubscriber(command, arguments) {
+                self.countSubscriberCall(command, reply)
+                return self.reply(reply)
+            }
             guard let command else { throw Self.unknown(arguments) }
             guard command.accepts(arguments.count) else { throw ReplyError.arity(arguments) }
             try command.checkLengths(of: arguments)
@@ -127,6 +132,8 @@ package final class Client {
 
     /// Refuses the command. A transaction that it is part of is not run.
     package func refuse(_ reply: Reply) {
+        // An error from a handler is a failed call, which `reply` counts.
+        if self.uncounted == nil { self.statistics.countRejection(self.last.command?.row, reply) }
         self.state.queue?.isBroken = true
         self.chargeQueue()
         self.reply(reply)
@@ -142,6 +149,7 @@ package final class Client {
 
     /// Refuses the command as `-OVERLOADED`. When it comes to this there are many, so each costs as little as can be.
     package func shed(_ command: Command?) {
+        self.statistics.countOverload(command?.row)
         if command === Transactions.watch, self.state.queue == nil { self.watch.isBroken = true }
         self.state.queue?.isBroken = true
         self.chargeQueue()
@@ -171,9 +179,12 @@ package final class Client {
     func dispatch(_ command: Command, _ arguments: Arguments) throws {
         self.dispatched = (command, arguments)
         defer { self.dispatched = nil }
+        self.uncounted = command.row(for: arguments)
         switch command.handler {
         case .data: try self.dispatchData(command, arguments)
-        case .client(let run): if let reply = try run(arguments, self) { self.reply(self.bounded(reply)) }
+        case .client(let run):
+            if let reply = try run(arguments, self) { self.reply(self.bounded(reply)) }
+            self.countImmediateCall(.ok)
         case .server(let prepare):
             let (job, names) = (try prepare(arguments, self), try command.names(arguments, in: self.state.bucket))
             self.service.traffic.note(names, isWrite: command.flags.contains(.write))

@@ -8,7 +8,7 @@ package struct ClientState {
     private enum Replies { case on, off, skip }
 
     /// What clients are told in place of Redis's version: the one whose commands these are like.
-    package static let redisVersion = "7.2.0"
+    package static let redisVersion = "7.4.0"
     /// What Redis calls a server that takes writes, as every node does.
     package static let role = "role:master"
 
@@ -42,6 +42,9 @@ package struct ClientState {
         self.client = client
         self.cluster = cluster
     }
+
+    /// How many keys it watches.
+    package var watchedKeyCount: Int { self.watch?.names.count ?? 0 }
 
     mutating func select(_ database: Int) { (self.database, self.bucket) = (database, Database.buckets[database]) }
 

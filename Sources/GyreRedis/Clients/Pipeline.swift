@@ -90,6 +90,10 @@ final class PendingCommand {
     /// The tokens of its keys if its mode is `writeSeveral`; otherwise empty.
     var tokens: Set<UInt64> = []
     let operation: OperationKind
+    /// Its row in the statistics; nil if it only holds a reply or a place in the pipeline.
+    var row: CommandRow?
+    /// Whether it may wait for an element, as `BLPOP` does. The statistics do not count that as latency.
+    var isBlocking = false
     /// What the client spoke when it asked; it may have changed that since.
     let version: ProtocolVersion
     /// Its place among all commands of the connection.

@@ -91,6 +91,10 @@ package final class Command: Sendable {
     let plain: (@Sendable (Arguments, ObjectName, Client) throws -> ClientRequest?)?
     /// Where arguments decide about flags: changes those of the row.
     private let refine: (@Sendable (Arguments, inout Flags) -> Void)?
+    /// The subcommands that have their own rows in the statistics.
+    let countedSubcommands: [Keyword]
+    /// Its row in the statistics. Only the initializer of `CommandTable.all` writes it, which precedes every lookup.
+    nonisolated(unsafe) package internal(set) var row = CommandRow(index: 0)
 
     init(
         _ name: String, arity: Int, _ flags: Flags, keys: Keys = .none,
@@ -99,6 +103,7 @@ package final class Command: Sendable {
     ) {
         (self.name, self.arity, self.flags, self.keys) = (name, arity, flags, keys)
         (self.handler, self.plain, self.refine) = (handler, plain, refine)
+        self.countedSubcommands = CommandRow.subcommands(of: name).map { Keyword(ByteBuffer(substring: $0)) }
     }
 
     /// A command about data, whose key is its first argument unless `keys` says otherwise.

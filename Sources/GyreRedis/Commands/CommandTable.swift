@@ -17,7 +17,7 @@ package enum CommandTable {
     ]
 
     /// All rows.
-    package static let all = Self.families.flatMap(\.commands)
+    package static let all = CommandRow.assign(to: Self.families.flatMap(\.commands))
     private static let byName = Dictionary(
         uniqueKeysWithValues: Self.all.map { (Keyword(ByteBuffer(string: $0.name)), $0) })
 

@@ -118,11 +118,16 @@ enum Server {
             handler: .client { try $1.connection?.run(.slowLog($0)) }),
         // Libraries turn notifications on by themselves, so that needs no `admin`.
         Command(
-            "config", arity: -2, .container, refine: { if $0.keyword(1) == "SET" { $1.insert(.needsGrant) } },
+            "config", arity: -2, .container,
+            refine: { arguments, flags in
+                if arguments.keyword(1) == "SET" { flags.insert(.needsGrant) }
+                if arguments.keyword(1) == "RESETSTAT" { flags.insert(.admin) }
+            },
             handler: .client(Self.config)),
-        // What Redis says whose monitor is off, as it is by default.
-        .client("latency", arity: -2, .container) { arguments, _ in
+        .client("latency", arity: -2, .container) { arguments, client in
             switch arguments.keyword(1) {
+            case "HISTOGRAM": return client.statistics.histograms(arguments)
+            // Redis replies like this when its latency monitor is off, as it is by default.
             case "LATEST", "HISTORY": return .array([])
             case "RESET": return .integer(0)
             default: throw ReplyError.subcommand(arguments)
@@ -135,6 +140,7 @@ enum Server {
         switch (arguments.keyword(1), arguments.count) {
         case ("GET", 3...66): return try client.connection?.run(.settings(arguments.from(2)))
         case ("GET", 67...): throw ReplyError("ERR CONFIG GET accepts at most 64 patterns")
+        case ("RESETSTAT", 2): return try client.connection?.run(.resetStatistics)
         case ("SET", 4) where arguments.shown(2, 32).lowercased() == "notify-keyspace-events":
             try client.service.configureNotifications(arguments[3])
             return .ok

@@ -94,7 +94,7 @@ package struct QueuedCommands {
         self.commands.append(
             Call(
                 command: command, arguments: arguments.copied, database: database, user: call.user,
-                tracked: call.tracked))
+                tracked: call.tracked, isQueued: true))
         self.bytes += arguments.bytes
         self.keptBytes += arguments.keptBytes
     }
@@ -233,6 +233,7 @@ extension Client {
     private func dispatchQueued(_ call: Call) {
         if let refusal = call.refusal {
             self.filling?.hasFailed = true
+            self.statistics.countRejection(call.command.row, refusal)
             return self.reply(refusal)
         }
         do { try self.dispatch(call.command, call.arguments) } catch { self.reply(Reply(thrown: error)) }

@@ -23,6 +23,8 @@ package struct Script: Sendable {
         /// Whether its client tracks keys. Only then is `keyUse` filled.
         var isTracked = false
         var keyUse = KeyUse()
+        /// The commands of its last run.
+        var calls = ScriptCalls()
     }
 
     /// The error of a script that `SCRIPT KILL` has stopped.

@@ -58,6 +58,7 @@ package final class ScriptSession: @unchecked Sendable {
     /// See `Script.Fate.used`.
     private var used: [ObjectName: Bool] = [:]
     private var keyUse = KeyUse()
+    private var calls = ScriptCalls()
 
     /// Takes the transaction, and leaves a placeholder in `transaction`.
     init(
@@ -92,6 +93,7 @@ package final class ScriptSession: @unchecked Sendable {
     ) -> Result<Reply, ReplyError> {
         self.script.fate.used = self.used
         self.script.fate.keyUse = self.keyUse
+        self.script.fate.calls = self.calls
         for line in self.monitored?.lines ?? [] { service.monitors.show(line) }
         if case .failure(let error) = result { self.script.fate.isKilled = error.text == Script.killed }
         let calls = self.noted.map { Call(command: $0, arguments: $1, database: $2, user: user) }
@@ -104,11 +106,13 @@ package final class ScriptSession: @unchecked Sendable {
     /// Runs a command of the script; nil where the script has to stop.
     package func call(_ arguments: Arguments, in world: some ScriptWorld) -> Reply? {
         guard self.stop == nil else { return nil }
+        let command = arguments.keyword(0).flatMap(CommandTable.find)
         let reply: Reply
         var isLimit = false
-        do { reply = try self.bounded(self.run(arguments, in: world), in: world) } catch {
+        do { reply = try self.bounded(self.run(command, arguments, in: world), in: world) } catch {
             (reply, isLimit) = (Reply(thrown: error), (error as? ReplyError)?.isLimit ?? false)
         }
+        if let command { self.calls.note(command, arguments, reply) }
         guard case .error(let text) = reply, isLimit || reply.isFailure else { return reply }
         self.stop = text
         return nil
@@ -182,8 +186,8 @@ package final class ScriptSession: @unchecked Sendable {
         }
     }
 
-    private func run(_ arguments: Arguments, in world: some ScriptWorld) throws -> Reply {
-        guard let command = arguments.keyword(0).flatMap(CommandTable.find) else { return .error(Self.unknown) }
+    private func run(_ command: Command?, _ arguments: Arguments, in world: some ScriptWorld) throws -> Reply {
+        guard let command else { return .error(Self.unknown) }
         guard command.accepts(arguments.count) else {
             return .error("ERR Wrong number of args calling Redis command from script")
         }

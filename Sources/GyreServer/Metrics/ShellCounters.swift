@@ -137,6 +137,10 @@ struct AnswerTally {
 /// A class, so that each integer is a property of its own, which the compiler sees changed by simple additions only: then no
 /// count costs a check for overlapping accesses.
 final class ShellCounters {
+    /// The totals at the last `CONFIG RESETSTAT`. Only `INFO` subtracts them, because metrics must never decrease.
+    var infoBaseline = InfoTotals()
+    /// Entries ever added to `ACL LOG`.
+    var denialsLogged = 0
     /// Connections accepted.
     var connectionsAccepted: UInt64 = 0
     /// Connections refused because there were too many.

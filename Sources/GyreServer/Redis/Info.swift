@@ -8,11 +8,15 @@ import NIOCore
 struct Info {
     /// In the order in which they are shown.
     private enum Section: String, CaseIterable {
-        case server, clients, memory, persistence, stats, replication, cpu, cluster, keyspace
+        case server, clients, memory, persistence, stats, replication, cpu
+        case commandstats, errorstats, latencystats, cluster, keyspace
+
+        /// Whether `INFO` shows it without being asked.
+        var isDefault: Bool { self != .commandstats && self != .latencystats }
     }
 
     /// Words for all sections.
-    private static let everything: Set<String> = ["default", "all", "everything"]
+    private static let everything: Set<String> = ["all", "everything"]
     /// The longest name of a section; a longer word names none.
     private static let nameBytesMax = 16
 
@@ -20,12 +24,13 @@ struct Info {
     /// Where Redis clients are served.
     let port: Int
 
-    /// The sections that `names` name in any case, all for none; a name that means nothing adds nothing.
+    /// The sections that `names` name in any case, the default ones for none; a name that means nothing adds nothing.
     func text(_ names: [ByteBuffer], for user: User) -> String {
         let wanted = Set(
             names.map { String(decoding: $0.readableBytesView.prefix(Self.nameBytesMax), as: UTF8.self).lowercased() })
+        let wantsDefault = wanted.isEmpty || wanted.contains("default")
         let sections = Section.allCases.filter {
-            wanted.isEmpty || wanted.contains($0.rawValue) || !wanted.isDisjoint(with: Self.everything)
+            wantsDefault && $0.isDefault || wanted.contains($0.rawValue) || !wanted.isDisjoint(with: Self.everything)
         }
         return sections.map { section in
             let name = section.rawValue
@@ -37,12 +42,7 @@ struct Info {
     private func lines(_ section: Section, for user: User) -> [String] {
         switch section {
         case .server: return self.server
-        case .clients:
-            return [
-                "connected_clients:\(self.shell.connections.count)", "maxclients:\(self.shell.limits.connectionsMax)",
-                "blocked_clients:\(self.shell.redis.blockedCount)",
-                "tracking_clients:\(self.shell.redis.trackingClientCount)",
-            ]
+        case .clients: return self.clients
         case .memory: return self.memory
         case .persistence:
             // A write that fails ends the process, so that whoever reads this finds none.
@@ -60,6 +60,9 @@ struct Info {
             return [
                 "used_cpu_sys:\(Self.seconds(usage.ru_stime))", "used_cpu_user:\(Self.seconds(usage.ru_utime))",
             ]
+        case .commandstats: return self.shell.redis.statistics.commandLines
+        case .errorstats: return self.shell.redis.statistics.errorLines
+        case .latencystats: return self.shell.redis.statistics.latencyLines
         case .cluster: return ["cluster_enabled:\(self.shell.redis.isClusterNode ? 1 : 0)"]
         case .keyspace: return self.keyspace(for: user)
         }
@@ -89,6 +92,22 @@ struct Info {
         ]
     }
 
+    /// `maxclients` limits `gyre_connections`, which includes the connections of the native protocol.
+    private var clients: [String] {
+        let clients = self.shell.connections.all.compactMap {
+            if case .resp(let connection) = $0 { connection.client } else { nil }
+        }
+        return [
+            "connected_clients:\(clients.count)", "maxclients:\(self.shell.limits.connectionsMax)",
+            "blocked_clients:\(self.shell.redis.blockedCount)",
+            "tracking_clients:\(self.shell.redis.trackingClientCount)",
+            "pubsub_clients:\(clients.count(where: \.isSubscribed))",
+            "watching_clients:\(clients.count { $0.state.watchedKeyCount > 0 })",
+            "total_watched_keys:\(clients.reduce(0) { $0 + $1.state.watchedKeyCount })",
+            "gyre_connections:\(self.shell.connections.count)",
+        ]
+    }
+
     private var memory: [String] {
         let used = ProcessFigures.residentBytes
         // The system counts the most that was ever in use in KiB.
@@ -101,14 +120,24 @@ struct Info {
     }
 
     private var stats: [String] {
-        let counters = self.shell.counters
+        let now = InfoTotals(self.shell.counters)
+        let baseline = self.shell.counters.infoBaseline
         let lately = self.shell.board.samples.last?.operations.reduce(0) { $0 &+ $1.count } ?? 0
         return [
-            "total_connections_received:\(counters.connectionsAccepted)",
-            "total_commands_processed:\(counters.requests.reduce(0, &+))", "instantaneous_ops_per_sec:\(lately)",
-            "total_net_input_bytes:\(counters.receivedBytes)", "total_net_output_bytes:\(counters.sentBytes)",
-            "rejected_connections:\(counters.connectionsRefused)", "evicted_keys:0",
+            "total_connections_received:\(now.connections &- baseline.connections)",
+            "total_commands_processed:\(now.requests &- baseline.requests)", "instantaneous_ops_per_sec:\(lately)",
+            "total_net_input_bytes:\(now.receivedBytes &- baseline.receivedBytes)",
+            "total_net_output_bytes:\(now.sentBytes &- baseline.sentBytes)",
+            "rejected_connections:\(now.refusedConnections &- baseline.refusedConnections)", "evicted_keys:0",
+            "total_error_replies:\(self.shell.redis.statistics.errorCount)",
         ]
+    }
+
+    /// `CONFIG RESETSTAT`.
+    func resetStatistics() -> Reply {
+        self.shell.counters.infoBaseline = InfoTotals(self.shell.counters)
+        self.shell.redis.statistics.reset()
+        return .ok
     }
 
     /// Bytes as Redis shortens them for people, such as `6.87M`.

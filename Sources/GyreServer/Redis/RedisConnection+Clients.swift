@@ -39,9 +39,30 @@ extension RedisConnection {
         }
     }
 
+    private func filter(_ all: [RedisConnection], ofUser arguments: Arguments, _ index: Int) throws(ReplyError)
+        -> [RedisConnection]
+    {
+        let name = arguments[index]
+        guard name == Login.standardUser || self.shell.accessSnapshot.loggedName(name) != nil else {
+            throw ReplyError("ERR No such user '\(arguments.shown(index, 64))'")
+        }
+        return all.filter { ($0.access.requester.user?.bytes ?? Login.standardUser) == name }
+    }
+
+    private func filter(_ all: [RedisConnection], olderThan arguments: Arguments, _ index: Int) throws(ReplyError)
+        -> [RedisConnection]
+    {
+        guard let seconds = try? arguments.integer(index) else {
+            throw ReplyError("ERR maxage is not an integer or out of range")
+        }
+        guard seconds > 0 else { throw ReplyError("ERR maxage should be greater than 0") }
+        let now = self.shell.now.instant
+        return all.filter { now.since($0.openedAt).wholeMilliseconds / 1_000 >= seconds }
+    }
+
     private var address: String { self.context?.remoteAddress?.text ?? "" }
 
-    /// The client in the fields of Redis 7.2, all of which libraries count on. Those that mean nothing here are 0 or -1.
+    /// The client in the fields of Redis 7.4, all of which libraries count on. Those that mean nothing here are 0 or -1.
     private var line: String {
         let (client, state, now) = (self.client, self.client.state, self.shell.now.instant)
         let (channels, patterns, shards) = client.subscriptionCounts
@@ -54,7 +75,8 @@ extension RedisConnection {
             "name": String(buffer: state.name), "age": now.since(self.openedAt).wholeMilliseconds / 1_000,
             "idle": now.since(client.last.at).wholeMilliseconds / 1_000, "flags": flags.isEmpty ? "N" : flags,
             "db": state.database,
-            "sub": channels, "psub": patterns, "ssub": shards, "multi": state.queue?.count ?? -1, "qbuf": input,
+            "sub": channels, "psub": patterns, "ssub": shards, "multi": state.queue?.count ?? -1,
+            "watch": state.watchedKeyCount, "qbuf": input,
             "qbuf-free": 0,
             "argv-mem": client.requests.bytes, "multi-mem": 0, "rbs": 0, "rbp": 0, "obl": 0, "oll": 0, "omem": output,
             "tot-mem": input + client.requests.bytes + output, "events": "r", "cmd": client.lastCommandName,
@@ -79,6 +101,7 @@ extension RedisConnection {
     /// An address, or filters with their values.
     private func kill(_ all: [RedisConnection], _ arguments: Arguments) throws(ReplyError) -> Reply? {
         var found = all
+        var skipsCaller = arguments.count > 3
         if arguments.count == 3 {
             found = found.filter { $0.address == String(buffer: arguments[2]) }
             guard !found.isEmpty else { throw ReplyError("ERR No such client") }
@@ -87,12 +110,21 @@ extension RedisConnection {
             guard index + 1 < arguments.count else { throw .syntax }
             let value = String(buffer: arguments[index + 1])
             switch arguments.keyword(index) {
-            case "ID": found = found.filter { String($0.client.state.number) == value }
+            case "ID":
+                guard let id = UInt64(value), id > 0 else { throw ReplyError("ERR client-id should be greater than 0") }
+                found = found.filter { $0.client.state.number == id }
             case "ADDR": found = found.filter { $0.address == value }
-            case "SKIPME": if value.lowercased() == "yes" { found = found.filter { $0 !== self } }
+            case "LADDR": found = found.filter { $0.context?.localAddress?.text == value }
+            case "TYPE": found = try Self.filter(found, ofType: arguments, index + 1)
+            case "USER": found = try self.filter(found, ofUser: arguments, index + 1)
+            case "MAXAGE": found = try self.filter(found, olderThan: arguments, index + 1)
+            case "SKIPME":
+                guard ["yes", "no"].contains(value.lowercased()) else { throw .syntax }
+                skipsCaller = value.lowercased() == "yes"
             default: throw .syntax
             }
         }
+        if skipsCaller { found = found.filter { $0 !== self } }
         self.client.reply(arguments.count == 3 ? .ok : .count(found.count))
         for connection in found { connection.endAfterReplies() }
         return nil

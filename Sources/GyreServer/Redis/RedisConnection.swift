@@ -236,7 +236,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
             self.parser.consume()
             return client.refuse(refusal)
         }
-        if command === Self.get, self.readAlone() { return }
+        if let command, command === Self.get, self.readAlone(command) { return }
         if client.lacksRoom(for: command, count: self.parser.count, bytes: self.parser.commandBytes) {
             return self.shed(command)
         }
@@ -253,7 +253,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     }
 
     /// Replies to a `GET` for which nothing has to be waited for; false for any other.
-    private func readAlone() -> Bool {
+    private func readAlone(_ command: Command) -> Bool {
         let (client, bucket) = (self.client, self.client.state.bucket)
         guard self.parser.count == 2, client.isIdle, self.shell.readsOne(in: bucket),
             let name = try? ObjectName(bucket: bucket, key: self.parser.argument(1)),
@@ -264,6 +264,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         client.pace.note(response)
         self.shell.redis.traffic.note(name, isWrite: false)
         self.shell.counters.record(.get, response, valueBytes: 0, took: .zero)
+        client.statistics.count(command.row, reply, took: .zero)
         self.note(self.output.append(reply, client.state.version))
         return true
     }
@@ -311,6 +312,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         switch request {
         case .info(let sections): return .text(info.text(sections, for: self.client.user))
         case .settings(let patterns): return try info.settings(patterns)
+        case .resetStatistics: return info.resetStatistics()
         case .slowLog(let arguments): return try self.shell.slowLog.reply(to: arguments)
         case .clients(let arguments): return try self.reply(aboutClients: arguments)
         case .acl(let words): self.carryOut(acl: words)

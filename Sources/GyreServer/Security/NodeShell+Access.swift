@@ -161,6 +161,7 @@ extension NodeShell {
     private func keep(_ denial: Denial) {
         if self.denials.count >= Denial.countMax { self.denials.removeFirst() }
         self.denials.append(denial)
+        self.counters.denialsLogged += 1
     }
 
     /// What the audit log has of one thing that somebody did.

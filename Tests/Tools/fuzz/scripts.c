@@ -53,7 +53,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t count) {
     input = (struct word){(const char *)bytes + 1, count - 1};
     gyre_run = (struct run){.client_version = 2 + (*bytes & 1), .version = 2 + (*bytes >> 1 & 1)};
     state = lua_newstate(allocate, NULL);
-    gyre_open_libraries(state, "7.2.0");
+    gyre_open_libraries(state, "7.4.0");
     lua_pushcfunction(state, run_script);
     if (luaL_loadstring(state, scripts[(*bytes >> 2) % (sizeof scripts / sizeof *scripts)])) abort();
     if (lua_pcall(state, 1, 0, 0)) gyre_add_error(state, "ERR ");

@@ -65,3 +65,7 @@ def test_redis_exporter(cluster, url):
     metrics = cluster.port()
     cluster.spawn("prometheus-redis-exporter", "-redis.addr", url, "-web.listen-address", f"127.0.0.1:{metrics}")
     assert "redis_up 1" in until(lambda: get(metrics, "/metrics"), "the exporter answers").splitlines()
+    # The second scrape reports the commands of the first.
+    text = get(metrics, "/metrics")
+    for name in "commands_total", "commands_duration_seconds_total", "latency_percentiles_usec_count":
+        assert f'redis_{name}{{cmd="info"}}' in text

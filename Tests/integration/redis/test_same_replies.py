@@ -8,7 +8,7 @@ import time
 
 import pytest
 from collection_conversations import COLLECTIONS
-from conversations import CONVERSATIONS, PAYLOAD, in_order, words_of
+from conversations import CONVERSATIONS, PAYLOAD, VALKEY_9, in_order, words_of
 from data_conversations import DATA, REDIS_8
 
 
@@ -70,6 +70,8 @@ def compare_conversations(connect, version):
         listener.raw(b"CONFIG", b"SET", b"notify-keyspace-events", b"EA")
         listener.raw(b"PSUBSCRIBE", b"__keyevent@0__:*")
     later = REDIS_8.lstrip() if isinstance(redis.raw(b"COMMAND", b"INFO", b"hsetex")[1], list) else ""
+    if isinstance(redis.raw(b"COMMAND", b"INFO", b"delifeq")[1], list):
+        later += VALKEY_9.lstrip()
     for number, conversation in enumerate((CONVERSATIONS + COLLECTIONS.lstrip() + DATA.lstrip() + later).strip().split("\n"), 1):
         began = time.monotonic()
         for text in conversation.split(" | "):
@@ -105,7 +107,9 @@ def compare_command_tables(connect):
         yield f"COMMAND INFO {name.decode()}", ours[name], theirs[name], ours[name] == theirs[name]
     # Redis counts idle time by whole seconds of its clock, so 1 can be a moment.
     ours, theirs = (re.findall(rb"(cmd=\S+|idle=(?=[01] )|\b(?!idle)[a-z-]+=)", server.raw(b"CLIENT", b"INFO")) for server in servers)
-    yield "CLIENT INFO", ours, theirs, ours == [*theirs, b"lib-name=", b"lib-ver="]
+    # The installed Redis may be older than these fields.
+    absent = {b"watch=", b"lib-name=", b"lib-ver="} - set(theirs)
+    yield "CLIENT INFO", ours, theirs, absent <= set(ours) and [field for field in ours if field not in absent] == theirs
 
 
 def compare_restored_libraries(connect):

@@ -294,6 +294,7 @@ extension Client {
         let seconds = try read?.seconds ?? self.seconds(of: command, arguments)
         let access = KeyAccess(!command.flags.contains(.write) ? .read : names.isOneKey ? .queued : .update, names)
         guard let pending = self.admit(access, .other, bytes: arguments.keptBytes, values: 0) else { return }
+        pending.isBlocking = true
         self.isHeldUp = true
         let call = self.call(command, arguments)
         self.schedule(

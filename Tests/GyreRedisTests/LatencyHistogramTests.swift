@@ -1,7 +1,6 @@
 import GyreBase
+import GyreRedis
 import Testing
-
-@testable import GyreServer
 
 @Suite("A latency histogram")
 struct LatencyHistogramTests {

@@ -1,31 +1,31 @@
-import GyreBase
+package import GyreBase
 
 /// Counts latencies in buckets that are at most 6.25 % wide, without allocating; 1 µs to 68 s.
 ///
 /// Sixteen linear buckets per power of two of microseconds, as HdrHistogram with one significant digit and a half.
-/// A value with one owner, the shell.
-struct LatencyHistogram {
+/// Pure value.
+package struct LatencyHistogram: Sendable {
     private static let stepsBits = 4
     private static let powers = 23
     private var counts: [UInt64]
     /// How many were recorded.
-    private(set) var count: UInt64 = 0
+    package private(set) var count: UInt64 = 0
     /// The sum of all, in microseconds, wrapping.
     private(set) var sumMicroseconds: UInt64 = 0
 
     /// Empty.
-    init() { self.counts = [UInt64](repeating: 0, count: (Self.powers + 1) << Self.stepsBits) }
+    package init() { self.counts = [UInt64](repeating: 0, count: (Self.powers + 1) << Self.stepsBits) }
 
-    /// Counts one latency.
-    mutating func record(_ span: TimeSpan) {
+    /// Counts a latency so many times.
+    package mutating func record(_ span: TimeSpan, times: UInt64 = 1) {
         let microseconds = UInt64(clamping: span.nanoseconds / 1_000)
-        self.counts[Self.bucket(of: microseconds)] &+= 1
-        self.count &+= 1
-        self.sumMicroseconds &+= microseconds
+        self.counts[Self.bucket(of: microseconds)] &+= times
+        self.count &+= times
+        self.sumMicroseconds &+= UInt64(clamping: span.nanoseconds) &* times / 1_000
     }
 
     /// The upper bound, in microseconds, of the bucket that holds the quantile `perMille` of 1,000; 0 when empty.
-    func quantileMicroseconds(perMille: UInt64) -> UInt64 {
+    package func quantileMicroseconds(perMille: UInt64) -> UInt64 {
         guard self.count > 0 else { return 0 }
         let rank = max(1, (self.count * perMille + 999) / 1_000)
         var seen: UInt64 = 0
@@ -37,14 +37,14 @@ struct LatencyHistogram {
     }
 
     /// Forgets everything.
-    mutating func reset() {
+    package mutating func reset() {
         for index in self.counts.indices { self.counts[index] = 0 }
         self.count = 0
         self.sumMicroseconds = 0
     }
 
     /// Adds what another one counted.
-    mutating func merge(_ other: LatencyHistogram) {
+    package mutating func merge(_ other: LatencyHistogram) {
         guard other.count > 0 else { return }
         for index in self.counts.indices { self.counts[index] &+= other.counts[index] }
         self.count &+= other.count
@@ -52,7 +52,7 @@ struct LatencyHistogram {
     }
 
     /// The same in buckets of powers of two of a microsecond, for export.
-    var powers: PowerHistogram {
+    package var powers: PowerHistogram {
         var powers = PowerHistogram()
         // A bucket's latencies are cut to whole microseconds, so that they are below the next one.
         for (index, count) in self.counts.enumerated() where count > 0 {
