@@ -1,6 +1,8 @@
 import ArgumentParser
 import GyreBase
 import GyreClient
+import GyreData
+import GyreMessages
 import NIOCore
 
 /// What every command that talks to a cluster takes.
@@ -48,13 +50,13 @@ struct ReplicaCountText: ExpressibleByArgument {
 
     /// Reads the four forms; nil for anything else.
     init?(argument: String) {
-        switch argument {
-        case "one": self.count = .one
-        case "quorum": self.count = .quorum
-        case "all": self.count = .all
-        default:
-            guard let number = UInt8(argument), number > 0 else { return nil }
-            self.count = .count(number)
+        guard let size = QuorumSize(parsing: argument) else { return nil }
+        switch size {
+        case .one: self.count = .one
+        case .quorum: self.count = .quorum
+        case .all: self.count = .all
+        case .count(let number): self.count = .count(number)
+        case .standard, .matching: return nil
         }
     }
 }
