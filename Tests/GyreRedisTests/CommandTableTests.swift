@@ -28,6 +28,7 @@ struct CommandTableTests {
         }
         let blind =
             "set setex psetex setnx mset msetnx del unlink expire pexpire expireat pexpireat persist setrange gyre.put"
+            + " gyre.del"
         #expect(
             Set(CommandTable.all.filter { $0.permissions == .write }.map(\.name))
                 == Set(blind.split(separator: " ").map(String.init)))
@@ -40,6 +41,7 @@ struct CommandTableTests {
         ("KEYS *", [on(.list)]),
         ("FLUSHDB", [on([.write, .list])]), ("COPY a b DB 2", [on([.read, .write]), on(.write, "redis:2")]),
         ("GYRE.GET users k", [on(.read, "users")]), ("GYRE.PUT users k v", [on(.write, "users")]),
+        ("GYRE.DEL users k context", [on(.write, "users")]),
         ("ZUNION 1 k", [on(.read)]), ("MOVE k 2", [on([.read, .write]), on(.write, "redis:2")]),
     ])
     func permissionsFollowFromTheRow(command: String, needs: [AccessNeed]) throws {

@@ -15,7 +15,7 @@ struct WaitTests {
         ("SELECT 1 | GET k | SELECT 0 | SET k v", 2),
         ("SET k v | COPY k j DB 1", 0), ("MULTI | SELECT 1 | SET k v | SELECT 0 | EXEC", 0),
         ("EVAL \"SELECT 1;SET k v\" 0", 0),
-        ("GYRE.PUT other k v", 1),
+        ("GYRE.PUT other k v", 1), ("GYRE.PUT other k v W 1", 0),
     ])
     func theLeastQuorumOfWhatWasWrittenCounts(commands: String, replicas: Int) throws {
         for (bucket, size) in [("redis", QuorumSize.all), ("redis:1", .one)] {

@@ -191,7 +191,7 @@ package final class Client {
             guard !command.flags.contains(.write) else {
                 self.written.note(names)
                 return self.enter(
-                    KeyAccess(.update, names), command.isFlush ? .delete : .put, bytes: arguments.keptBytes, job)
+                    KeyAccess(.update, names), command.operation, bytes: arguments.keptBytes, job)
             }
             // A walk counts as so many values that nothing else is begun meanwhile.
             let values = names.isEmpty ? 128 : 1
@@ -336,6 +336,6 @@ package final class Client {
 }
 
 extension Command {
-    /// What a command with a data handler counts as.
+    /// What a command on keys counts as.
     var operation: OperationKind { self.flags.contains(.deletes) ? .delete : self.flags.contains(.write) ? .put : .get }
 }

@@ -46,6 +46,8 @@ struct WrittenBuckets {
     private static let countMax = 32
 
     private var buckets: [ByteBuffer] = []
+    /// The distinct values of W that commands have specified themselves.
+    private var explicitWrites: [QuorumSize] = []
     /// How often `WAIT` has come.
     private(set) var waitsBegun = 0
     /// The last `WAIT` that may follow a write of unknown outcome; 0 for none.
@@ -58,6 +60,11 @@ struct WrittenBuckets {
 
     mutating func note(_ names: some Sequence<ObjectName>) { for name in names { self.note(name.bucket) } }
 
+    /// A write that may have its own W has ended.
+    mutating func note(writes: QuorumSize) {
+        if writes != .standard, !self.explicitWrites.contains(writes) { self.explicitWrites.append(writes) }
+    }
+
     /// A write has ended with this error.
     mutating func note(failure: Reply, behindWaits waits: Int) {
         guard failure.code == "UNKNOWN" || failure.code == "TIMEOUT" else { return }
@@ -69,7 +76,7 @@ struct WrittenBuckets {
         return self.waitsBegun
     }
 
-    /// The least W of the buckets; of the selected one where nothing was written.
+    /// The least W of the buckets and the commands; of the selected one where nothing was written.
     fileprivate func copies(forWait number: Int, by report: BucketReport, selected: ByteBuffer) -> Int {
         guard number > self.doubtedUntil else { return 0 }
         let sizes =
@@ -78,7 +85,7 @@ struct WrittenBuckets {
             : (self.buckets.isEmpty ? [selected] : self.buckets).map { bucket in
                 report.buckets.first { $0.name.bytes == bucket }?.properties.writes ?? .standard
             }
-        let least = sizes.map { size -> UInt8 in
+        let least = (sizes + self.explicitWrites).map { size -> UInt8 in
             switch size {
             case .standard, .matching: report.writes
             case .one: 1

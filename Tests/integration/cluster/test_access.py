@@ -151,6 +151,7 @@ def test_acl_rules_are_enforced_over_every_protocol(node, tmp_path):
     node.gyre("user", "grant", "team", "read,write,list:*", admin=True)
     assert careful("MSET", "team:1", "a", "other:1", "b") == "OK"
     expect_permissions(team, "GYRE.GET redis team:1|GYRE.GET carts any", "GYRE.GET redis other:1|GYRE.PUT redis other:1 v|FLUSHDB|FLUSHALL")
+    expect_permissions(team, "", "GYRE.DEL redis other:1 context")
     for user, method, path, status in [
         ("team", "GET", "/buckets/redis/keys/team:1", 200),
         ("team", "PUT", "/buckets/redis/keys/team:2", 204),
@@ -281,7 +282,9 @@ def test_a_login_counts_while_logins_are_optional(cluster):
     assert anybody("ACL", "SETUSER", "reader", "on", f">{SECRET}", "~app:*", "+@read", "+eval_ro", "+multi", "+exec") == "OK"
     assert anybody("MSET", "app:1", "a", "other", "b") == "OK"
     reader = node.client("reader")
-    expect_permissions(reader, "GET app:1", "SET app:1 x|GET other|FLUSHALL|ACL SETUSER reader +@all|GYRE.PUT carts k v")
+    expect_permissions(
+        reader, "GET app:1", "SET app:1 x|GET other|FLUSHALL|ACL SETUSER reader +@all|GYRE.PUT carts k v|GYRE.DEL redis app:1 c"
+    )
     assert reader("KEYS", "*") == ["app:1"]
     assert is_error(reader("EVAL_RO", "return redis.call('GET', 'other')", 0), "NOPERM")
     assert is_error(reader.multi(["SET", "app:1", "x"]), "EXECABORT")

@@ -56,6 +56,7 @@ SHAPES = {
     "spublish": "CHANNEL LONG", "sentinel": "GET-MASTER-ADDR-BY-NAME LONG", "wait": "1 0", "waitaof": "1 1 0",
     "auth": "LONG LONG", "client": "LIST ID [1]", "command": "INFO [get]", "acl": "GETUSER LONG", "slowlog": "GET -1",
     "config": "GET PATTERN", "latency": "HISTORY LONG", "flushdb flushall": "SYNC", "gyre.get": "redis K", "gyre.put": "bucket new LONG",
+    "gyre.del": "bucket new LONG",
 }  # fmt: skip
 SHAPES = {name: shapes.split(" | ") for names, shapes in SHAPES.items() for name in names.split()}
 ROUTES = ["alone", "multi", "script"]
