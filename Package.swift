@@ -101,6 +101,7 @@ let package = Package(
     targets: [
         .target(name: "CAllocator", publicHeadersPath: "include"),
         .target(name: "CArguments", publicHeadersPath: "include"),
+        .target(name: "COpenAPI", exclude: ["openapi.json"], publicHeadersPath: "include"),
         .target(name: "CXXHash", publicHeadersPath: "include"),
         .systemLibrary(name: "CLevelDB", providers: [.apt(["libleveldb-dev", "libsnappy-dev"])]),
         // Lua as Redis has it, and two of its libraries.
@@ -192,7 +193,7 @@ let package = Package(
             "GyreHTTP",
             [
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreServer", "GyreClient",
-                "GyreData", "GyreReports", "GyreInquiries",
+                "GyreData", "GyreReports", "GyreInquiries", "COpenAPI",
                 "GyreMetrics", "GyreTracing", "GyreRing", "GyreTLS", "GyreSecurity", httpServer, httpTypes, httpParts,
                 coreMetrics, nioHTTP1,
                 nioCore, nioPosix, logging, lifecycle, tracing,

@@ -41,6 +41,9 @@ package struct EncodedJSON: Sendable {
     /// Appends punctuation or a literal, which is not escaped.
     package mutating func append(raw text: String) { self.open.append(contentsOf: text.utf8) }
 
+    /// Appends a part of a string, escaped but without quotes.
+    package mutating func append(escaping text: String) { Self.escape(text, 0..<text.utf8.count, into: &self.open) }
+
     /// Appends a value.
     package mutating func append(_ json: JSONText) {
         switch json {

@@ -31,7 +31,7 @@ import Testing
     @Test func theLibrariesInCHaveOneRoomEach() {
         for (library, room) in [
             ("CXXHash", "GyreBase"), ("CLevelDB", "GyreLevelDB"), ("CYAML", "gyre"), ("CArguments", "gyre"),
-            ("CAllocator", "GyreServer"), ("CZlib", "gyre"),
+            ("CAllocator", "GyreServer"), ("CZlib", "gyre"), ("COpenAPI", "GyreHTTP"),
         ] {
             #expect(Arrows.allowed.filter { $0.value.contains(library) }.map(\.key) == [room])
         }

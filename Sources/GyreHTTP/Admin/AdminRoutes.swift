@@ -53,6 +53,7 @@ struct AdminRoutes: Sendable {
         case .metrics: return try await self.metrics(for: requester)
         case .status: return try await self.status.value()
         case .ring: return try await self.ring(query)
+        case .openAPI: return OpenAPIDescription.answer
         case .repair: throw .noRoute
         }
     }

@@ -45,7 +45,7 @@ struct Conditions {
     ///   - now: what `Last-Modified` is at most (`ObjectAnswer.lastModified`).
     ///   - answer: the tag of what a read would answer; nil for a write.
     func verdict(on versions: [Version], at now: WallTime, answer: String? = nil) -> Verdict {
-        let tags = EntityTags(versions).map { [$0.list, $0.parts] } ?? []
+        let tags = EntityTags(versions).map { [$0.list, $0.parts, $0.document] } ?? []
         let modified = versions.map(\.time.wall).max().map { min($0, now).milliseconds / 1_000 }
         if let ifMatch = self.ifMatch {
             guard ifMatch.names(oneOf: tags, isStrong: true) else { return .fail }

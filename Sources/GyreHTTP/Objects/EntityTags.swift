@@ -11,6 +11,8 @@ struct EntityTags {
     let list: String
     /// The tag of the one version, or of the siblings as parts.
     let parts: String
+    /// The tag of the JSON document with all siblings.
+    var document: String { self.list + "-json" }
 
     /// The tags of these; nil when there are none.
     init?(_ versions: [Version]) {

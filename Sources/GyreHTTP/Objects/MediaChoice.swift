@@ -2,12 +2,25 @@
 enum MediaChoice {
     /// Whether `accept` names `type`, and wants it no less than `other`, which is what clients get that do not care.
     static func prefers(_ type: String, to other: String, _ accept: String?) -> Bool {
-        guard let accept else { return false }
-        let ranges = accept.lowercased().split(separator: ",").map { range in
-            range.split(separator: ";").map { $0.filter { $0 != " " && $0 != "\t" } }
-        }
+        let ranges: [[String]] = Self.ranges(in: accept)
         let (wanted, usual) = (self.weight(of: type, in: ranges), self.weight(of: other, in: ranges))
         return wanted.detail > 0 && wanted.quality > 0 && wanted >= usual
+    }
+
+    /// Whether `accept` has exactly this type, and not only a wildcard that includes it.
+    static func names(_ type: String, _ accept: String?) -> Bool {
+        self.ranges(in: accept).contains { $0.first == type }
+    }
+
+    /// A content type in lower case and without its parameters.
+    static func mediaType(of contentType: String) -> String { self.ranges(in: contentType).first?.first ?? "" }
+
+    /// Each media range, as its name followed by its parameters.
+    private static func ranges(in accept: String?) -> [[String]] {
+        guard let accept else { return [] }
+        return accept.lowercased().split(separator: ",").map { range in
+            range.split(separator: ";").map { $0.filter { $0 != " " && $0 != "\t" } }
+        }
     }
 
     /// What the range says that fits most closely: how much the type is wanted, and how closely the range names it.

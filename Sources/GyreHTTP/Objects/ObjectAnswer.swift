@@ -32,7 +32,7 @@ extension HTTPField {
     }
 }
 
-/// How a key's values look in HTTP: one as a body, several as a list or as parts. Pure.
+/// How a key's values look in HTTP: one as a body, several as a list or as parts, or any number as JSON. Pure.
 struct ObjectAnswer {
     let name: ObjectName
     let siblings: Siblings
@@ -40,6 +40,7 @@ struct ObjectAnswer {
     let versions: [Version]
     private let isWhole: Bool
     private let wantsParts: Bool
+    private let wantsDocument: Bool
     private let contextIsForRiak: Bool
     private let now: WallTime
 
@@ -54,19 +55,39 @@ struct ObjectAnswer {
         self.versions = siblings.versions.filter { vtag == nil || EntityTags.tag(of: $0) == vtag }
         self.isWhole = vtag == nil
         self.wantsParts = MediaChoice.prefers("multipart/mixed", to: "text/plain", request.accept)
+        self.wantsDocument = vtag == nil && Self.prefersDocument(to: siblings.versions, request.accept)
         self.contextIsForRiak = contextIsForRiak
         self.now = now
     }
 
+    /// Whether the client names the JSON document, and wants it no less than any other form of these versions.
+    private static func prefersDocument(to versions: [Version], _ accept: String?) -> Bool {
+        guard MediaChoice.names(SiblingsDocument.mediaType, accept) else { return false }
+        let others =
+            switch versions.count {
+            case 0: ["text/plain"]
+            case 1: [MediaChoice.mediaType(of: Self.contentType(of: versions[0]))]
+            default: ["text/plain", "multipart/mixed"]
+            }
+        return others.allSatisfy { MediaChoice.prefers(SiblingsDocument.mediaType, to: $0, accept) }
+    }
+
     /// The entity tag of what is shown, without quotes; nil when there is nothing.
-    var tag: String? { EntityTags(self.versions).map { self.wantsParts ? $0.parts : $0.list } }
+    var tag: String? {
+        guard let tags = EntityTags(self.versions) else { return nil }
+        if self.wantsDocument { return tags.document }
+        return self.wantsParts ? tags.parts : tags.list
+    }
 
     /// What is shown, with the context of all siblings.
     /// - Parameter boundary: what separates parts; must not occur in any value.
     func answer(boundary: String, status: HTTPResponse.Status = .ok) -> Answer {
         guard let first = self.versions.first else { return self.notFound }
         var answer: Answer
-        if self.versions.count == 1 {
+        if self.wantsDocument {
+            answer = self.document(status)
+            self.addValidators(to: &answer.fields, self.versions, self.tag)
+        } else if self.versions.count == 1 {
             answer = Answer(status)
             answer.fields = self.fields(of: first)
             answer.body = first.value
@@ -75,14 +96,14 @@ struct ObjectAnswer {
             self.addValidators(to: &answer.fields, self.versions, self.tag)
         }
         answer.fields.append(self.context)
-        Self.addPolicy(to: &answer.fields)
+        self.addPolicy(to: &answer.fields)
         return answer
     }
 
     /// 404, with the context of what was deleted if there was anything. Siblings that are there and not shown are not covered.
     var notFound: Answer {
-        var answer = Answer(.notFound, "text/plain", "not found\n")
-        Self.addPolicy(to: &answer.fields)
+        var answer = self.wantsDocument ? self.document(.notFound) : Answer(.notFound, "text/plain", "not found\n")
+        self.addPolicy(to: &answer.fields)
         guard self.siblings.isTombstone else { return answer }
         answer.fields.append(self.context)
         answer.fields[.deleted] = "true"
@@ -96,12 +117,16 @@ struct ObjectAnswer {
         var answer = Answer(.notModified)
         answer.fields[.eTag] = self.tag.map { "\"\($0)\"" }
         if isNamed, self.isWhole { answer.fields.append(self.context) }
-        Self.addPolicy(to: &answer.fields)
+        self.addPolicy(to: &answer.fields)
         return answer
     }
 
     private var context: HTTPField {
         HTTPField(vectorClock: self.siblings.context, of: self.name, isForRiak: self.contextIsForRiak)
+    }
+
+    private func document(_ status: HTTPResponse.Status) -> Answer {
+        Answer(status, SiblingsDocument.mediaType, pieces: SiblingsDocument(self.siblings, of: self.name, at: self.now))
     }
 
     private var list: Answer {
@@ -126,9 +151,10 @@ struct ObjectAnswer {
 
     /// What caches and browsers are told about a stored value: ask again before it is shown again, since anybody may have written
     /// meanwhile; and whoever stored a page may not act here in the name of who opens it.
-    private static func addPolicy(to fields: inout HTTPFields) {
+    private func addPolicy(to fields: inout HTTPFields) {
         fields[.vary] = "Accept"
-        fields[.cacheControl] = "no-cache"
+        // The context and the TTLs in the document can change while its entity tag stays the same.
+        fields[.cacheControl] = self.wantsDocument ? "no-store" : "no-cache"
         fields[.contentSecurityPolicy] = "sandbox allow-scripts"
         fields[.xContentTypeOptions] = "nosniff"
     }
@@ -147,8 +173,7 @@ struct ObjectAnswer {
     /// The headers of one value. What another protocol stored and no header may contain is left out.
     private func fields(of version: Version) -> HTTPFields {
         var fields = HTTPFields()
-        let type = String(buffer: version.metadata.contentType)
-        fields[.contentType] = type.isEmpty || !Self.isFieldValue(type) ? "application/octet-stream" : type
+        fields[.contentType] = Self.contentType(of: version)
         self.addValidators(to: &fields, [version], EntityTags.tag(of: version))
         for field in version.metadata.shownFields {
             let value = String(buffer: field.value)
@@ -159,6 +184,11 @@ struct ObjectAnswer {
             fields.append(HTTPField(name: name, value: value))
         }
         return fields
+    }
+
+    private static func contentType(of version: Version) -> String {
+        let type = String(buffer: version.metadata.contentType)
+        return type.isEmpty || !Self.isFieldValue(type) ? "application/octet-stream" : type
     }
 
     private static func isFieldValue(_ text: String) -> Bool {

@@ -1,6 +1,7 @@
 import GyreBase
 import GyreCausality
 import GyreClient
+import GyreData
 import GyreMessages
 import GyreServer
 import HTTPTypes
@@ -29,7 +30,9 @@ struct ObjectRoutes: Sendable {
 
     /// `PUT` and `POST`.
     /// - Parameter location: where a key that was made up can be found; nil for a key that the client named.
-    func store(_ request: ObjectRequest, _ value: ByteBuffer, location: String?) async throws(Refusal) -> Answer {
+    func store(
+        _ request: ObjectRequest, _ value: ByteBuffer, ttl: TimeSpan?, location: String?
+    ) async throws(Refusal) -> Answer {
         var seen = request.seen.map(Seen.given)
         // The node sees to `If-None-Match: *` alone; for all others the key is held until this is over.
         let isJudgedHere = request.conditions.bindWrites && !request.conditions.areOnlyAbsence
@@ -46,7 +49,7 @@ struct ObjectRoutes: Sendable {
         if seen == nil { seen = try await self.seenByWriter(request) }
         let put = PutRequest(
             id: id, name: request.name, seen: seen ?? .blind, value: value,
-            metadata: request.metadata,
+            metadata: request.metadata, timeToLiveMilliseconds: ttl?.timeToLiveMilliseconds,
             ifAbsent: request.conditions.areOnlyAbsence, writes: request.writes,
             primaryWrites: request.primaryWrites)
         let context = try await self.written(.put(put), request)

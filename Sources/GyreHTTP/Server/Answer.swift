@@ -15,6 +15,11 @@ struct Answer: Sendable {
     var body = ByteBuffer()
     /// Writes the body piece by piece instead; ends by itself.
     var stream: (@Sendable (inout any ResponseBodyWriter) async throws -> Void)?
+    /// A large body that is encoded while it is sent, instead of `body`.
+    private(set) var pieces: (any PiecewiseBody)?
+
+    /// The memory that it takes until it has been sent.
+    var retainedBytes: Int { self.pieces?.retainedBytes ?? self.body.readableBytes }
 
     init(_ status: HTTPResponse.Status) { self.status = status }
 
@@ -23,6 +28,13 @@ struct Answer: Sendable {
         self.status = status
         self.fields[.contentType] = type
         self.body = ByteBuffer(string: text)
+    }
+
+    /// A small body is encoded at once, so that the response has a `Content-Length`.
+    init(_ status: HTTPResponse.Status, _ type: String, pieces: some PiecewiseBody) {
+        self.status = status
+        self.fields[.contentType] = type
+        if pieces.retainedBytes <= PacedWriter.chunkBytes { self.body = pieces.whole } else { self.pieces = pieces }
     }
 
     /// A JSON document on one line.
@@ -48,6 +60,7 @@ struct Answer: Sendable {
         var fields = self.fields
         let hasNoBody = self.status == .noContent || self.status == .notModified
         if !hasNoBody, self.stream == nil { fields[.contentLength] = String(self.body.readableBytes) }
+        if let pieces { fields[.contentLength] = String(pieces.encodedBytes) }
         let head = HTTPResponse(status: self.status, headerFields: fields)
         var response = Response(
             status: head.status, headers: head.headerFields,

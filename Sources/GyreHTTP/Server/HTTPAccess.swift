@@ -211,7 +211,7 @@ struct HTTPUse: Equatable {
             switch fixed {
             // Balancers and supervisors ask these, and learn nothing but whether the node is there.
             case .ping, .healthz, .readyz: self.init(.nothing, "health")
-            case .page, .stats, .metrics, .status, .ring: self.init(.login, "status")
+            case .page, .stats, .metrics, .status, .ring, .openAPI: self.init(.login, "status")
             case .repair: self.init(.everywhere(.admin), "repair", isChange: true)
             }
         }

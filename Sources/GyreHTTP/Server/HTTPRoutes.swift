@@ -71,10 +71,11 @@ struct HTTPRoutes: Sendable {
         } catch let refusal as Refusal {
             answer = refusal.answer
         }
-        if answer.body.readableBytes > max(self.memory.left, MemoryBudget.shortAnswerBytes) {
+        if answer.retainedBytes > max(self.memory.left, MemoryBudget.shortAnswerBytes) {
             answer = Refusal(.overloaded).answer
         }
-        let bytes = answer.body.readableBytes
+        if let pieces = answer.pieces { answer.stream = { out in try await pieces.send(to: &out, over: channel) } }
+        let bytes = answer.retainedBytes
         self.memory.count(bytes)
         defer { self.memory.give(bytes) }
         let index = answer.status.code / 100 - 2
@@ -161,7 +162,7 @@ struct HTTPRoutes: Sendable {
         switch request.method {
         case .get, .head: return try await self.objects.read(wanted)
         case .put, .post:
-            return try await self.objects.store(wanted, body, location: nil)
+            return try await self.objects.store(wanted, body, ttl: try query.duration("ttl"), location: nil)
         case .delete: return try await self.objects.delete(wanted)
         default: throw Self.notAllowed("GET, HEAD, PUT, POST, DELETE")
         }
@@ -171,6 +172,11 @@ struct HTTPRoutes: Sendable {
         _ name: ObjectName, _ type: DataType, _ query: Query, _ request: Request, _ body: ByteBuffer
     ) async throws -> Answer {
         let wanted = try ObjectRequest(name, query, request.headers, self.limits)
+        guard request.method != .post || query.bytes("ttl") == nil else {
+            throw Refusal.badRequest(
+                "an update of a counter, set or map cannot set a TTL; nothing was changed",
+                try: "omit ttl, and set the bucket property ttl_s instead")
+        }
         switch (request.method, type) {
         case (.get, .counters), (.head, .counters): return try await self.objects.count(wanted)
         case (.get, _), (.head, _): return try await self.objects.show(type, wanted)
@@ -213,7 +219,7 @@ struct HTTPRoutes: Sendable {
         let name = try Self.newName(in: bucket)
         let wanted = try ObjectRequest(name, query, request.headers, self.limits)
         return try await self.objects.store(
-            wanted, body,
+            wanted, body, ttl: try query.duration("ttl"),
             location: "/\(place.before)/\(PercentText.encode(bucket.bytes))\(place.behind)/\(String(buffer: name.key))")
     }
 

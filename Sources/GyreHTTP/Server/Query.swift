@@ -1,4 +1,5 @@
 import GyreBase
+import GyreData
 import GyreMessages
 import NIOCore
 
@@ -44,21 +45,22 @@ struct Query {
     /// How many replicas the request asks for under that name.
     /// - Throws: 400 for anything but a number from 1 on, `one`, `quorum`, `all` and `default`.
     func size(_ name: String) throws(Refusal) -> QuorumSize {
-        switch try self.text(name) {
-        case nil, "default": return .standard
-        case "one": return .one
-        case "quorum": return .quorum
-        case "all": return .all
-        case let text?:
-            // For PR, PW and DW, zero is what Riak says for none.
-            if text == "0", ["pr", "pw", "dw"].contains(name) { return .standard }
-            guard let count = UInt8(text), count > 0 else {
-                throw .badRequest(
-                    "invalid \(name)=\(text.prefix(40)): expected a number from 1 to N, 'one', 'quorum', "
-                        + "'all' or 'default'")
-            }
-            return .count(count)
+        guard let text = try self.text(name) else { return .standard }
+        // For PR, PW and DW, zero is what Riak says for none.
+        if text == "0", ["pr", "pw", "dw"].contains(name) { return .standard }
+        guard let size = QuorumSize(parsing: text) else {
+            throw .badRequest("invalid \(name)=\(text.prefix(40)): expected \(QuorumSize.parsedForms)")
         }
+        return size
+    }
+
+    /// A duration in the forms of the command line; nil when there is none.
+    func duration(_ name: String) throws(Refusal) -> TimeSpan? {
+        guard let text = try self.text(name) else { return nil }
+        guard let span = TimeSpan(parsing: text) else {
+            throw .badRequest("invalid \(name)=\(text.prefix(40)): expected \(TimeSpan.parsedForms)")
+        }
+        return span
     }
 
     /// Whether the request says so under that name; `standard` when it says nothing.

@@ -51,6 +51,7 @@ enum Route: Equatable {
         case status = "/v1/status"
         case ring = "/v1/ring"
         case repair = "/v1/repair"
+        case openAPI = "/openapi.json"
 
         /// Whether supervisors and balancers ask it to find out if the node is there.
         var isProbe: Bool { self == .ping || self == .healthz || self == .readyz }

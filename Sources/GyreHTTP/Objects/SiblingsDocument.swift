@@ -1,0 +1,115 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreReports
+import NIOCore
+
+/// All siblings of a key and their causal context as one JSON document. Pure value.
+///
+/// Escaping can make a value six times as long, so the document is encoded one piece at a time while it is sent.
+struct SiblingsDocument: PiecewiseBody {
+    static let mediaType = "application/vnd.gyre.siblings+json"
+
+    /// A multiple of three, so that the Base64 of consecutive slices can be concatenated.
+    private static let sliceBytes = 48 << 10
+
+    private enum Piece {
+        case punctuation(String)
+        /// The fields of a sibling other than its value.
+        case fields(Version)
+        /// A slice of a value that consists of whole characters.
+        case text(ByteBuffer)
+        /// A slice of a value that is not UTF-8.
+        case binary(ByteBuffer)
+    }
+
+    let retainedBytes: Int
+    private let pieces: [Piece]
+    private let now: WallTime
+
+    /// - Parameter now: the cluster's time, from which the remaining TTLs count.
+    init(_ siblings: Siblings, of name: ObjectName, at now: WallTime) {
+        let context = ContextToken(siblings.context, of: name).text
+        var pieces: [Piece] = [.punctuation("{\"context\":\"\(context)\",\"siblings\":[")]
+        var bytes = 0
+        for (index, version) in siblings.versions.enumerated() {
+            pieces.append(.punctuation(index == 0 ? "{" : ",{"))
+            pieces.append(.fields(version))
+            if let slices = Self.textSlices(of: version.value) {
+                pieces.append(.punctuation(",\"value\":\""))
+                pieces += slices.map(Piece.text)
+            } else {
+                pieces.append(.punctuation(",\"value_base64\":\""))
+                pieces += Self.binarySlices(of: version.value).map(Piece.binary)
+            }
+            pieces.append(.punctuation("\"}"))
+            bytes += version.value.readableBytes + version.metadata.encodedBytesMax
+        }
+        pieces.append(.punctuation("]}\n"))
+        self.retainedBytes = bytes
+        self.pieces = pieces
+        self.now = now
+    }
+
+    var pieceCount: Int { self.pieces.count }
+
+    func write(piece index: Int, into buffer: inout ByteBuffer) {
+        var json = EncodedJSON()
+        switch self.pieces[index] {
+        case .punctuation(let text): json.append(raw: text)
+        case .fields(let version): json.append(fields: self.fields(of: version))
+        case .binary(let slice): json.append(raw: slice.withUnsafeReadableBytes { base64($0) })
+        case .text(let slice): json.append(escaping: String(buffer: slice))
+        }
+        for chunk in 0..<json.chunkCount { buffer.writeBytes(json.chunk(at: chunk)) }
+    }
+
+    private func fields(of version: Version) -> [(String, JSONText)] {
+        let now = self.now.milliseconds
+        let remaining: JSONText? = version.expiry.map { .unsigned($0.milliseconds - min($0.milliseconds, now)) }
+        var encoding = JSONText.null
+        var metadata: [JSONText] = []
+        for field in version.metadata.shownFields {
+            if field.name == ObjectRequest.encodingField {
+                encoding = .text(String(buffer: field.value))
+            } else {
+                metadata.append(.object([JSONText.field("name", field.name), JSONText.field("value", field.value)]))
+            }
+        }
+        return [
+            ("vtag", .text(EntityTags.tag(of: version))),
+            ("modified_ms", .unsigned(version.time.wall.milliseconds)),
+            ("ttl_ms", remaining ?? .null),
+            ("content_type", .text(String(buffer: version.metadata.contentType))),
+            ("content_encoding", encoding),
+            ("metadata", .list(metadata)),
+        ]
+    }
+
+    /// Splits a value between characters. Returns nil if it is not valid UTF-8.
+    private static func textSlices(of value: ByteBuffer) -> [ByteBuffer]? {
+        var rest = value.readableBytesView
+        var slices: [ByteBuffer] = []
+        while !rest.isEmpty {
+            var end = min(rest.startIndex + Self.sliceBytes, rest.endIndex)
+            for _ in 0..<3 where end < rest.endIndex && UTF8.isContinuation(rest[end]) { end -= 1 }
+            let slice = ByteBuffer(rest[rest.startIndex..<end])
+            let isText = slice.withUnsafeReadableBytes {
+                String(validating: $0.assumingMemoryBound(to: UInt8.self), as: UTF8.self) != nil
+            }
+            guard isText else { return nil }
+            slices.append(slice)
+            rest = rest[end..<rest.endIndex]
+        }
+        return slices
+    }
+
+    private static func binarySlices(of value: ByteBuffer) -> [ByteBuffer] {
+        var rest = value
+        var slices: [ByteBuffer] = []
+        while rest.readableBytes > 0, let slice = rest.readSlice(length: min(Self.sliceBytes, rest.readableBytes)) {
+            slices.append(slice)
+        }
+        return slices
+    }
+}

@@ -1,0 +1,97 @@
+"""The OpenAPI description is valid, and has exactly the paths and methods that a node serves."""
+
+import http.client
+import itertools
+import re
+import urllib.parse
+
+import pytest
+from harness.cli import ROOT
+from openapi_spec_validator import OpenAPIV31SpecValidator
+
+# The files that contain every fixed word of a path.
+ROUTE_SOURCES = ["Server/Route.swift", "Admin/PanelRoutes.swift", "Objects/RiakResources.swift"]
+METHODS = {"get", "put", "post", "delete", "patch"}
+NAME = "x"
+
+
+@pytest.fixture(scope="module")
+def node(module_cluster):
+    return module_cluster(1)[0]
+
+
+@pytest.fixture(scope="module")
+def description(node):
+    response = node.http("GET", "/openapi.json")
+    assert response.status == 200
+    assert response.headers["Content-Type"] == "application/json"
+    return response.json()
+
+
+@pytest.fixture
+def allowed(node):
+    """Returns the methods that the node supports for a path, without executing any of them."""
+    connection = http.client.HTTPConnection(node.host, node.ports["http"], timeout=60)
+
+    def methods(path):
+        connection.request("OPTIONS", path + "?bucket=b&key=k")
+        response = connection.getresponse()
+        body = response.read()
+        assert response.status in (404, 405), f"{path}: {body}"
+        return set(response.headers.get("Allow", "").lower().split(", ")) & METHODS
+
+    yield methods
+    connection.close()
+
+
+def described(description):
+    """The methods of each path, with aliases resolved and `{type}` expanded."""
+    paths = {}
+    for template, item in description["paths"].items():
+        target = urllib.parse.unquote(item.get("$ref", "")).removeprefix("#/paths/").replace("~1", "/")
+        methods = set(description["paths"][target] if target else item) & METHODS
+        for kind in ("counters", "sets", "maps"):
+            paths[template.replace("{type}", kind)] = methods
+    return paths
+
+
+def route_words():
+    words = set()
+    for name in ROUTE_SOURCES:
+        code = (ROOT / "Sources/GyreHTTP" / name).read_text()
+        if name.endswith("Route.swift"):
+            words.update(word for literal in re.findall(r'"([\w./-]+)"', code) for word in literal.split("/"))
+        else:
+            words.update(re.search(r"enum \w+: String.*\n\s+case (.*)", code)[1].split(", "))
+    return sorted(words - {""})
+
+
+def candidates(first_words, words):
+    """The paths of up to four segments that begin with a fixed word and have at most one more."""
+    for first, length in itertools.product(first_words, range(4)):
+        yield "/" + "/".join([first] + [NAME] * length)
+        for position, word in itertools.product(range(length), words):
+            yield "/" + "/".join([first] + [word if index == position else NAME for index in range(length)])
+
+
+def test_the_description_is_valid(description):
+    assert [error.message for error in OpenAPIV31SpecValidator(description).iter_errors()] == []
+
+
+def test_every_described_path_is_served_with_its_methods(description, allowed):
+    paths = described(description)
+    assert {path: allowed(re.sub(r"{\w+}", NAME, path)) for path in paths} == paths
+
+
+def test_every_served_path_is_described(description, allowed):
+    # A key can contain slashes.
+    patterns = [re.sub(r"{\w+}", "[^/]+", path.replace("{key}", ".+")) for path in described(description)]
+    is_described = re.compile("|".join(patterns)).fullmatch
+    words = route_words()
+    paths = ["/", *candidates(words, words)]
+    for kind in ("default", "counters", "sets", "maps"):
+        paths += [f"/types/{kind}{path}" for path in candidates(["buckets", "props"], words)]
+    # The parser skips a bucket type in front of /riak, which is not a documented path.
+    paths = [path for path in paths if not re.match(r"/types/\w+/riak", path)]
+    assert {"/v1/usage", "/v1/repair/x", "/openapi.json", "/types/maps/buckets/x/datatypes/x"} <= set(paths)
+    assert [path for path in paths if not is_described(path) and allowed(path)] == []
