@@ -112,8 +112,6 @@ package enum ServerRequest {
     case resetStatistics
     /// `ACL` with what follows it.
     case acl([ByteBuffer])
-    /// `SLOWLOG`.
-    case slowLog(Arguments)
     /// `CLIENT INFO`, `LIST` and `KILL`.
     case clients(Arguments)
     /// A secret has to be checked.

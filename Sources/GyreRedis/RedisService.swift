@@ -57,6 +57,10 @@ package final class RedisService {
     let clientNumber: UInt64
     private let timeout: TimeSpan
     let watches = Watches()
+    /// The entries of `SLOWLOG`.
+    package let slowLog = SlowLog()
+    /// Nil unless `CLIENT PAUSE` is in effect.
+    var pause: ClientPause?
     private(set) lazy var scripts = ScriptStore(self)
     private(set) lazy var functions = FunctionStore(self)
     private(set) lazy var blocked = BlockedClients(self)
@@ -95,8 +99,10 @@ package final class RedisService {
 
     /// Whether a stop now would leave a transaction partly written.
     package var isAmidWrites: Bool { self.outliving > 0 || self.executor.isAmidCommit }
-    /// How many clients wait in commands such as `BLPOP`.
-    package var blockedCount: Int { self.blocked.count }
+    /// How many clients wait in commands such as `BLPOP`, or for the end of a pause.
+    package var blockedCount: Int { self.blocked.count + (self.pause?.waiting.count ?? 0) }
+    /// Whether `CLIENT PAUSE` is in effect, so that connections must ask `Client.waitsForPause` before each command.
+    package var isPaused: Bool { self.pause != nil }
     /// What `CONFIG GET notify-keyspace-events` shows.
     package var notificationSetting: String { self.notifications.setting.text }
     /// Whether anybody in the cluster is known to have subscribed to anything.
@@ -277,10 +283,15 @@ package final class RedisService {
         self.host.schedule(after: .zero) { self.receive(message, from: node) }
     }
 
-    /// `CONFIG SET notify-keyspace-events`, for the whole cluster.
-    func configureNotifications(_ text: ByteBuffer) throws(ReplyError) {
+    /// Parses a value of `notify-keyspace-events` into a setting that supersedes the current one.
+    func nextNotificationSetting(_ text: ByteBuffer) throws(ReplyError) -> NotificationSetting {
         let setAt = max(self.host.clusterTime.milliseconds, self.notifications.setting.setAt + 1)
-        self.notifications.setting = try NotificationSetting(text, setAt: setAt)
+        return try NotificationSetting(text, setAt: setAt)
+    }
+
+    /// `CONFIG SET notify-keyspace-events`, for the whole cluster.
+    func configureNotifications(_ setting: NotificationSetting) {
+        self.notifications.setting = setting
         self.subscriptionExchange.sendDigest(to: nil)
     }
 }

@@ -73,7 +73,11 @@ extension NodeShell {
         case .changed(let change): self.redis.onChange(change)
         case .slow(let slow):
             self.notice("slow request", self.metadata(of: slow))
-            self.slowLog.note(slow, at: self.clusterTime)
+            // The key itself may be private.
+            let words = [
+                ByteBuffer(string: slow.operation.rawValue), slow.bucket, ByteBuffer(string: "token \(slow.token)"),
+            ]
+            self.redis.slowLog.note(request: words, took: slow.total, at: self.clusterTime)
         }
     }
 

@@ -62,7 +62,6 @@ final class NodeShell {
     private(set) lazy var longCommands = LongCommands(self)
     /// Started with the first script.
     private(set) lazy var scriptProcesses = ScriptProcesses(memory: self.memory.most)
-    var slowLog = SlowLog()
     /// What the node was started with, and what was changed since.
     var settings: SettingsInForce?
     /// The last backup; nil without a data directory.

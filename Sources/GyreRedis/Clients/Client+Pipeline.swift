@@ -36,6 +36,7 @@ extension Client {
     package func replyLater(version: ProtocolVersion? = nil, holdsUp: Bool = false) -> (Reply) -> Void {
         let command = PendingCommand(.none, .other, bytes: 0, version: version, of: self)
         command.row = self.uncounted.take()
+        if self.service.slowLog.recordsCommands, command.row != nil { command.slowLogCandidate = self.dispatched }
         self.pipeline.append(command)
         if holdsUp { self.isHeldUp = true }
         return { reply in
@@ -124,6 +125,7 @@ extension Client {
         let command = PendingCommand(access, operation, bytes: bytes, of: self)
         (command.values, command.stages) = (values, self.filling)
         command.row = self.uncounted.take()
+        if self.service.slowLog.recordsCommands, command.row != nil { command.slowLogCandidate = self.dispatched }
         self.pipeline.append(command)
         self.expectedValues += values
         if command.outlivesClient { self.outliving += 1 }
@@ -210,6 +212,9 @@ extension Client {
         let took = host.instant.since(command.startedAt)
         host.record(command.operation, response, isError: reply.isError, bytes: command.request.bytes, took: took)
         if let row = command.row { self.statistics.count(row, reply, took: command.isBlocking ? .zero : took) }
+        if let candidate = command.slowLogCandidate.take() {
+            self.service.slowLog.note(candidate, of: self, took: command.isBlocking ? .zero : took)
+        }
         (command.request.bytes, command.start, command.call) = (0, nil, nil)
         command.joinable = nil
         if reply.isError, command.access.isWrite { self.written.note(failure: reply, behindWaits: command.waitsBefore) }

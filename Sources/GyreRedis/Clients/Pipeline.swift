@@ -94,6 +94,8 @@ final class PendingCommand {
     var row: CommandRow?
     /// Whether it may wait for an element, as `BLPOP` does. The statistics do not count that as latency.
     var isBlocking = false
+    /// Nil unless the slow log records commands.
+    var slowLogCandidate: SlowLog.Candidate?
     /// What the client spoke when it asked; it may have changed that since.
     let version: ProtocolVersion
     /// Its place among all commands of the connection.

@@ -102,7 +102,9 @@ package final class Command: Sendable {
         refine: (@Sendable (Arguments, inout Flags) -> Void)? = nil, handler: Handler
     ) {
         (self.name, self.arity, self.flags, self.keys) = (name, arity, flags, keys)
-        (self.handler, self.plain, self.refine) = (handler, plain, refine)
+        self.handler = handler.answeringHelp(of: name)
+        self.plain = plain
+        self.refine = refine
         self.countedSubcommands = CommandRow.subcommands(of: name).map { Keyword(ByteBuffer(substring: $0)) }
     }
 

@@ -28,7 +28,9 @@ package enum CommandTable {
 
     /// The categories that do not follow from a row, as Redis has them.
     private static let further: [(category: String, names: [Substring])] = {
-        let admin = "acl config slowlog latency monitor role client|kill client|list client|unblock client|no-evict"
+        let admin =
+            "acl config slowlog latency module monitor role client|kill client|list client|unblock client|no-evict "
+            + "client|pause client|unpause"
         return [("admin", admin), ("dangerous", admin + " flushall flushdb info keys restore restore-asking")]
             .map { ($0, $1.split(separator: " ")) }
             + ["set", "sortedset", "list", "dangerous"].map { ($0, ["sort", "sort_ro"]) }
@@ -37,7 +39,7 @@ package enum CommandTable {
     /// The subcommands whose categories are not those of their commands.
     package static let subcommands = [
         "acl|cat", "acl|genpass", "acl|whoami", "client|kill", "client|list", "client|no-evict", "client|unblock",
-        "function|load", "function|delete", "function|flush", "function|restore",
+        "client|pause", "client|unpause", "function|load", "function|delete", "function|flush", "function|restore",
     ]
 
     /// All that rules may name.
@@ -79,23 +81,24 @@ package enum CommandTable {
         case (nil, _), ("INFO", 2): return .array(Self.all.map(Self.description))
         case ("COUNT", _): return .count(Self.all.count)
         case ("DOCS", _): return .map([])
-        case ("LIST", _): return .array(try Self.listed(arguments).map { .text($0.name) })
+        case ("LIST", _): return .array(try Self.listed(arguments).map { .text($0) })
         case ("INFO", _): return .array(arguments.from(2).map { Self.find(Keyword($0)).map(Self.description) ?? .null })
         case ("GETKEYS", 3...): return .bulks(try Self.keys(of: Arguments(arguments.from(2))))
+        case ("GETKEYSANDFLAGS", 3...): return try Self.keysAndFlags(of: Arguments(arguments.from(2)))
         default: throw ReplyError.subcommand(arguments)
         }
     }
 
-    private static func listed(_ arguments: Arguments) throws -> [Command] {
-        guard arguments.count > 2 else { return Self.all }
+    private static func listed(_ arguments: Arguments) throws -> [String] {
+        guard arguments.count > 2 else { return CommandRow.names }
         guard arguments.count == 5, arguments.keyword(2) == "FILTERBY" else { throw ReplyError.syntax }
         let wanted = arguments.shown(4, GlobPattern.bytesMax).lowercased()
         switch arguments.keyword(3) {
         case "MODULE": return []
-        case "ACLCAT": return Self.all.filter { Self.categories(of: $0.name).contains(wanted) }
+        case "ACLCAT": return CommandRow.names.filter { Self.categories(of: $0).contains(wanted) }
         case "PATTERN":
             let pattern = try GlobPattern(ByteBuffer(string: wanted))
-            return Self.all.filter { pattern.matches(ByteBuffer(string: $0.name)) }
+            return CommandRow.names.filter { pattern.matches(ByteBuffer(string: $0)) }
         default: throw ReplyError.syntax
         }
     }
@@ -111,6 +114,18 @@ package enum CommandTable {
             throw ReplyError("ERR Invalid arguments specified for command")
         }
         return command.keys(in: arguments)
+    }
+
+    private static func keysAndFlags(of arguments: Arguments) throws -> Reply {
+        let keys = try Self.keys(of: arguments)
+        let flags = Self.keyFlags(Self.find(Keyword(arguments[0]))?.permissions(for: arguments))
+        return .array(keys.map { .array([.bulk($0), flags]) })
+    }
+
+    /// Gyre checks the same permissions on all keys of a command, so they have the same flags.
+    private static func keyFlags(_ permissions: Permissions?) -> Reply {
+        let flags: [StaticString] = permissions?.contains(.write) ?? false ? ["RW", "update"] : ["RO", "access"]
+        return .set(flags.map(Reply.simple))
     }
 
     private static let flagNames: [(Command.Flags, StaticString)] = [
@@ -150,10 +165,8 @@ package enum CommandTable {
         func search(_ type: String, _ fields: [(String, Int)]) -> Reply {
             .map([(.text("type"), .text(type)), (.text("spec"), .map(fields.map { (.text($0), .count($1)) }))])
         }
-        let flags: [StaticString] =
-            command.permissions?.contains(.write) ?? false ? ["RW", "update"] : ["RO", "access"]
         return .map([
-            (.text("flags"), .set(flags.map(Reply.simple))),
+            (.text("flags"), Self.keyFlags(command.permissions)),
             (.text("begin_search"), search("index", [("index", index)])),
             (.text("find_keys"), search(type, fields)),
         ])

@@ -34,10 +34,14 @@ enum Connections {
             _ = try client.connection?.run(.logOut)
             return .simple("RESET")
         },
-        // In a transaction these would take effect only after its reads.
         Command(
             "client", arity: -2, .container,
-            refine: { if $0.keyword(1) == "TRACKING" || $0.keyword(1) == "CACHING" { $1.insert(.noMulti) } },
+            refine: { arguments, flags in
+                let subcommand = arguments.keyword(1)
+                // In a transaction these would take effect only after its reads.
+                if subcommand == "TRACKING" || subcommand == "CACHING" { flags.insert(.noMulti) }
+                if subcommand == "PAUSE" || subcommand == "UNPAUSE" { flags.insert(.admin) }
+            },
             handler: .client(Self.client)),
         .client("command", arity: -1, [.anytime, .container]) { arguments, _ in try CommandTable.describe(arguments) },
     ]
@@ -81,7 +85,9 @@ enum Connections {
             }
             let text = String(buffer: try Self.clientName(arguments[3], called: arguments.shown(2, 8)))
             if isName { client.state.library.name = text } else { client.state.library.version = text }
-        case ("NO-EVICT", 3), ("NO-TOUCH", 3): break
+        case ("NO-EVICT", 3), ("NO-TOUCH", 3): _ = try arguments.isFirst(of: ("ON", "OFF"), at: 2)
+        case ("PAUSE", 3...4): try ClientPause.begin(arguments, client.service)
+        case ("UNPAUSE", 2): client.service.pause?.end()
         case ("MAINT_NOTIFICATIONS", 3...): try ClusterCommands.chooseNotifications(arguments, client)
         case ("REPLY", 3): try client.state.chooseReplies(arguments.keyword(2))
         case ("TRACKING", 3...): return try client.setTracking(arguments)
@@ -115,7 +121,7 @@ enum Server {
         .client("acl", arity: -2, [.noMulti, .container]) { try $1.connection?.run(.acl($0.from(1))) },
         Command(
             "slowlog", arity: -2, .container, refine: { if $0.keyword(1) == "RESET" { $1.insert(.admin) } },
-            handler: .client { try $1.connection?.run(.slowLog($0)) }),
+            handler: .client { try $1.service.slowLog.reply(to: $0, from: $1) }),
         // Libraries turn notifications on by themselves, so that needs no `admin`.
         Command(
             "config", arity: -2, .container,
@@ -130,8 +136,15 @@ enum Server {
             // Redis replies like this when its latency monitor is off, as it is by default.
             case "LATEST", "HISTORY": return .array([])
             case "RESET": return .integer(0)
+            case "DOCTOR":
+                return .text("Gyre has no latency monitor. Use LATENCY HISTOGRAM, SLOWLOG or 'gyre status'.\n")
             default: throw ReplyError.subcommand(arguments)
             }
+        },
+        // Tools ask for the list to find out whether commands such as `JSON.GET` are available.
+        .client("module", arity: -2, .container) { arguments, _ in
+            guard arguments.keyword(1) == "LIST", arguments.count == 2 else { throw ReplyError.subcommand(arguments) }
+            return .array([])
         },
         ClusterCommands.cluster,
     ]
@@ -141,17 +154,9 @@ enum Server {
         case ("GET", 3...66): return try client.connection?.run(.settings(arguments.from(2)))
         case ("GET", 67...): throw ReplyError("ERR CONFIG GET accepts at most 64 patterns")
         case ("RESETSTAT", 2): return try client.connection?.run(.resetStatistics)
-        case ("SET", 4) where arguments.shown(2, 32).lowercased() == "notify-keyspace-events":
-            try client.service.configureNotifications(arguments[3])
+        case ("SET", 4...):
+            try Configuration.set(arguments, client)
             return .ok
-        case ("SET", 4) where arguments.shown(2, 32).lowercased() == "tracking-table-max-keys":
-            try client.setTrackingKeysMax(arguments)
-            return .ok
-        case ("SET", 4):
-            throw ReplyError(
-                "ERR CONFIG SET failed - only notify-keyspace-events and tracking-table-max-keys can be set; "
-                    + "for Gyre's own settings, see 'gyre settings --help' and 'gyre serve --help'"
-            )
         default: throw ReplyError.subcommand(arguments)
         }
     }

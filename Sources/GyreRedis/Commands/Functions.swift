@@ -51,13 +51,6 @@ enum Functions {
             }
         case ("STATS", 2): Self.stats(arguments, client)
         case ("KILL", 2): return Scripting.kill(for: client)
-        case ("HELP", 2):
-            return .array(
-                ([
-                    "FUNCTION <subcommand> [<arg> ...]. Subcommands are:", "LOAD [REPLACE] <code>", "DELETE <library>",
-                    "FLUSH [SYNC|ASYNC]", "LIST [LIBRARYNAME <pattern>] [WITHCODE]", "DUMP",
-                    "RESTORE <payload> [APPEND|REPLACE|FLUSH]", "STATS", "KILL",
-                ] as [StaticString]).map(Reply.simple))
         default:
             throw ReplyError(
                 "ERR unknown subcommand or wrong number of arguments for '\(arguments.shown(1, 64))'. Try FUNCTION HELP."

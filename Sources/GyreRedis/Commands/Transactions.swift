@@ -31,7 +31,8 @@ enum Transactions {
             return .ok
         },
         .client("multi", arity: 1, [Self.flags, .notQueued]) { _, client in
-            guard client.state.queue == nil else { throw ReplyError("ERR MULTI calls can not be nested") }
+            // Not thrown, because this error does not abort the open transaction.
+            guard client.state.queue == nil else { return .error("ERR MULTI calls can not be nested") }
             client.state.queue = QueuedCommands()
             return .ok
         },
@@ -80,6 +81,7 @@ package struct QueuedCommands {
     /// The database that a `SELECT` among them goes to: what follows needs its permissions there.
     package fileprivate(set) var bucket: ByteBuffer?
 
+    var calls: [Call] { self.commands }
     /// How many there are.
     package var count: Int { self.commands.count }
 

@@ -156,6 +156,7 @@ package struct ReplyError: Error, Sendable {
     }
     /// A word that follows a command without meaning anything there.
     package static func subcommand(_ arguments: Arguments) -> ReplyError {
+        if let error = Subcommand.arityError(arguments) { return error }
         let name = arguments.name.uppercased()
         let page = ["SENTINEL": "failover", "CLUSTER": "cluster-clients"][name] ?? "redis"
         return ReplyError(

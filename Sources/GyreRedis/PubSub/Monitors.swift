@@ -30,6 +30,12 @@ final class Monitors {
 
     init(_ service: RedisService) { self.service = service }
 
+    /// Whether the user of a client may see the commands of other clients.
+    static func admits(_ client: Client) -> Bool { client.call(Self.command, Self.arguments).refusal == nil }
+
+    /// How many words of a command may be shown, because they cannot contain a secret.
+    static func openWordCount(of command: Command) -> Int { Self.openWords[command.name] ?? .max }
+
     var isEmpty: Bool { self.clients.isEmpty }
     func remove(_ client: Client) { self.clients.removeAll { $0 === client } }
 
@@ -40,7 +46,7 @@ final class Monitors {
         bytes.writeImmutableBuffer(line)
         bytes.writeStaticString("\r\n")
         for client in self.clients {
-            if client.call(Self.command, Self.arguments).refusal == nil {
+            if Self.admits(client) {
                 client.push(.raw(bytes))
             } else {
                 client.unsubscribeFromAll()
@@ -54,7 +60,7 @@ final class Monitors {
         -> ByteBuffer
     {
         var line = ByteBuffer(string: "[\(Database.buckets.firstIndex(of: bucket) ?? 0) \(origin)]")
-        let open = Self.openWords[command.name] ?? .max
+        let open = Self.openWordCount(of: command)
         for index in 0..<arguments.count {
             guard line.readableBytes < Self.lineBytesMax else {
                 line.writeString(" \"... (\(arguments.count - index) more arguments)\"")

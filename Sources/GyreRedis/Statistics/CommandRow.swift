@@ -6,25 +6,7 @@ package struct CommandRow: Equatable, Sendable {
 
     /// The subcommands that are counted separately. Any other subcommand is counted under the name of its command, so
     /// that clients cannot add rows.
-    private static let subcommands: [String: String] = [
-        "acl": "cat deluser dryrun genpass getuser list log setuser users whoami",
-        "client": "caching getname getredir id info kill list no-evict no-touch pause reply setinfo setname tracking "
-            + "trackinginfo unblock unpause",
-        "cluster": "info keyslot myid myshardid nodes replicas shards slots",
-        "command": "count docs getkeys info list",
-        "config": "get resetstat set",
-        "function": "delete dump flush kill list load restore stats",
-        "latency": "histogram history latest reset",
-        "memory": "usage",
-        "object": "encoding idletime refcount",
-        "pubsub": "channels numpat numsub shardchannels shardnumsub",
-        "script": "exists flush kill load",
-        "slowlog": "get len reset",
-        "xgroup": "create createconsumer delconsumer destroy setid",
-        "xinfo": "consumers groups stream",
-    ]
-
-    static func subcommands(of name: String) -> [Substring] { Self.subcommands[name]?.split(separator: " ") ?? [] }
+    static func subcommands(of name: String) -> [Substring] { Subcommand.all(of: name).map { $0.name[...] } }
 
     /// The name of each row, such as `get` or `config|get`.
     static let names = CommandTable.all.flatMap { command in

@@ -138,6 +138,9 @@ extension Client {
     func countImmediateCall(_ reply: Reply) {
         guard let row = self.uncounted.take() else { return }
         self.statistics.count(row, reply, took: .zero)
+        if self.service.slowLog.recordsCommands, let candidate = self.dispatched {
+            self.service.slowLog.note(candidate, of: self, took: .zero)
+        }
     }
 
     /// Counts a command that a subscriber has sent, and that is answered without being dispatched.

@@ -116,17 +116,4 @@ extension Client {
             (.text("prefixes"), .bulks(self.tracker?.prefixes ?? [])),
         ])
     }
-
-    /// `CONFIG SET tracking-table-max-keys`, for this node.
-    func setTrackingKeysMax(_ arguments: Arguments) throws(ReplyError) {
-        guard self.user.rights()?.isAdmin ?? true else {
-            throw ReplyError("NOPERM only an administrator can set tracking-table-max-keys")
-        }
-        let limit = try arguments.integer(
-            3, atLeast: 0,
-            or: "ERR CONFIG SET failed (possibly related to argument 'tracking-table-max-keys') - "
-                + "argument must be a non-negative integer")
-        self.service.tracking.table.keysMax = Int(clamping: limit)
-        self.service.tracking.enforceLimits()
-    }
 }

@@ -158,12 +158,16 @@ struct Info {
     /// The settings of Redis that clients look at before they work with a server, and what comes nearest to them here.
     private var settings: [(name: String, value: String)] {
         let limits = self.shell.limits
+        let slowLog = self.shell.redis.slowLog
+        let slowRequests = self.shell.node.options.slowThreshold.map { $0.nanoseconds / 1_000 }
+        let slowMicroseconds: Int64 = slowLog.thresholdMicroseconds ?? slowRequests ?? -1
         return [
             ("appendonly", "yes"), ("cluster-enabled", self.shell.redis.isClusterNode ? "yes" : "no"),
             ("databases", String(Database.count)),
             ("maxclients", String(limits.connectionsMax)), ("maxmemory", "0"), ("maxmemory-policy", "noeviction"),
             ("notify-keyspace-events", self.shell.redis.notificationSetting), ("port", String(self.port)),
             ("proto-max-bulk-len", String(limits.resp.bulkBytesMax)), ("requirepass", ""), ("save", ""),
+            ("slowlog-log-slower-than", String(slowMicroseconds)), ("slowlog-max-len", String(slowLog.lengthMax)),
             ("timeout", "0"), ("tracking-table-max-keys", String(self.shell.redis.trackingKeysMax)),
         ]
     }

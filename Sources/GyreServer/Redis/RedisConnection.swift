@@ -206,6 +206,11 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
                 guard try self.parser.next() else {
                     return self.isInputClosed ? self.endAfterReplies() : self.watchCommand()
                 }
+                if self.shell.redis.isPaused,
+                    self.client.waitsForPause(CommandTable.find(self.parser.name), self.parser.arguments)
+                {
+                    return self.pauseReading()
+                }
                 self.runCommand()
                 if self.parser.bytesHeld > 0, self.shell.isTurnOver { self.readOnLater() }
             }
@@ -313,7 +318,6 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         case .info(let sections): return .text(info.text(sections, for: self.client.user))
         case .settings(let patterns): return try info.settings(patterns)
         case .resetStatistics: return info.resetStatistics()
-        case .slowLog(let arguments): return try self.shell.slowLog.reply(to: arguments)
         case .clients(let arguments): return try self.reply(aboutClients: arguments)
         case .acl(let words): self.carryOut(acl: words)
         case .login(let login): self.logIn(login)

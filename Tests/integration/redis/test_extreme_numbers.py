@@ -113,7 +113,8 @@ def may_be_queued(client, text):
 
 def test_every_command_is_in_a_conversation(node):
     named = {text.split()[0].lower() for texts in conversations() for text in texts}
-    assert set(node.client()("COMMAND", "LIST")) - named - {"quit"} == set()
+    commands = {name for name in node.client()("COMMAND", "LIST") if "|" not in name}
+    assert commands - named - {"quit"} == set()
 
 
 @pytest.mark.parametrize("is_complete", [pytest.param(False, id="sample"), pytest.param(True, id="complete", marks=pytest.mark.long)])

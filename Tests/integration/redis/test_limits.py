@@ -55,7 +55,7 @@ SHAPES = {
     "publish": "CHANNEL LONG", "pubsub": "NUMSUB [#] | CHANNELS PATTERN", "ping": "LONG", "select": "0", "hello": "2 [SETNAME #]",
     "spublish": "CHANNEL LONG", "sentinel": "GET-MASTER-ADDR-BY-NAME LONG", "wait": "1 0", "waitaof": "1 1 0",
     "auth": "LONG LONG", "client": "LIST ID [1]", "command": "INFO [get]", "acl": "GETUSER LONG", "slowlog": "GET -1",
-    "config": "GET PATTERN", "latency": "HISTORY LONG", "flushdb flushall": "SYNC", "gyre.get": "redis K", "gyre.put": "bucket new LONG",
+    "config": "GET PATTERN", "latency": "HISTORY LONG", "module": "LIST", "flushdb flushall": "SYNC", "gyre.get": "redis K", "gyre.put": "bucket new LONG",
     "gyre.del": "bucket new LONG",
 }  # fmt: skip
 SHAPES = {name: shapes.split(" | ") for names, shapes in SHAPES.items() for name in names.split()}
