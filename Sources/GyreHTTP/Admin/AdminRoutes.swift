@@ -77,20 +77,21 @@ struct AdminRoutes: Sendable {
             }
             for (name, value) in fields.all {
                 switch (name, value) {
-                case ("bucket", .text(let text)): options.bucket = text
+                case ("bucket", .text(let text)) where Self.isBucketName(text): options.bucket = text
                 case ("node", .text(let text)): options.node = text
-                case ("partition", .integer(let number)): options.partition = number
+                case ("partition", .integer(let number)) where Self.partitions.contains(number):
+                    options.partition = number
                 case ("dry_run", .bool(let flag)): options.isDry = flag
                 default:
                     throw .badRequest(
-                        "the field '\(name.prefix(40))' is unknown or has the wrong type",
+                        "the field '\(name.prefix(40))' is unknown or has an invalid value",
                         try: "the fields are bucket (string), node (string), partition (integer) and dry_run (boolean)")
                 }
             }
         }
         if let bucket = try query.text("bucket") { options.bucket = bucket }
         if let node = try query.text("node") { options.node = node }
-        if let partition = try query.integer("partition", in: 0...Int(Int32.max)) { options.partition = partition }
+        if let partition = try query.integer("partition", in: Self.partitions) { options.partition = partition }
         if query.bytes("dry_run") != nil { options.isDry = try query.flag("dry_run") }
         do throws(GyreError) {
             let progress = try await self.own.startRepair(options)
@@ -118,21 +119,23 @@ struct AdminRoutes: Sendable {
     // MARK: - Ring
 
     private func ring(_ query: Query) async throws(Refusal) -> Answer {
+        let showsPrimaries = try query.flag("primaries")
+        let bucket = try query.text("bucket") ?? "default"
+        guard Self.isBucketName(bucket) else {
+            throw .badRequest("a bucket name must be 1 to \(ObjectName.bucketBytesMax) bytes long")
+        }
         let report = try await self.report()
         if let key = try query.text("key") {
-            let bucket = try query.text("bucket") ?? "default"
             let name: ObjectName
             do { name = try ObjectName(bucket: ByteBuffer(string: bucket), key: ByteBuffer(string: key)) } catch {
-                throw .badRequest(
-                    "a bucket name must be 1 to \(ObjectName.bucketBytesMax) bytes long, "
-                        + "and a key 1 to \(ObjectName.keyBytesMax) bytes")
+                throw .badRequest("a key must be 1 to \(ObjectName.keyBytesMax) bytes long")
             }
             guard case .location(let location) = try await self.objects.ask(.admin(.locate(name)), Self.timeout) else {
                 throw Self.unexpectedResponse
             }
             return Answer(json: location.json(bucket: bucket, key: key, report))
         }
-        guard case .object(var fields) = report.ringJSON, try query.flag("primaries") else {
+        guard case .object(var fields) = report.ringJSON, showsPrimaries else {
             return Answer(json: report.ringJSON)
         }
         fields.append(("primaries", .list(Self.primaries(report).map(JSONText.text))))
@@ -190,6 +193,11 @@ struct AdminRoutes: Sendable {
         return report
     }
 
+    private static func isBucketName(_ text: String) -> Bool {
+        (1...ObjectName.bucketBytesMax).contains(text.utf8.count)
+    }
+
+    private static let partitions: ClosedRange<Int> = 0...Int(Int32.max)
     private static let timeout = TimeSpan.seconds(1)
 
     private static var unexpectedResponse: Refusal {

@@ -46,7 +46,11 @@ struct CollectionDocument {
             }
             self.text = try field("assign", text)
             self.context = try field("context", text)
-            self.number = try field("increment", number) ?? field("decrement", number).map { 0 &- $0 }
+            self.number = try field("increment", number)
+            if let decrement = try field("decrement", number) {
+                guard self.number == nil, decrement != .min else { throw Misfit() }
+                self.number = -decrement
+            }
             self.added = try names("add") + names("add_all")
             self.removed = try names("remove") + names("remove_all")
             self.updated =

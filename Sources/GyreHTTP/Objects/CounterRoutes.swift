@@ -33,8 +33,11 @@ extension ObjectRoutes {
 
     private static func change(in body: ByteBuffer) throws(Refusal) -> Int64 {
         let text = body.readableBytes <= 32 ? String(buffer: body) : ""
-        if let number = Int64(text.filter { !$0.isWhitespace }) { return number }
-        switch JSONFields(body)?.all.first {
+        let words = text.split(whereSeparator: \.isWhitespace)
+        if words.count == 1, let number = Int64(words[0]) { return number }
+        let changes = (JSONFields(body)?.all ?? []).filter { $0.name == "increment" || $0.name == "decrement" }
+        guard changes.count < 2 else { throw .badRequest("the body must not have both increment and decrement") }
+        switch changes.first {
         case ("increment", .integer(let number))?: return Int64(number)
         case ("decrement", .integer(let number))? where number != .min: return -Int64(number)
         default: break

@@ -112,12 +112,7 @@ struct HTTPRoutes: Sendable {
             }
         case .oldBucket(let bucket):
             switch request.method {
-            case .get, .head:
-                guard let keys = try query.text("keys"), keys != "false" else {
-                    return try await self.buckets.properties(of: bucket)
-                }
-                return try await self.buckets.keys(
-                    of: bucket, query, visible, withProperties: try query.text("props") != "false")
+            case .get, .head: return try await self.buckets.propertiesAndKeys(of: bucket, query, visible)
             case .put: return try await self.buckets.setProperties(of: bucket, try Self.document(body))
             case .post: return try await self.newObject(in: bucket, query, request, body, place: ("riak", ""))
             default: throw Self.notAllowed("GET, HEAD, PUT, POST")
@@ -158,19 +153,17 @@ struct HTTPRoutes: Sendable {
     private func object(
         _ name: ObjectName, _ query: Query, _ request: Request, _ body: ByteBuffer
     ) async throws -> Answer {
+        try Self.checkMethod(of: request, [.get, .head, .put, .post, .delete])
         let wanted = try ObjectRequest(name, query, request.headers, self.limits)
-        switch request.method {
-        case .get, .head: return try await self.objects.read(wanted)
-        case .put, .post:
-            return try await self.objects.store(wanted, body, ttl: try query.duration("ttl"), location: nil)
-        case .delete: return try await self.objects.delete(wanted)
-        default: throw Self.notAllowed("GET, HEAD, PUT, POST, DELETE")
-        }
+        if Self.isRead(request) { return try await self.objects.read(wanted) }
+        if request.method == .delete { return try await self.objects.delete(wanted) }
+        return try await self.objects.store(wanted, body, ttl: try query.duration("ttl"), location: nil)
     }
 
     private func typed(
         _ name: ObjectName, _ type: DataType, _ query: Query, _ request: Request, _ body: ByteBuffer
     ) async throws -> Answer {
+        try Self.checkMethod(of: request, [.get, .head, .post, .delete])
         let wanted = try ObjectRequest(name, query, request.headers, self.limits)
         guard request.method != .post || query.bytes("ttl") == nil else {
             throw Refusal.badRequest(
@@ -178,15 +171,14 @@ struct HTTPRoutes: Sendable {
                 try: "omit ttl, and set the bucket property ttl_s instead")
         }
         switch (request.method, type) {
-        case (.get, .counters), (.head, .counters): return try await self.objects.count(wanted)
-        case (.get, _), (.head, _): return try await self.objects.show(type, wanted)
         case (.post, .counters): return try await self.objects.add(body, to: wanted)
         case (.post, _): return try await self.objects.change(type, body, wanted)
         case (.delete, _):
             // Types share their buckets here and not in Riak, so whoever clears one must not take the others along. Reading refuses those.
             _ = try await type == .counters ? self.objects.count(wanted) : self.objects.show(type, wanted)
             return try await self.objects.delete(wanted)
-        default: throw Self.notAllowed("GET, HEAD, POST, DELETE")
+        case (_, .counters): return try await self.objects.count(wanted)
+        default: return try await self.objects.show(type, wanted)
         }
     }
 
@@ -231,6 +223,12 @@ struct HTTPRoutes: Sendable {
     }
 
     private static func isRead(_ request: Request) -> Bool { request.method == .get || request.method == .head }
+
+    private static func checkMethod(of request: Request, _ allowed: [HTTPRequest.Method]) throws(Refusal) {
+        guard allowed.contains(request.method) else {
+            throw Self.notAllowed(allowed.map(\.rawValue).joined(separator: ", "))
+        }
+    }
 
     private static func notAllowed(_ methods: String) -> Refusal {
         var refusal = Refusal(

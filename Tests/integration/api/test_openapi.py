@@ -95,3 +95,25 @@ def test_every_served_path_is_described(description, allowed):
     paths = [path for path in paths if not re.match(r"/types/\w+/riak", path)]
     assert {"/v1/usage", "/v1/repair/x", "/openapi.json", "/types/maps/buckets/x/datatypes/x"} <= set(paths)
     assert [path for path in paths if not is_described(path) and allowed(path)] == []
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "body", "status"),
+    [
+        ("PATCH", "/buckets/b/keys/k?r=0", None, 405),
+        ("PUT", "/buckets/b/counters/k?r=0", "1", 405),
+        ("GET", "/riak/b?keys=true&props=maybe", None, 400),
+        ("GET", "/riak/b?encoding=other", None, 400),
+        ("POST", "/buckets/b/counters/k", "1 2", 400),
+        ("GET", "/v1/ring?bucket=", None, 400),
+        ("GET", "/v1/ring?key=k&primaries=maybe", None, 400),
+        ("POST", "/v1/repair?partition=0&dry_run=true", '{"partition":-1}', 400),
+        ("POST", "/buckets/b/counters/k", '{"increment":5,"decrement":3}', 400),
+        ("POST", "/buckets/b/counters/k?timeout=20000", '{"increment":5,"comment":"ignored"}', 204),
+        ("POST", "/types/maps/buckets/b/datatypes/m", '{"update":{"n_counter":{"increment":5,"decrement":3}}}', 400),
+        ("POST", "/types/maps/buckets/b/datatypes/m", '{"update":{"n_counter":{"decrement":-9223372036854775808}}}', 400),
+    ],
+)
+def test_requests_are_judged_as_the_description_says(node, method, path, body, status):
+    response = node.http(method, path, body)
+    assert response.status == status, response.text
