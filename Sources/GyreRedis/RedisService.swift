@@ -59,8 +59,6 @@ package final class RedisService {
     let watches = Watches()
     /// The entries of `SLOWLOG`.
     package let slowLog = SlowLog()
-    /// Nil unless `CLIENT PAUSE` is in effect.
-    var pause: ClientPause?
     private(set) lazy var scripts = ScriptStore(self)
     private(set) lazy var functions = FunctionStore(self)
     private(set) lazy var blocked = BlockedClients(self)
@@ -99,10 +97,10 @@ package final class RedisService {
 
     /// Whether a stop now would leave a transaction partly written.
     package var isAmidWrites: Bool { self.outliving > 0 || self.executor.isAmidCommit }
-    /// How many clients wait in commands such as `BLPOP`, or for the end of a pause.
-    package var blockedCount: Int { self.blocked.count + (self.pause?.waiting.count ?? 0) }
-    /// Whether `CLIENT PAUSE` is in effect, so that connections must ask `Client.waitsForPause` before each command.
-    package var isPaused: Bool { self.pause != nil }
+    /// How many clients wait in commands such as `BLPOP`.
+    package var blockedCount: Int { self.blocked.count }
+    /// The lines of `INFO clients` about the keys that those clients wait for.
+    package var blockedKeyStats: [String] { self.blocked.keyStats }
     /// What `CONFIG GET notify-keyspace-events` shows.
     package var notificationSetting: String { self.notifications.setting.text }
     /// Whether anybody in the cluster is known to have subscribed to anything.
@@ -153,6 +151,8 @@ package final class RedisService {
         guard !self.executor.owns(change.id) else { return }
         if case .members(let kind) = change.kind, kind.isQueue || kind == .stream {
             self.blocked.onFilled([change.name])
+        } else {
+            self.blocked.wakeReaders(of: change.name)
         }
         self.notifications.send(change)
     }

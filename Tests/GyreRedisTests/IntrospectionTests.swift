@@ -1,4 +1,4 @@
-import GyreMessages
+import GyreBase
 import GyreRedis
 import GyreSimulator
 import Testing
@@ -49,6 +49,31 @@ struct IntrospectionTests {
         let cluster = try RedisCluster()
         let reply = try cluster.ask(cluster.connect(), ["\(command) help"])
         #expect(reply.contains(" +\(command) <subcommand> ") && reply.hasSuffix(" +HELP"), "\(reply)")
+    }
+
+    /// The simulator has no `ACL` handler, and cluster mode is off.
+    @Test func everyListedSubcommandHasAHandler() throws {
+        let cluster = try RedisCluster()
+        let names = try cluster.ask(cluster.connect(), ["COMMAND LIST"]).split(separator: " ").map(String.init)
+        #expect(Set(CommandTable.subcommands).isSubset(of: names))
+        for name in names where name.contains("|") && !name.hasPrefix("acl|") && !name.hasPrefix("cluster|") {
+            let words = name.split(separator: "|").joined(separator: " ")
+            let replies = try (0...3).map { count in
+                try cluster.ask(cluster.connect(), [words + String(repeating: " 1", count: count)])
+            }
+            #expect(replies.contains { !$0.contains("wrong number of arguments") }, "\(name)")
+        }
+    }
+
+    @Test(arguments: [("SET s v", "-WRONGTYPE"), ("FLUSHDB", "-NOGROUP")])
+    func aBlockedConsumerFailsWhenItsStreamIsRemoved(command: String, error: String) throws {
+        let cluster = try RedisCluster()
+        let consumer = cluster.connect()
+        try cluster.send(consumer, "XGROUP CREATE s g $ MKSTREAM", "XREADGROUP GROUP g c BLOCK 0 STREAMS s >")
+        #expect(consumer.take() == "+OK")
+        try cluster.ask(cluster.connect(), [command])
+        try cluster.wait(.milliseconds(100))
+        #expect(consumer.take().hasPrefix(error))
     }
 
     @Test func subcommandsAreListedAndKeysHaveFlags() throws {

@@ -59,8 +59,6 @@ package final class Client {
     package internal(set) var outliving = 0 { didSet { self.service.outliving += self.outliving - oldValue } }
     /// What it waits for with a command such as `BLPOP`.
     var blocked: BlockedClient?
-    /// Whether its next command waits for the end of a `CLIENT PAUSE`.
-    var isPaused = false
     /// Whether the client has said that it has no more to say.
     private(set) var hasLeft = false
     /// What it has subscribed to; nil if it never has.
@@ -93,7 +91,7 @@ package final class Client {
     package var isIdle: Bool {
         self.pipeline.isEmpty && self.state.queue == nil && self.state.watch == nil && !self.state.isSilent
             && !self.isSubscribed && self.service.monitors.isEmpty && self.tracker == nil
-            && !self.service.slowLog.recordsCommands
+            && self.service.slowLog.thresholdMicroseconds != 0
     }
 
     // MARK: - Commands
@@ -310,14 +308,10 @@ package final class Client {
     package func leave() {
         self.hasLeft = true
         self.blocked?.leave()
-        self.abandonPausedCommand()
     }
 
     /// Lets a blocked client look a last time; the node stops.
-    package func hurry() {
-        self.blocked?.hurry()
-        self.abandonPausedCommand()
-    }
+    package func hurry() { self.blocked?.hurry() }
 
     /// Ends the wait of a blocked client.
     package func unblock(with reply: Reply) { self.blocked?.dismiss(with: reply) }
@@ -330,7 +324,6 @@ package final class Client {
         (self.connection, self.hasLeft, self.state.queue, self.state.watch) = (nil, true, nil, nil)
         self.chargeQueue()
         self.blocked?.cancel()
-        self.abandonPausedCommand()
         self.service.clusterMode.removeListener(self)
         if self.outliving == 0 { self.dropPending() }
     }

@@ -29,8 +29,7 @@ package enum CommandTable {
     /// The categories that do not follow from a row, as Redis has them.
     private static let further: [(category: String, names: [Substring])] = {
         let admin =
-            "acl config slowlog latency module monitor role client|kill client|list client|unblock client|no-evict "
-            + "client|pause client|unpause"
+            "acl config slowlog latency module monitor role client|kill client|list client|unblock client|no-evict"
         return [("admin", admin), ("dangerous", admin + " flushall flushdb info keys restore restore-asking")]
             .map { ($0, $1.split(separator: " ")) }
             + ["set", "sortedset", "list", "dangerous"].map { ($0, ["sort", "sort_ro"]) }
@@ -39,7 +38,7 @@ package enum CommandTable {
     /// The subcommands whose categories are not those of their commands.
     package static let subcommands = [
         "acl|cat", "acl|genpass", "acl|whoami", "client|kill", "client|list", "client|no-evict", "client|unblock",
-        "client|pause", "client|unpause", "function|load", "function|delete", "function|flush", "function|restore",
+        "function|load", "function|delete", "function|flush", "function|restore",
     ]
 
     /// All that rules may name.

@@ -40,7 +40,6 @@ enum Connections {
                 let subcommand = arguments.keyword(1)
                 // In a transaction these would take effect only after its reads.
                 if subcommand == "TRACKING" || subcommand == "CACHING" { flags.insert(.noMulti) }
-                if subcommand == "PAUSE" || subcommand == "UNPAUSE" { flags.insert(.admin) }
             },
             handler: .client(Self.client)),
         .client("command", arity: -1, [.anytime, .container]) { arguments, _ in try CommandTable.describe(arguments) },
@@ -86,8 +85,6 @@ enum Connections {
             let text = String(buffer: try Self.clientName(arguments[3], called: arguments.shown(2, 8)))
             if isName { client.state.library.name = text } else { client.state.library.version = text }
         case ("NO-EVICT", 3), ("NO-TOUCH", 3): _ = try arguments.isFirst(of: ("ON", "OFF"), at: 2)
-        case ("PAUSE", 3...4): try ClientPause.begin(arguments, client.service)
-        case ("UNPAUSE", 2): client.service.pause?.end()
         case ("MAINT_NOTIFICATIONS", 3...): try ClusterCommands.chooseNotifications(arguments, client)
         case ("REPLY", 3): try client.state.chooseReplies(arguments.keyword(2))
         case ("TRACKING", 3...): return try client.setTracking(arguments)

@@ -102,6 +102,7 @@ final class Flush {
         if case .error(let reason) = reply, self.walk != nil {
             self.service.host.warn("FLUSHDB or FLUSHALL did not finish; run the command again", reason: reason)
         }
+        self.service.blocked.onFlush(of: self.buckets)
         self.done(reply)
     }
 }

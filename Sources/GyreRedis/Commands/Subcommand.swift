@@ -29,14 +29,12 @@ struct Subcommand {
         LIST [TYPE <type>|ID <id> ...]
         NO-EVICT ON|OFF
         NO-TOUCH ON|OFF
-        PAUSE <milliseconds> [WRITE|ALL]
         REPLY ON|OFF|SKIP
         SETINFO LIB-NAME|LIB-VER <value>
         SETNAME <name>
         TRACKING ON|OFF [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN|OPTOUT] [NOLOOP]
         TRACKINGINFO
         UNBLOCK <id> [TIMEOUT|ERROR]
-        UNPAUSE
         """,
         "cluster": """
         INFO

@@ -81,7 +81,6 @@ package struct QueuedCommands {
     /// The database that a `SELECT` among them goes to: what follows needs its permissions there.
     package fileprivate(set) var bucket: ByteBuffer?
 
-    var calls: [Call] { self.commands }
     /// How many there are.
     package var count: Int { self.commands.count }
 

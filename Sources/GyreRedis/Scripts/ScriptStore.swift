@@ -68,20 +68,6 @@ final class ScriptStore {
         self.known[hash]?.storedAt.map { self.service.host.instant.since($0) < Self.trustSpan } ?? false
     }
 
-    /// Whether a script has the flag `no-writes`, as far as this node can tell without reading from other nodes.
-    func isKnownNotToWrite(_ kind: Script.Kind, _ text: ByteBuffer) -> Bool {
-        let body: ByteBuffer?
-        switch kind {
-        case .body: body = text
-        case .hash:
-            body = self.known[String(decoding: text.readableBytesView.prefix(64), as: UTF8.self).lowercased()]?.body
-        case .function: body = nil
-        }
-        // A script with an invalid `#!` line gets its error when it is run.
-        guard let body, let source = try? ScriptSource(body, hash: "") else { return false }
-        return source.writes == false
-    }
-
     /// Forgets what is known here.
     func forget() {
         (self.known, self.hashes, self.bytes) = ([:], [:], 0)

@@ -105,7 +105,7 @@ struct Info {
             "watching_clients:\(clients.count { $0.state.watchedKeyCount > 0 })",
             "total_watched_keys:\(clients.reduce(0) { $0 + $1.state.watchedKeyCount })",
             "gyre_connections:\(self.shell.connections.count)",
-        ]
+        ] + self.shell.redis.blockedKeyStats
     }
 
     private var memory: [String] {

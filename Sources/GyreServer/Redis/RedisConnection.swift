@@ -206,11 +206,6 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
                 guard try self.parser.next() else {
                     return self.isInputClosed ? self.endAfterReplies() : self.watchCommand()
                 }
-                if self.shell.redis.isPaused,
-                    self.client.waitsForPause(CommandTable.find(self.parser.name), self.parser.arguments)
-                {
-                    return self.pauseReading()
-                }
                 self.runCommand()
                 if self.parser.bytesHeld > 0, self.shell.isTurnOver { self.readOnLater() }
             }

@@ -91,7 +91,6 @@ package final class SimConnection {
             self.isAwake = false
             while !self.client.isHeldUp, (try? self.parser.next()) == true {
                 let (command, arguments) = (CommandTable.find(self.parser.name), self.parser.arguments)
-                if self.client.waitsForPause(command, arguments) { break }
                 self.parser.consume()
                 self.client.begin(command, at: self.host.instant)
                 self.client.hasMoreInput = self.parser.bytesHeld > 0

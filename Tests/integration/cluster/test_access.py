@@ -54,7 +54,7 @@ def heard(subscriber, ops):
 def test_messages_and_scripts_need_a_grant(node):
     node.add_user("nobody", "read,write:carts")
     node.add_user("reader", "read:redis:3")
-    of_all = "SCRIPT FLUSH|SLOWLOG RESET|CLIENT PAUSE 1|CLIENT UNPAUSE|CONFIG SET slowlog-max-len 1|PUBLISH __keyevent@3__:expired k|PUBLISH __keyspace@3__:k del"
+    of_all = "SCRIPT FLUSH|SLOWLOG RESET|CONFIG SET slowlog-max-len 1|PUBLISH __keyevent@3__:expired k|PUBLISH __keyspace@3__:k del"
     of_grants = "PUBLISH news x|PUBSUB CHANNELS|SCRIPT LOAD return|CONFIG SET notify-keyspace-events gxKE|PSUBSCRIBE *"
     expect_permissions(node.client("nobody"), "PING|SLOWLOG LEN", f"{of_all}|{of_grants}|SUBSCRIBE news")
     expect_permissions(node.client("reader"), of_grants, "")
@@ -68,12 +68,12 @@ def test_slow_log_shows_arguments_only_to_users_who_may_monitor(node):
     node.add_user("clerk", "read,write:redis")
     auditor = node.client("auditor")
     clerk = node.client("clerk")
-    assert auditor("CONFIG", "SET", "slowlog-log-slower-than", 0) == "OK"
+    assert auditor("CONFIG", "SET", "slowlog-log-slower-than", 0, "slowlog-max-len", 50) == "OK"
+    assert auditor("CONFIG", "GET", "slowlog-*") == ["slowlog-log-slower-than", "0", "slowlog-max-len", "50"]
     assert clerk("SET", "salary", "1000") == "OK"
     assert ["SET", "salary", "1000"] in [entry[3] for entry in auditor("SLOWLOG", "GET")]
     assert ["SET"] in [entry[3] for entry in clerk("SLOWLOG", "GET")]
     assert "salary" not in str(clerk("SLOWLOG", "GET"))
-    assert auditor("CONFIG", "SET", "slowlog-log-slower-than", -1) == "OK"
 
 
 def test_subscribers_are_notified_only_of_keys_that_they_may_read(node):

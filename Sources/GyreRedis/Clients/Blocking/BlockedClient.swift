@@ -96,6 +96,9 @@ final class BlockedClient: Work {
     /// There may be something to take.
     func wake() { if self.isLooking { self.isWoken = true } else if self.done != nil { self.look() } }
 
+    /// Whether it waits in `XREADGROUP`.
+    var readsAsGroup: Bool { self.call.command.name == "xreadgroup" }
+
     /// Whether its timeout has expired.
     func isDue(at now: Instant) -> Bool { self.deadline.map { now >= $0 } ?? false }
 

@@ -44,6 +44,13 @@ final class BlockedClients {
     /// Whether a client waits to pop from the key.
     func isAwaited(_ name: ObjectName) -> Bool { self.waiting[name] != nil }
 
+    /// How many keys have blocked clients, and how many of them have a client that fails if the key is deleted.
+    var keyStats: [String] {
+        let all = Set(self.waiting.keys).union(self.readers.keys).count
+        let withGroups = self.readers.values.count { $0.contains(where: \.readsAsGroup) }
+        return ["total_blocking_keys:\(all)", "total_blocking_keys_on_nokey:\(withGroups)"]
+    }
+
     func add(_ client: BlockedClient) {
         self.count += 1
         for name in client.streams where self.readers[name]?.last !== client {
@@ -120,9 +127,19 @@ final class BlockedClients {
     }
 
     private func wakeAfterFill(_ name: ObjectName) {
-        for client in self.readers[name] ?? [] { client.wake() }
+        self.wakeReaders(of: name)
         self.lengths.noteFilled(name)
         self.wake(name)
+    }
+
+    /// Wakes the clients that read a stream, which may have been changed, replaced or deleted.
+    func wakeReaders(of name: ObjectName) {
+        for client in self.readers[name] ?? [] { client.wake() }
+    }
+
+    /// These buckets were flushed, so their consumer groups are gone.
+    func onFlush(of buckets: [ByteBuffer]) {
+        for name in self.readers.keys.sorted() where buckets.contains(name.bucket) { self.wakeReaders(of: name) }
     }
 
     /// Forgets what is out of date.
