@@ -73,6 +73,12 @@ package final class SimConnection {
             .joined(separator: " ")
     }
 
+    /// The same as values.
+    package func takeReplies() -> [Reply] {
+        defer { _ = self.take() }
+        return self.replies
+    }
+
     /// How many replies and messages have come since the last `take`.
     package var replyCount: Int { self.replies.count }
 

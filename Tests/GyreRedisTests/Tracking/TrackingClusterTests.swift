@@ -1,0 +1,202 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreSimulator
+import NIOCore
+import Testing
+
+@Suite("Invalidations across nodes")
+struct TrackingClusterTests {
+    /// Five nodes, the owners of the key `k`, and the other nodes.
+    private struct Fixture {
+        let cluster: RedisCluster
+        let owners: [Int]
+        let others: [Int]
+
+        init(isStrict: Bool = false) throws {
+            self.cluster = try RedisCluster(nodes: 5, format: .newest, spares: 1, isStrict: isStrict)
+            let owners = self.cluster.owners(of: try name("k"))
+            self.owners = owners
+            self.others = (0..<5).filter { !owners.contains($0) }
+        }
+    }
+
+    @Test(arguments: ["", "BCAST"], [false, true])
+    func aWriteThroughAnyNodeInvalidatesOnce(mode: String, isStrict: Bool) throws {
+        let cluster = try Fixture(isStrict: isStrict).cluster
+        let clients = try (0..<5).map { try cluster.track(mode, at: $0) }
+        let writes = ["SET k 1", "INCR k", "MSET k 1 k 2", "DEL k", "EVAL \"SET k 7\" 2 k j"]
+        for (node, write) in writes.enumerated() {
+            for client in clients { try cluster.ask(client, ["GET k"]) }
+            try cluster.write(write, at: node)
+            for client in clients { #expect(client.take() == invalidation("k"), "\(write)") }
+        }
+        for client in clients { try cluster.ask(client, ["GET k"]) }
+        let id = RequestID(client: 7, sequence: 1)
+        _ = try cluster.ask(.put(PutRequest(id: id, name: try name("k"), seen: .overwrite, value: ByteBuffer())))
+        for client in clients { #expect(try cluster.messages(on: client) == invalidation("k")) }
+    }
+
+    @Test func aLateReplicaDoesNotInvalidateTheNewValue() throws {
+        let fixture = try Fixture()
+        let cluster = fixture.cluster
+        let client = try cluster.track(at: fixture.owners[0])
+        cluster.holdMessages(from: fixture.owners[2], to: fixture.owners[0], for: .milliseconds(150))
+        try cluster.ask(client, ["SET k new"])
+        #expect(try cluster.ask(client, ["GET k"]) == "$3 new")
+        #expect(try cluster.messages(on: client, after: 500) == "")
+    }
+
+    @Test(arguments: ["", "BCAST"])
+    func aRepeatedReadOfTheOldValueIsInvalidatedAgain(mode: String) throws {
+        let fixture = try Fixture()
+        let cluster = fixture.cluster
+        let writer = fixture.owners[2]
+        try cluster.write("SET k old")
+        let client = try cluster.track(mode, at: fixture.others[0])
+        try cluster.ask(client, ["GET k"])
+        for owner in fixture.owners[..<2] { cluster.holdMessages(from: writer, to: owner, for: .milliseconds(400)) }
+        _ = cluster.begin("SET k new", at: writer)
+        #expect(try cluster.messages(on: client, after: 200) == invalidation("k"))
+        #expect(try cluster.ask(client, ["GET k"]) == "$3 old")
+        #expect(try cluster.messages(on: client, after: 1_000).hasPrefix(invalidation("k")))
+    }
+
+    @Test(arguments: ["", "BCAST"])
+    func keysAndFieldsExpire(mode: String) throws {
+        let fixture = try Fixture()
+        let cluster = fixture.cluster
+        try cluster.write("SET k v PX 2000")
+        try cluster.write("HSET h short 1 long 2")
+        try cluster.write("HPEXPIRE h 4000 FIELDS 1 short")
+        let client = try cluster.track(mode, at: fixture.others[0])
+        // In BCAST mode, the values may be read on any connection.
+        try cluster.ask(mode.isEmpty ? client : cluster.connect(fixture.others[1]), ["GET k", "HGETALL h"])
+        #expect(try cluster.messages(on: client, after: 1_000) == "")
+        #expect(try cluster.messages(on: client, after: 1_500) == invalidation("k"))
+        #expect(try cluster.messages(on: client, after: 2_000) == invalidation("h"))
+    }
+
+    @Test func aFlushOnAnotherNodeInvalidatesEverything() throws {
+        let cluster = try Fixture().cluster
+        try cluster.write("SET k v")
+        let client = try cluster.track()
+        try cluster.ask(client, ["GET k"])
+        try cluster.write("FLUSHALL", at: 3)
+        #expect(client.take() == invalidationOfAll)
+    }
+
+    @Test func aWriteInAnotherRegionInvalidates() throws {
+        let regions = try LinkedRegions.linked([1, 1])
+        let client = regions.clusters[1].connect()
+        client.send(["HELLO 3", "CLIENT TRACKING ON", "GET k"])
+        try regions.wait(.seconds(1))
+        #expect(client.take().hasSuffix("+OK _"))
+        _ = try regions.ask(["SET k v"], in: 0)
+        try regions.wait(.seconds(2))
+        #expect(client.take() == invalidation("k"))
+    }
+
+    enum Fault: CaseIterable { case lostReport, closedLink, silentPeer, deadPeer, isolation, join }
+
+    @Test(arguments: Fault.allCases)
+    func aFaultInvalidatesEverything(fault: Fault) throws {
+        let fixture = try Fixture()
+        let cluster = fixture.cluster
+        let node = fixture.others[0]
+        let owner = fixture.owners[0]
+        let client = try cluster.track(at: node)
+        #expect(try cluster.messages(on: client, after: 5_000) == "")
+        switch fault {
+        case .lostReport:
+            cluster.dropMessages(from: owner, to: node, true)
+            try cluster.write("SET k v", at: owner)
+            cluster.dropMessages(from: owner, to: node, false)
+        case .closedLink: try cluster.closeLink(node, owner)
+        case .silentPeer: cluster.pause(owner, for: .seconds(20))
+        case .deadPeer: try cluster.kill(owner)
+        case .isolation: cluster.isolate([node])
+        case .join: try cluster.beginJoin()
+        }
+        #expect(try cluster.messages(on: client, after: 4_100).hasPrefix(invalidationOfAll))
+    }
+
+    @Test func aDeadNodeDoesNotPreventCaching() throws {
+        let fixture = try Fixture()
+        let cluster = fixture.cluster
+        try cluster.kill(fixture.owners[0])
+        try cluster.pass(.seconds(10))
+        let client = try cluster.track(at: fixture.others[0])
+        try cluster.ask(client, ["GET k"])
+        #expect(try cluster.messages(on: client, after: 5_000) == "")
+        try cluster.write("SET k v", at: fixture.others[1])
+        #expect(client.take() == invalidation("k"))
+    }
+
+    @Test func anOlderNodeRefusesTrackingAndEmptiesCaches() throws {
+        let cluster = try RedisCluster(nodes: 3)
+        let client = try cluster.track()
+        try cluster.kill(2)
+        try cluster.start(2, format: .backupCuts)
+        try cluster.pass(.seconds(5))
+        _ = client.take()
+        let refusal = try cluster.ask(cluster.connect(), ["CLIENT TRACKING ON"])
+        #expect(refusal.hasPrefix("-ERR a node runs an older version"))
+        #expect(try cluster.messages(on: client, after: 1_100).hasPrefix(invalidationOfAll))
+        try cluster.kill(2)
+        try cluster.start(2, format: .tracking)
+        _ = try cluster.messages(on: client, after: 5_000)
+        #expect(try cluster.messages(on: client, after: 3_000) == "")
+        _ = try cluster.track(at: 1)
+    }
+
+    @Test func reportsGoOnlyToNodesThatTrack() throws {
+        let fixture = try Fixture()
+        let cluster = fixture.cluster
+        try cluster.write("SET k 1")
+        try cluster.pass(.seconds(2))
+        #expect(cluster.takeTrackingMessages().isEmpty)
+        let client = try cluster.track(at: fixture.others[0])
+        _ = cluster.takeTrackingMessages()
+        try cluster.write("SET k 2")
+        // A report without events has at most 11 bytes here.
+        let reporters = cluster.takeTrackingMessages().filter { $0.bytes.count > 11 }.map(\.node)
+        #expect(reporters.sorted() == fixture.owners.sorted())
+        client.close()
+        try cluster.pass(.milliseconds(100))
+        _ = cluster.takeTrackingMessages()
+        try cluster.write("SET k 3")
+        try cluster.pass(.seconds(2))
+        #expect(cluster.takeTrackingMessages().isEmpty)
+    }
+
+    /// Nodes of different versions exchange these bytes, so they must never change.
+    @Test func theBytesOfTheMessages() throws {
+        let cluster = try RedisCluster(nodes: 2)
+        let channel = ByteBuffer(string: "\0tracking")
+        let client = try cluster.track("BCAST")
+        let first = cluster.takeTrackingMessages()
+        try #require(first.map(\.node) == [0, 1])
+        #expect(first[0].bytes == [1])
+        let stream = Array(first[1].bytes[1...8])
+        func report(_ fields: [UInt8]...) -> [UInt8] { [3] + stream + Array(fields.joined()) }
+        #expect(first[1].bytes == report([1]))
+        try cluster.write("FLUSHDB", at: 1)
+        #expect(cluster.takeTrackingMessages().map(\.bytes) == [report([2], [3])])
+        #expect(client.take() == invalidationOfAll)
+
+        let bucket: [UInt8] = [5, 114, 101, 100, 105, 115]
+        let stored: [UInt8] = [1] + bucket + [1, 97, 1, 2, 3, 4, 5, 6, 7, 8]
+        let expired: [UInt8] = [2] + bucket + [1, 98]
+        cluster.receive(ByteBuffer(bytes: report([3], stored, expired)), on: channel, at: 0)
+        let keys = try cluster.messages(on: client).split(separator: " ").filter { $0 == "a" || $0 == "b" }
+        #expect(keys == ["a", "b"])
+        // A truncated report is ignored, and the next complete one reveals the gap.
+        cluster.receive(ByteBuffer(bytes: report([4], stored).dropLast()), on: channel, at: 0)
+        cluster.receive(ByteBuffer(bytes: report([5])), on: channel, at: 0)
+        #expect(client.take() == invalidationOfAll)
+        client.close()
+        try cluster.pass(.milliseconds(50))
+        #expect(cluster.takeTrackingMessages().map(\.bytes) == [[2]])
+    }
+}
