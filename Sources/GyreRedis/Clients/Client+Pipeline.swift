@@ -72,6 +72,8 @@ extension Client {
             self.noteWaiting(command, joins: .command(row, arguments, [name]))
         }
         guard let blocker, let written = blocker.written, !isWrite, command.stages == nil else { return }
+        // A newer write may be announced to a tracking client before this reply.
+        guard self.tracker == nil else { return }
         // A `SET` that began before this read arrived may already have been replaced by another client's write.
         let hasBegunEarlier = blocker.start == nil && blocker.startedAt < command.startedAt
         if hasBegunEarlier, self.service.host.usesBallots(in: name.bucket) { return }

@@ -243,9 +243,7 @@ package final class Client {
         self.service.traffic.note(names, isWrite: isWrite)
         if isWrite { self.written.note(names) }
         if command.flags.contains(.blocking), self.filling == nil, command.flags(for: arguments).contains(.blocking) {
-            try self.block(command, arguments, names)
-            if !isWrite { self.tracker?.onUntrackableRead(of: names) }
-            return
+            return try self.block(command, arguments, names)
         }
         if command.flags.contains(.perKey), names.count > 1 || command.plain != nil {
             return try self.enter(PerKeyCommand(command, arguments, names, self))

@@ -40,6 +40,7 @@ enum Connections {
                 let subcommand = arguments.keyword(1)
                 // In a transaction these would take effect only after its reads.
                 if subcommand == "TRACKING" || subcommand == "CACHING" { flags.insert(.noMulti) }
+                if subcommand == "TRACKING" { flags.insert(.needsGrant) }
             },
             handler: .client(Self.client)),
         .client("command", arity: -1, [.anytime, .container]) { arguments, _ in try CommandTable.describe(arguments) },

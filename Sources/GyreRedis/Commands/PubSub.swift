@@ -67,8 +67,8 @@ final class Subscriber {
     /// How many of them are to shard channels, which replies count apart.
     fileprivate var shards = 0
     fileprivate var isMonitor = false
-    /// Whether it may get the messages of `CLIENT TRACKING`.
-    fileprivate var getsInvalidations = false
+    /// How many trackers may send it messages.
+    fileprivate var invalidationSources = 0
     fileprivate var reservation: Reservation
     /// How many replies that a message must not come before or into have begun, and how many of those are sent.
     fileprivate var holdsBegun = 0
@@ -104,11 +104,11 @@ extension Client {
         self.releaseMessagesBehindReplies()
     }
 
-    /// Prepares the client for invalidations, which go out between replies, as messages do.
-    func acceptInvalidations() {
+    /// A tracker begins or ceases to send the client invalidations, which go out between replies, as messages do.
+    func countInvalidationSources(_ change: Int) {
         let subscriber = self.subscriber ?? Subscriber(self.service.memory)
         self.subscriber = subscriber
-        subscriber.getsInvalidations = true
+        subscriber.invalidationSources += change
     }
 
     fileprivate func subscribe(_ arguments: Arguments, _ kind: Subscription.Kind) throws -> Reply? {
@@ -236,7 +236,7 @@ extension Client {
 
     /// Keeps messages back until a reply has gone out, if the client can get any; `releaseMessages` follows where this is true.
     func holdMessages() -> Bool {
-        guard self.isSubscribed || self.isMonitor || self.subscriber?.getsInvalidations == true else { return false }
+        guard self.isSubscribed || self.isMonitor || self.subscriber?.invalidationSources ?? 0 > 0 else { return false }
         self.subscriber?.holdsBegun += 1
         return true
     }

@@ -25,6 +25,9 @@ final class ChangeReporter {
     private static let reportBytesMax = 32 << 10
     /// The most hashes whose next field expiry is scheduled. Any other is reported as soon as it is read.
     private static let hashesMax = 65_536
+    /// The fields of a larger hash are scanned at most once in this time.
+    private static let largeHashBytes = 64 << 10
+    private static let scanPauseMilliseconds: UInt64 = 1_000
 
     private unowned let service: RedisService
     private var streams: [Stream] = []
@@ -86,7 +89,7 @@ final class ChangeReporter {
         self.isActive = isWanted
         self.service.host.reportStoredChanges(isWanted)
         if isWanted {
-            self.service.executor.onExpiringFields = { [unowned self] in self.scheduleFieldExpiry(of: $0) }
+            self.service.executor.onExpiringFields = { [unowned self] in self.onRead($0) }
         } else {
             self.service.executor.onExpiringFields = nil
             self.fieldExpiries = ExpirySchedule()
@@ -127,23 +130,42 @@ final class ChangeReporter {
         self.service.send(message.encoded, on: .tracking, to: stream.node)
     }
 
-    /// Nothing is written when a field expires, so each node reports that for the hashes that it has read or written.
-    private func scheduleFieldExpiry(of key: KeyState) {
-        if let scan = self.scans[key.name], scan.version == key.version, scan.time <= key.now, !key.isModified {
-            return
+    // MARK: - Hash fields
+
+    /// A transaction of this node has committed, and may have set the expiry of fields.
+    func onCommit(_ transaction: borrowing Transaction) {
+        guard self.isActive else { return }
+        for (name, expiry) in transaction.fieldExpiries { self.scheduleFieldExpiry(of: name, at: expiry) }
+    }
+
+    /// Nothing is written when a field expires, so each node reports that for the hashes that it has read.
+    private func onRead(_ key: KeyState) {
+        guard !key.isModified else { return }
+        if let scan = self.scans[key.name] {
+            if scan.version == key.version, scan.time <= key.now { return }
+            let nextScan = scan.time + Self.scanPauseMilliseconds
+            // A large hash that keeps changing is invalidated once more instead of being scanned for every read.
+            if key.bytes > Self.largeHashBytes, key.now < nextScan {
+                return self.scheduleFieldExpiry(of: key.name, at: nextScan)
+            }
         }
         guard let expiry = key.nextFieldExpiry else { return }
-        let name = key.name.copied
-        if self.scans[name] == nil {
-            guard self.scans.count < Self.hashesMax, self.scanBytes.grow(by: Self.scanBytes(of: name)) else {
+        self.scheduleFieldExpiry(of: key.name, at: expiry)
+        guard self.fieldExpiries.contains(key.name) else { return }
+        self.scans[key.name.copied] = Scan(version: key.version, time: key.now)
+    }
+
+    private func scheduleFieldExpiry(of name: ObjectName, at expiry: UInt64) {
+        let name = name.copied
+        if !self.fieldExpiries.contains(name) {
+            guard self.fieldExpiries.count < Self.hashesMax, self.scanBytes.grow(by: Self.scanBytes(of: name)) else {
                 // The report must follow the registration of the read that is ending now.
                 self.service.host.schedule(after: .zero) { self.report(.expired(name)) }
                 return
             }
         }
-        self.scans[name] = Scan(version: key.version, time: key.now)
         self.fieldExpiries.add(name, at: expiry)
     }
 
-    private static func scanBytes(of name: ObjectName) -> Int { name.key.readableBytes + 3 * Reservation.itemBytes }
+    private static func scanBytes(of name: ObjectName) -> Int { 2 * name.key.readableBytes + 3 * Reservation.itemBytes }
 }

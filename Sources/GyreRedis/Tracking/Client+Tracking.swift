@@ -20,7 +20,7 @@ extension Client {
         return TrackedCall(tracker, position: self.service.tracking.position, tracksReads: tracker.tracksReads)
     }
 
-    /// Whether such a command must run in the executor, because tracking has to see its keys.
+    /// Whether the command must run in the executor, because tracking has to see its keys.
     func isTracked(_ command: Command) -> Bool {
         guard let tracker = self.tracker else { return false }
         return command.flags.contains(.write) ? tracker.options.skipsOwnWrites : tracker.tracksReads
@@ -43,17 +43,15 @@ extension Client {
                 "ERR a node runs an older version that does not support CLIENT TRACKING; upgrade all nodes first")
         }
         let tracking = self.service.tracking
-        let tracker = self.tracker ?? Tracker(self, options: options)
         let wanted = options.mode == .broadcast && options.prefixes.isEmpty ? [ByteBuffer()] : options.prefixes
-        let prefixes = wanted.filter { !tracker.prefixes.contains($0) }
+        let prefixes = wanted.filter { self.tracker?.prefixes.contains($0) != true }
         guard tracking.broadcasts.hasRoom(for: prefixes) else {
             throw ReplyError("ERR the clients of a node can track at most \(Broadcasts.prefixesMax) prefixes")
         }
-        tracker.update(options)
+        let tracker = self.tracker ?? Tracker(self, options: options)
+        tracker.update(options, receiver: target ?? self)
         tracker.prefixes = (tracker.prefixes + prefixes).sorted { Collection.order($0, $1) < 0 }
         tracking.broadcasts.add(tracker, prefixes: prefixes)
-        self.acceptInvalidations()
-        target?.acceptInvalidations()
         guard self.tracker == nil else { return .ok }
         self.tracker = tracker
         let reply = self.replyLater(holdsUp: true)

@@ -8,8 +8,9 @@ extension RedisService {
         self.changeReporter.report(.stored(name, digest: digest))
     }
 
-    /// The rights of a user, or the access mode, have changed.
-    package func onRightsChange() { self.tracking.onRightsChange() }
+    /// The rights of a user, or the access mode, have changed. A client in `BCAST` mode may now have cached keys about
+    /// which it is no longer told.
+    package func onRightsChange() { self.tracking.resetBroadcasts() }
 
     /// `tracking_clients` of `INFO`.
     package var trackingClientCount: Int { self.tracking.trackers.count }

@@ -13,6 +13,9 @@ struct ReportStreams {
 
     private var streams: [NodeID: Stream] = [:]
 
+    /// The peers that report their changes, in any order.
+    var nodes: [NodeID] { Array(self.streams.keys) }
+
     /// Whether that peer is known to report its changes.
     func contains(_ node: NodeID) -> Bool { self.streams[node] != nil }
 

@@ -1,6 +1,7 @@
 import GyreBase
 import GyreData
 import GyreMessages
+import NIOCore
 
 /// The keys that the commands of a script have read and changed. Pure value.
 struct KeyUse: Sendable {
@@ -11,8 +12,11 @@ struct KeyUse: Sendable {
     mutating func note(_ flags: Command.Flags, on names: [ObjectName], in transaction: borrowing Transaction) {
         if flags.contains(.write) {
             self.changed.formUnion(transaction.namesChangedByCommand)
+        } else if flags.contains(.readsAnyKey) {
+            // Its user may read all keys of this database. The transaction may also have keys of other clients.
+            self.read.formUnion(transaction.keys.map(\.name).filter { $0.bucket == names.first?.bucket })
         } else {
-            self.read.formUnion(flags.contains(.readsAnyKey) ? transaction.keys.map(\.name) : names)
+            self.read.formUnion(names)
         }
     }
 }
@@ -28,7 +32,7 @@ final class TrackedCall {
     }
 
     let tracker: Tracker
-    /// How far tracking had come before the command read anything.
+    /// The position in the reports when the command began.
     let position: Tracking.Position
     /// False where `OPTIN` or `OPTOUT` excludes the command, and in `BCAST` mode.
     let tracksReads: Bool

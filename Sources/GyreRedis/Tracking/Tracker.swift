@@ -17,8 +17,6 @@ final class Tracker {
         var isWrite = false
         /// The number of the last command whose reply must be sent first.
         var barrier: UInt32?
-        var queuedAt = Instant.start
-        var wasSentEarly = false
 
         var bytes: Int { (self.name?.key.readableBytes ?? 0) + Reservation.itemBytes }
     }
@@ -27,8 +25,6 @@ final class Tracker {
     private static let queueBytesMax = 4 << 20
     /// The most keys in one message.
     private static let messageKeysMax = 1_024
-    /// After this long, an invalidation no longer waits for a reply, such as that of `BLPOP`.
-    private static let waitMax = TimeSpan.milliseconds(250)
     /// How long `NOLOOP` expects the announcement of an own write, and for how many keys.
     private static let ownWriteSpan = TimeSpan.seconds(1)
     private static let ownWritesMax = 1_024
@@ -36,7 +32,10 @@ final class Tracker {
 
     private weak var client: Client?
     private unowned let service: RedisService
-    var options: TrackingOptions
+    private(set) var options: TrackingOptions
+    /// The client that gets its invalidations, and the user of that client when it was chosen.
+    private weak var receiver: Client?
+    private var receiverUser: UserName?
     /// In `BCAST` mode, its prefixes in ascending order.
     var prefixes: [ByteBuffer] = []
     /// Its keys in the table, which maintains this set.
@@ -46,7 +45,7 @@ final class Tracker {
     /// False until `CLIENT TRACKING ON` is answered, and after the end.
     var isActive = false
     private(set) var isRedirectBroken = false
-    /// How often waiting invalidations were dropped, or sent before their replies.
+    /// How often waiting invalidations were dropped.
     private(set) var interruptions = 0
     /// The user under whose rights it has cached keys.
     private var user: User
@@ -64,6 +63,7 @@ final class Tracker {
         self.options = options
         self.user = client.user
         self.queued = Reservation(in: client.service.memory)
+        client.countInvalidationSources(1)
     }
 
     /// Whether the reads of the current command are tracked.
@@ -92,7 +92,7 @@ final class Tracker {
     }
 
     /// With `NOLOOP`, the client has changed a key. `isIdentifiable` is false if other work shares the write, or if its
-    /// announcement may have left the queue. Skipping an announcement could then hide the write of another client.
+    /// announcement may have been dropped. Skipping an announcement could then hide the write of another client.
     func onOwnWrite(of name: ObjectName, isIdentifiable: Bool) {
         guard self.isActive else { return }
         let isBroadcast = self.options.mode == .broadcast
@@ -139,11 +139,14 @@ final class Tracker {
 
     func end() {
         self.isActive = false
+        self.client?.countInvalidationSources(-1)
+        self.receiver?.countInvalidationSources(-1)
         self.dropQueue()
     }
 
     private func dropQueue() {
         self.interruptions += 1
+        self.ownWrites = [:]
         self.queue.removeAll()
         self.queued.bytes = 0
     }
@@ -156,7 +159,6 @@ final class Tracker {
             invalidation = Invalidation(name: nil)
         }
         invalidation.barrier = self.client?.pipeline.last?.number
-        invalidation.queuedAt = self.service.host.instant
         self.queue.append(invalidation)
         self.queued.bytes += invalidation.bytes
     }
@@ -182,20 +184,13 @@ final class Tracker {
             if self.options.mode == .broadcast, user.name != self.user.name { self.invalidateAll() }
             self.user = user
         }
-        guard let first = self.queue.first, now.since(first.queuedAt) >= Self.waitMax else { return }
-        let overdue: [Invalidation] = self.queue.filter { !$0.wasSentEarly }
-        if self.isAnswered(self.lastRead) {
-            self.dropQueue()
-        } else {
-            // They are sent again behind the reply that may carry an old value.
-            self.interruptions += 1
-            for index in self.queue.indices { self.queue[index].wasSentEarly = true }
-        }
-        self.send(overdue)
+        self.sendDue()
     }
 
     private func isAnswered(_ number: UInt32?) -> Bool {
         guard let number, let first = self.client?.pipeline.first else { return true }
+        // A blocked client has no other reply outstanding, and whatever it gets will be read later.
+        if first.isBlocking, self.client?.blocked?.isLooking == false { return true }
         return Int32(truncatingIfNeeded: first.number &- number) > 0
     }
 
@@ -238,8 +233,12 @@ final class Tracker {
         }
     }
 
-    /// `CLIENT TRACKING ON` was sent again.
-    func update(_ options: TrackingOptions) {
+    /// Applies a `CLIENT TRACKING ON`, which may be repeated.
+    func update(_ options: TrackingOptions, receiver: Client) {
+        self.receiver?.countInvalidationSources(-1)
+        receiver.countInvalidationSources(1)
+        self.receiver = receiver
+        self.receiverUser = receiver.user.name
         self.options = options
         self.isRedirectBroken = false
     }

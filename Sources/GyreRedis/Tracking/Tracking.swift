@@ -94,7 +94,7 @@ final class Tracking {
 
     /// A client is about to get the result of a read that began at `position`.
     func register(_ read: TrackedCall.Read, for tracker: Tracker, since position: Position) {
-        guard let version = read.version, position.resets == self.resets, self.hasReportingOwner(read.name) else {
+        guard let version = read.version, position.resets == self.resets, self.hasReportingMajority(read.name) else {
             return tracker.invalidate(read.name)
         }
         if let known = self.table.version(of: read.name), known != version { self.invalidate(read.name) }
@@ -103,10 +103,18 @@ final class Tracking {
         self.enforceLimits()
     }
 
-    /// Without such an owner, the key is read from hints, whose changes are not reported.
-    private func hasReportingOwner(_ name: ObjectName) -> Bool {
+    /// Whether most owners of the key report. Otherwise a read may see only hints, whose changes are not reported.
+    private func hasReportingMajority(_ name: ObjectName) -> Bool {
         let host = self.service.host
-        return host.reachableOwners(of: name).contains { $0 == host.nodeID || self.streams.contains($0) }
+        let count = host.reachableOwners(of: name).count { $0 == host.nodeID || self.streams.contains($0) }
+        return count >= min(host.majority, host.memberCount)
+    }
+
+    /// Whether so many nodes do not report that some key may lack a reporting majority.
+    private var mayLackMajority: Bool {
+        let host = self.service.host
+        let reporting = 1 + self.streams.nodes.count { host.canReach($0) }
+        return host.memberCount - reporting >= host.majority
     }
 
     func enforceLimits() {
@@ -184,8 +192,8 @@ final class Tracking {
     /// Whether the last commit has written that key. It is true once, however many commands have changed the key.
     func claimWrite(of name: ObjectName) -> Bool { self.lastWritten.remove(name) != nil }
 
-    /// A client in `BCAST` mode is no longer told about keys that its user may not read any more.
-    func onRightsChange() {
+    /// Invalidates everything for the clients in `BCAST` mode.
+    func resetBroadcasts() {
         for tracker in self.trackers where tracker.options.mode == .broadcast { tracker.invalidateAll() }
     }
 
@@ -221,6 +229,7 @@ final class Tracking {
         self.routingStamp = host.routingStamp
         if now >= self.subscribeAt {
             mayHaveMissed = self.streams.removeSilent(at: now) || mayHaveMissed || self.hasSilentPeer
+            if !mayHaveMissed, self.mayLackMajority { self.resetBroadcasts() }
             self.subscribe(at: now)
         }
         if mayHaveMissed { self.reset() }

@@ -13,6 +13,8 @@ struct RandomTrackingTests {
         let connection: SimConnection
         /// By read command.
         private(set) var cache: [String: Reply] = [:]
+        /// How often all keys were invalidated.
+        private(set) var resets = 0
         private var awaited: [String] = []
 
         init(_ mode: String, at node: Int, in cluster: RedisCluster) throws {
@@ -36,6 +38,7 @@ struct RandomTrackingTests {
                 }
                 guard case .array(let keys) = message[1] else {
                     self.cache = [:]
+                    self.resets += 1
                     continue
                 }
                 self.cache = self.cache.filter { read, _ in !keys.contains(.text(String(read.suffix(2)))) }
@@ -59,7 +62,9 @@ struct RandomTrackingTests {
             self.cluster = try RedisCluster(nodes: 5, format: .newest, isStrict: seed % 2 == 0, seed: seed)
             self.random = SeededRandom(seed: seed)
             for node in Self.trackingNodes {
-                for mode in ["", "BCAST"] { self.clients.append(try CachingClient(mode, at: node, in: self.cluster)) }
+                for mode in node == 0 ? ["", "BCAST"] : ["OPTOUT NOLOOP", "BCAST NOLOOP"] {
+                    self.clients.append(try CachingClient(mode, at: node, in: self.cluster))
+                }
             }
         }
 
@@ -78,11 +83,11 @@ struct RandomTrackingTests {
             self.writers.append(self.cluster.begin(writes[self.pick(writes.indices)], at: node))
         }
 
-        /// Short faults leave most caches in place, so that single invalidations have to be right.
-        func injectFault() throws {
+        /// Delays alone leave the caches in place, so that every single invalidation has to be right.
+        func injectFault(onlyDelays: Bool) throws {
             let sender = self.pick(0..<5)
             let receiver = (sender + self.pick(1..<5)) % 5
-            switch self.pick(0..<20) {
+            switch self.pick(onlyDelays ? 4..<20 : 0..<10) {
             case 0 where self.deadNode == nil:
                 let node = self.pick(Self.trackingNodes.upperBound..<5)
                 try self.cluster.kill(node)
@@ -113,13 +118,14 @@ struct RandomTrackingTests {
     func everyCachedValueEndsUpEqualToTheStoredOne(seed: UInt64) throws {
         let workload = try Workload(seed: seed)
         for round in 0..<6 {
+            let onlyDelays = round < 4
             for step in 0..<12 {
-                if step % 3 == 0 { try workload.injectFault() }
+                if step % 3 == 0 { try workload.injectFault(onlyDelays: onlyDelays) }
                 workload.write()
                 try workload.pass(milliseconds: 12, step: 2)
             }
             try workload.heal()
-            try workload.pass(milliseconds: 8_000, step: 20)
+            try workload.pass(milliseconds: onlyDelays ? 1_500 : 8_000, step: 20)
             // These reads repair replicas that still differ, which invalidates in turn.
             for node in 0..<5 { try workload.cluster.ask(workload.cluster.connect(node), Workload.reads) }
             try workload.pass(milliseconds: 1_500, step: 20)
@@ -129,6 +135,7 @@ struct RandomTrackingTests {
             let stored = Dictionary(uniqueKeysWithValues: zip(Workload.reads, reader.takeReplies()))
             for client in workload.clients {
                 #expect(client.cache == stored, "round \(round), node \(client.node)")
+                if onlyDelays { #expect(client.resets == 0, "round \(round)") }
             }
         }
     }

@@ -45,6 +45,8 @@ struct TrackingClusterTests {
         try cluster.ask(client, ["SET k new"])
         #expect(try cluster.ask(client, ["GET k"]) == "$3 new")
         #expect(try cluster.messages(on: client, after: 500) == "")
+        try cluster.write("SET k newer")
+        #expect(client.take() == invalidation("k"))
     }
 
     @Test(arguments: ["", "BCAST"])
@@ -60,6 +62,53 @@ struct TrackingClusterTests {
         #expect(try cluster.messages(on: client, after: 200) == invalidation("k"))
         #expect(try cluster.ask(client, ["GET k"]) == "$3 old")
         #expect(try cluster.messages(on: client, after: 1_000).hasPrefix(invalidation("k")))
+    }
+
+    /// The reply to `GET k` waits behind a slow read, and `k` changes meanwhile.
+    @Test(arguments: ["", "BCAST"], [false, true])
+    func anInvalidationDoesNotOvertakeAnOldValue(mode: String, thenBlocks: Bool) throws {
+        let fixture = try Fixture()
+        let cluster = fixture.cluster
+        let node = fixture.owners[0]
+        let candidate = try (0..<1_000).map { "slow\($0)" }.first { !cluster.owners(of: try name($0)).contains(node) }
+        let slow = try #require(candidate)
+        try cluster.write("SET k old")
+        let client = try cluster.track(mode, at: node)
+        let slowOwners = cluster.owners(of: try name(slow))
+        for first in slowOwners {
+            for second in slowOwners where second != first {
+                cluster.holdMessages(from: first, to: second, for: .milliseconds(600))
+            }
+        }
+        client.send(["GET \(slow)", "GET k"] + (thenBlocks ? ["BLPOP jobs 0"] : []))
+        try cluster.pass(.milliseconds(30))
+        _ = cluster.begin("SET k new", at: node)
+        #expect(try cluster.messages(on: client, after: 400) == "")
+        #expect(try cluster.messages(on: client, after: 1_000).hasPrefix("_ $3 old \(invalidation("k"))"))
+    }
+
+    @Test func aReportDuringTheReadIsNotMissed() throws {
+        let fixture = try Fixture()
+        let cluster = fixture.cluster
+        try cluster.write("SET k old")
+        let client = try cluster.track(at: fixture.others[0])
+        // The script has read the key, and registers it only when it ends.
+        try cluster.send(client, "EVAL_RO \"GET k;SLEEP 500\" 1 k")
+        try cluster.write("SET k new")
+        let received = try cluster.messages(on: client, after: 1_000)
+        #expect(received.contains("old"))
+        #expect(received.hasSuffix(invalidation("k")))
+    }
+
+    @Test func nothingStaysCachedWhileMostOwnersAreDown() throws {
+        let fixture = try Fixture()
+        let cluster = fixture.cluster
+        for owner in fixture.owners[..<2] { try cluster.kill(owner) }
+        try cluster.pass(.seconds(10))
+        let listener = try cluster.track("BCAST", at: fixture.others[0])
+        let client = try cluster.track(at: fixture.others[0])
+        #expect(try cluster.ask(client, ["GET k"]) == "_ \(invalidation("k"))")
+        #expect(try cluster.messages(on: listener, after: 1_100).hasPrefix(invalidationOfAll))
     }
 
     @Test(arguments: ["", "BCAST"])
@@ -97,7 +146,7 @@ struct TrackingClusterTests {
         #expect(client.take() == invalidation("k"))
     }
 
-    enum Fault: CaseIterable { case lostReport, closedLink, silentPeer, deadPeer, isolation, join }
+    enum Fault: CaseIterable { case lostReport, clockStep, closedLink, silentPeer, deadPeer, isolation, join }
 
     @Test(arguments: Fault.allCases)
     func aFaultInvalidatesEverything(fault: Fault) throws {
@@ -112,6 +161,7 @@ struct TrackingClusterTests {
             cluster.dropMessages(from: owner, to: node, true)
             try cluster.write("SET k v", at: owner)
             cluster.dropMessages(from: owner, to: node, false)
+        case .clockStep: cluster.moveClocks(by: .seconds(-5))
         case .closedLink: try cluster.closeLink(node, owner)
         case .silentPeer: cluster.pause(owner, for: .seconds(20))
         case .deadPeer: try cluster.kill(owner)

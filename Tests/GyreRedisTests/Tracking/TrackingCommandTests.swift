@@ -57,6 +57,32 @@ struct TrackingCommandTests {
         #expect(client.take() == invalidation("k"))
     }
 
+    @Test(arguments: [
+        ["XADD k * f v", "XREAD BLOCK 0 STREAMS k 0", "XADD k * f w"],
+        ["RPUSH l 1 | SET k1 a", "SORT_RO l GET k*", "SET k1 b"],
+        ["SETRANGE k 2000000 a", "STRLEN k", "APPEND k b"],
+        ["ZADD k 1 a", "ZSCORE k a", "ZINCRBY k 1 a"],
+    ])
+    func otherTypesAreTracked(commands: [String]) throws {
+        try self.converse(commands[0], on: self.cluster.connect())
+        let client = try self.cluster.track()
+        try self.converse(commands[1], on: client)
+        #expect(try self.cluster.messages(on: client) == "")
+        try self.cluster.write(commands[2])
+        #expect(client.take() == invalidation(String(commands[2].split(separator: " ")[1])))
+    }
+
+    @Test func aFullQueueBecomesOneInvalidationOfEverything() throws {
+        let client = try self.cluster.track("BCAST")
+        try self.cluster.send(client, "EVAL \"SLEEP 2000\" 0")
+        let padding = String(repeating: "x", count: 4_000)
+        try self.cluster.ask(self.cluster.connect(), (0..<1_030).map { "SET \($0)\(padding) v" })
+        try self.cluster.pass(.seconds(3))
+        let messages = client.takeReplies().dropFirst()
+        #expect(messages.first == .push([.text("invalidate"), .null]))
+        #expect(messages.count == 2)
+    }
+
     @Test func databasesAreTrackedSeparately() throws {
         let client = try self.cluster.track()
         try self.converse("SELECT 3 | GET k", on: client)
@@ -104,11 +130,16 @@ struct TrackingCommandTests {
         let id = try self.cluster.ask(target, ["CLIENT ID"]).dropFirst()
         try self.converse("SUBSCRIBE __redis__:invalidate", on: target)
         let client = try self.cluster.track("REDIRECT \(id)")
-        try self.converse("MGET a b", on: client)
+        try self.converse("MGET a b c", on: client)
         try self.cluster.write("SET a 1")
         #expect(target.take() == "*3 $7 message $20 __redis__:invalidate *1 $1 a")
-        target.close()
+        target.client.user = User(try UserName("eve"))
         try self.cluster.write("SET b 1")
+        #expect(target.take() == "")
+        #expect(client.take() == ">2 $21 tracking-redir-broken :\(id)")
+        try self.converse("GET b", on: client)
+        target.close()
+        try self.cluster.write("SET b 2")
         #expect(client.take() == ">2 $21 tracking-redir-broken :\(id)")
         #expect(client.client.trackingFlags == "tR")
     }

@@ -37,12 +37,12 @@ def wait_until_cached(client, node, key, value):
     observer = node.client()
 
     def is_cached():
-        def commands():
-            return [line for line in observer("CLIENT", "LIST").splitlines() if "flags=t" in line]
-
         client.get(key)
         client.ping()
-        return client.get(key) == value and all("cmd=ping" in line for line in commands())
+        if client.get(key) != value:
+            return False
+        (line,) = [line for line in observer("CLIENT", "LIST").splitlines() if "flags=t" in line]
+        return "cmd=ping" in line
 
     until(is_cached, f"{key} is cached as {value}")
 
@@ -71,9 +71,14 @@ def test_writes_through_every_protocol_reach_the_cache(nodes):
 
 def test_fields_expire_in_the_cache(nodes):
     writer = nodes[1].client()
-    served(lambda: writer("HSET", "fields", "short", 1, "long", 2))
+    served(lambda: writer("HSET", "fields", "long", 2))
     with caching_client(nodes[0]) as client:
-        assert served(lambda: writer("HPEXPIRE", "fields", 700, "FIELDS", 1, "short")) == [1]
+
+        def sees_both_fields():
+            writer.multi(["HSET", "fields", "short", 1], ["HPEXPIRE", "fields", 1000, "FIELDS", 1, "short"])
+            return client.hgetall("fields") == {"short": "1", "long": "2"}
+
+        until(sees_both_fields, "both fields are read before the expiry")
         until(lambda: client.hgetall("fields") == {"long": "2"}, "the field has expired in the cache")
 
 

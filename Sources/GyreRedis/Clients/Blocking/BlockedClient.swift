@@ -35,7 +35,7 @@ final class BlockedClient: Work {
     private let beganAt: Instant
     private var done: ((Reply?) -> Void)?
     private var cancelTimer: (() -> Void)?
-    private var isLooking = false
+    private(set) var isLooking = false
     /// Whether something was reported since its last look began.
     private var isWoken = false
     private var hasLeft = false
@@ -119,7 +119,8 @@ final class BlockedClient: Work {
     private var isGone: Bool { self.done == nil || self.hasLeft && self.hasWaited }
 
     private func readStreams() {
-        CommandWork.run(self.call.command, self.call.arguments, self.streams, self.service) { transaction in
+        CommandWork.run(self.call.command, self.call.arguments, self.streams, tracked: self.call.tracked, self.service)
+        { transaction in
             // `CommandWork` reserves the memory from here on.
             self.reservation.release()
             guard !self.isGone else { return .nullArray }
