@@ -226,7 +226,6 @@ package final class RedisService {
     private func onCommit(_ transaction: borrowing Transaction) {
         for (message, channel) in transaction.messages { self.publish(message, on: channel) }
         self.blocked.onFilled(transaction.keys.compactMap { $0.isFilled ? $0.name : nil })
-        self.changeReporter.onCommit(transaction)
         self.tracking.onCommit(transaction)
         for event in transaction.events ?? [] { self.notifications.send(event) }
     }

@@ -28,6 +28,7 @@ final class ChangeReporter {
     /// The fields of a larger hash are scanned at most once in this time.
     private static let largeHashBytes = 64 << 10
     private static let scanPauseMilliseconds: UInt64 = 1_000
+    private static let idleScanMilliseconds: UInt64 = 3_600_000
 
     private unowned let service: RedisService
     private var streams: [Stream] = []
@@ -89,7 +90,7 @@ final class ChangeReporter {
         self.isActive = isWanted
         self.service.host.reportStoredChanges(isWanted)
         if isWanted {
-            self.service.executor.onExpiringFields = { [unowned self] in self.onRead($0) }
+            self.service.executor.onExpiringFields = { [unowned self] in self.onUse($0) }
         } else {
             self.service.executor.onExpiringFields = nil
             self.fieldExpiries = ExpirySchedule()
@@ -132,24 +133,20 @@ final class ChangeReporter {
 
     // MARK: - Hash fields
 
-    /// A transaction of this node has committed, and may have set the expiry of fields.
-    func onCommit(_ transaction: borrowing Transaction) {
-        guard self.isActive else { return }
-        for (name, expiry) in transaction.fieldExpiries { self.scheduleFieldExpiry(of: name, at: expiry) }
-    }
-
-    /// Nothing is written when a field expires, so each node reports that for the hashes that it has read.
-    private func onRead(_ key: KeyState) {
-        guard !key.isModified else { return }
+    /// Nothing is written when a field expires, so each node reports that for the hashes that it has read or
+    /// written.
+    private func onUse(_ key: KeyState) {
+        let isLarge = key.bytes > Self.largeHashBytes
         if let scan = self.scans[key.name] {
-            if scan.version == key.version, scan.time <= key.now { return }
+            if scan.version == key.version, scan.time <= key.now, !key.isModified { return }
             let nextScan = scan.time + Self.scanPauseMilliseconds
-            // A large hash that keeps changing is invalidated once more instead of being scanned for every read.
-            if key.bytes > Self.largeHashBytes, key.now < nextScan {
+            // A large hash that keeps changing is invalidated once more instead of being scanned for every command.
+            if isLarge, key.now < nextScan {
                 return self.scheduleFieldExpiry(of: key.name, at: nextScan)
             }
         }
-        guard let expiry = key.nextFieldExpiry else { return }
+        // The scan of a large hash is remembered even if its expiries have all passed.
+        guard let expiry = key.nextFieldExpiry ?? (isLarge ? key.now + Self.idleScanMilliseconds : nil) else { return }
         self.scheduleFieldExpiry(of: key.name, at: expiry)
         guard self.fieldExpiries.contains(key.name) else { return }
         self.scans[key.name.copied] = Scan(version: key.version, time: key.now)

@@ -215,16 +215,13 @@ final class Tracker {
 
     private func push(_ keys: Reply) {
         guard let client = self.client else { return }
-        var receiver = client
-        if let number = self.options.redirect {
-            guard let target = self.service.clients[number]?.client else {
-                self.isRedirectBroken = true
-                if client.state.version != .two {
-                    client.push(.push([.text("tracking-redir-broken"), .count(number)]))
-                }
-                return
-            }
-            receiver = target
+        // A connection on which another user has logged in must not learn the names of the keys.
+        guard let receiver = self.receiver, receiver.isConnected,
+            receiver === client || receiver.user.name == self.receiverUser
+        else {
+            self.isRedirectBroken = true
+            guard client.state.version != .two, let number = self.options.redirect else { return }
+            return client.push(.push([.text("tracking-redir-broken"), .count(number)]))
         }
         if receiver.state.version != .two {
             receiver.push(.push([.text("invalidate"), keys]))

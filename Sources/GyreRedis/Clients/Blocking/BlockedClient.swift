@@ -119,8 +119,9 @@ final class BlockedClient: Work {
     private var isGone: Bool { self.done == nil || self.hasLeft && self.hasWaited }
 
     private func readStreams() {
-        CommandWork.run(self.call.command, self.call.arguments, self.streams, tracked: self.call.tracked, self.service)
-        { transaction in
+        let call = self.call
+        CommandWork.run(call.command, call.arguments, self.streams, tracked: call.tracked, self.service) {
+            transaction in
             // `CommandWork` reserves the memory from here on.
             self.reservation.release()
             guard !self.isGone else { return .nullArray }
