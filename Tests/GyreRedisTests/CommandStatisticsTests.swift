@@ -1,6 +1,7 @@
 import GyreBase
 import GyreRedis
 import GyreSimulator
+import NIOCore
 import Testing
 
 @Suite("The statistics of commands")
@@ -88,9 +89,13 @@ struct CommandStatisticsTests {
         let statistics = cluster.connect().client.statistics
         let eval = try #require(CommandTable.find("EVAL"))
         statistics.count(eval.row, .error("a:b=c is unsuitable"), took: .zero)
-        for number in 0..<200 { statistics.count(eval.row, .error("OWN\(number) text"), took: .zero) }
-        #expect(statistics.errorLines.count == 128)
+        for number in 0..<200 {
+            statistics.count(eval.row, .raw(ByteBuffer(string: "-OWN\(number) text\r\n")), took: .zero)
+        }
+        statistics.count(eval.row, .error("UNAVAILABLE is still counted"), took: .zero)
+        #expect(statistics.errorLines.count == 129)
+        #expect(statistics.errorLines.last == "errorstat_UNAVAILABLE:count=1")
         #expect(statistics.errorLines.first == "errorstat_ERR:count=1")
-        #expect(statistics.errorCount == 201)
+        #expect(statistics.errorCount == 202)
     }
 }

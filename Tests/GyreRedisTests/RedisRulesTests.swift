@@ -45,7 +45,7 @@ struct RedisRulesTests {
 
     @Test(arguments: [
         ("on nopass", "'nopass'"), ("db=0,2", "'db=0,2'"), ("resetdbs", "'resetdbs'"), ("(~a +get)", "'(~a'"),
-        ("+@all -select|0", "'-select|0'"), ("+config|get|x", "'+config|get|x'"), ("allkeyz", "'allkeyz'"),
+        ("+@all -select|0", "'-select|0'"), ("+config|get|x", "'+config|get|x'"), ("hunter", "number 1"),
         ("on hunter2", "number 2"), ("(>hunter)", "number 1"), ("<hunter", "'<(hidden)'"), ("#hunter", "'#(hidden)'"),
         ("!hunter", "'!(hidden)'"), (">a >b >hunter", "'>(hidden)'"),
     ])
@@ -62,6 +62,11 @@ struct RedisRulesTests {
         let extended = try Self.rights("alldbs", from: limited)
         #expect(try Self.allows(extended, "GET k"))
         #expect(try !Self.allows(extended, "SET k v"))
+        for var rights in [limited, extended] {
+            _ = try rights.apply(.grant(try #require(Grant(text: "write:redis:3"))))
+            #expect(throws: ReplyError.self) { [rights] in try Self.rights("alldbs", from: rights) }
+            #expect(try Self.allows(Self.rights("alldbs -@all +@write", from: rights), "SET k v"))
+        }
     }
 
     @Test func aRotationKeepsTheOtherPassword() throws {

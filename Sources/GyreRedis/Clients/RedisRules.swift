@@ -213,6 +213,7 @@ package struct RedisRules {
         var changes = try self.passwords.changes(stored, matches)
         if !self.revoked.isEmpty { changes += Database.scopes.map { .revoke(Grant(self.revoked, on: $0)) } }
         let own = Database.buckets.filter { !self.before.permissions(on: $0).isDisjoint(with: Self.data) }
+        if self.allowsAllDatabases { try self.checkEqualPermissions(on: own) }
         let isLimited = !own.isEmpty && own.count < Database.count
         let scopes =
             !isLimited || self.allowsAllDatabases
@@ -222,6 +223,17 @@ package struct RedisRules {
         if self.rules != self.before.rules { changes.append(.setRules(self.rules, was: self.before.rules)) }
         if let isEnabled = self.isEnabled { changes.append(isEnabled ? .enable : .disable) }
         return changes
+    }
+
+    /// `alldbs` has no single meaning for a user whose permissions differ between its databases.
+    private func checkEqualPermissions(on databases: [ByteBuffer]) throws(ReplyError) {
+        let areEqual = databases.allSatisfy { bucket in
+            let kept = self.before.permissions(on: bucket).intersection(Self.data).subtracting(self.revoked)
+            return kept.union(self.granted) == self.permissions
+        }
+        guard !areEqual else { return }
+        throw RuleError("the user's permissions differ between databases; set them in the same command, after -@all")
+            .reply(naming: "'alldbs'")
     }
 
     /// What `ACL LIST` and `GETUSER` show of a user.

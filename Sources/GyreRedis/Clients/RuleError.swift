@@ -15,7 +15,7 @@ struct RuleError: Error {
 
     /// The error for the modifier at a position, counted from 1.
     ///
-    /// Applications log errors, so a password must not be repeated. A word that resembles no modifier could be a
+    /// Applications log errors, so a password must not be repeated. An unknown word without the prefix of a rule could be a
     /// password whose `>` was forgotten, and is identified by its position.
     func reply(about word: ByteBuffer, at position: Int) -> ReplyError {
         let text = String(decoding: word.readableBytesView.prefix(Self.shownBytesMax), as: UTF8.self)
@@ -23,7 +23,7 @@ struct RuleError: Error {
         if let first = text.utf8.first, passwordMarks.contains(first) {
             return self.reply(naming: "'\(Unicode.Scalar(first))(hidden)'")
         }
-        let isKeyword = text.allSatisfy { $0.isASCII && ($0.isLetter || $0 == "-") }
+        let isKeyword = ["nopass", "resetdbs"].contains(text.lowercased())
         let isRule = ["+", "-", "~", "%", "&", "(", "db="].contains { text.utf8.starts(with: $0.utf8) }
         guard isKeyword || isRule, !text.utf8.contains(where: { passwordMarks.contains($0) }) else {
             return self.reply(naming: "number \(position)")

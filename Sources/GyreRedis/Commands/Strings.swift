@@ -17,8 +17,9 @@ enum Strings {
             "set", arity: -3, [Self.stores, .blind, .headOnly], keys: .first, plain: Self.plainSet,
             refine: { arguments, flags in
                 // A comparison reveals the value as well, so it requires permission to read.
-                let readsValue = (3..<max(3, arguments.count)).contains {
-                    arguments.keyword($0) == "GET" || arguments.keyword($0) == "IFEQ"
+                let readsValue = (3..<max(3, arguments.count)).contains { index in
+                    let option = arguments.keyword(index)
+                    return option == "GET" || option == "IFEQ"
                 }
                 if readsValue { flags.subtract([.blind, .headOnly]) }
             }, handler: .data(Self.set)),

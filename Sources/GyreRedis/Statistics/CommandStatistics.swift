@@ -15,8 +15,10 @@ package final class CommandStatistics {
         var rejected: UInt64 = 0
     }
 
-    /// The most error codes that are counted separately. Scripts can return any code.
-    private static let errorCodesMax = 128
+    /// The most error codes that are counted separately.
+    private static let errorCodesMax = 256
+    /// Scripts can return any code. Their lower limit leaves room for the node's own codes.
+    private static let scriptErrorCodesMax = 128
     private static let errorCodeBytesMax = 32
 
     private(set) var rows = [Figures](repeating: Figures(), count: CommandRow.names.count)
@@ -74,14 +76,18 @@ package final class CommandStatistics {
     }
 
     private func countError(_ reply: Reply) {
-        self.errorCount &+= 1
-        let code: String
         switch reply {
-        case .error(let text): code = Self.code(of: text.utf8)
-        case .raw(let bytes): code = Self.code(of: bytes.readableBytesView.dropFirst())
-        default: preconditionFailure("the reply is not an error")
+        case .error(let text): self.countError(code: Self.code(of: text.utf8), codesMax: Self.errorCodesMax)
+        case .raw(let bytes):
+            self.countError(
+                code: Self.code(of: bytes.readableBytesView.dropFirst()), codesMax: Self.scriptErrorCodesMax)
+        default: break
         }
-        guard self.errorsByCode.count < Self.errorCodesMax || self.errorsByCode[code] != nil else { return }
+    }
+
+    private func countError(code: String, codesMax: Int) {
+        self.errorCount &+= 1
+        guard self.errorsByCode.count < codesMax || self.errorsByCode[code] != nil else { return }
         self.errorsByCode[code, default: 0] &+= 1
     }
 

@@ -92,19 +92,23 @@ struct Info {
         ]
     }
 
-    /// `maxclients` limits `gyre_connections`, which includes the connections of the native protocol.
     private var clients: [String] {
-        let clients = self.shell.connections.all.compactMap {
-            if case .resp(let connection) = $0 { connection.client } else { nil }
+        var subscribers = 0
+        var watchers = 0
+        var watchedKeys = 0
+        for case .resp(let connection) in self.shell.connections.all {
+            let keyCount = connection.client.state.watchedKeyCount
+            if connection.client.isSubscribed { subscribers += 1 }
+            if keyCount > 0 { watchers += 1 }
+            watchedKeys += keyCount
         }
         return [
-            "connected_clients:\(clients.count)", "maxclients:\(self.shell.limits.connectionsMax)",
+            "connected_clients:\(self.shell.connections.count)", "maxclients:\(self.shell.limits.connectionsMax)",
             "blocked_clients:\(self.shell.redis.blockedCount)",
             "tracking_clients:\(self.shell.redis.trackingClientCount)",
-            "pubsub_clients:\(clients.count(where: \.isSubscribed))",
-            "watching_clients:\(clients.count { $0.state.watchedKeyCount > 0 })",
-            "total_watched_keys:\(clients.reduce(0) { $0 + $1.state.watchedKeyCount })",
-            "gyre_connections:\(self.shell.connections.count)",
+            "pubsub_clients:\(subscribers)",
+            "watching_clients:\(watchers)",
+            "total_watched_keys:\(watchedKeys)",
         ] + self.shell.redis.blockedKeyStats
     }
 
