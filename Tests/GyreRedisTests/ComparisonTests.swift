@@ -1,3 +1,4 @@
+import GyreBase
 import GyreSimulator
 import Testing
 
