@@ -1,22 +1,86 @@
 """Adapts schemathesis to Gyre, for Tests/long/72-openapi."""
 
+import json
 import re
+import zlib
 
+import requests
 import schemathesis
 
-# The reasons for which a request that matches the description may get status 400. They depend on the state of the cluster or on
-# rules that JSON Schema cannot express.
+SIBLINGS = "application/vnd.gyre.siblings+json"
+QUORUMS = ["r", "w", "dw", "pr", "pw"]
+CONTEXT = re.compile(r"[\w+/-]{12,}={0,2}", re.ASCII)
+
+# The reasons for which a request that matches the description may get status 400.
 VALID_REFUSALS = [
+    # They depend on the state of the cluster.
+    "between 1 and the number of replicas",
+    "holds a value of a different type",
+    "not a 64-bit integer",
+    "would overflow",
+    r"partition \d+ does not exist",
+    "unknown repair ID",
+    "not started by any node",
+    # JSON Schema cannot express these rules: checksums, lengths in bytes, and relations between fields.
     "causal context",
+    "invalid feed token",
+    "bytes long",
+    "contradict each other",
+    "contains no changes",
 ]
+
+
+def is_integer(value, least, most):
+    return re.fullmatch("[0-9]{1,9}", str(value)) and least <= int(value) <= most
 
 
 @schemathesis.hook
 def before_call(context, case, kwargs):
-    """No route takes an address. `node` names a member, and is pinned so that this could not change unnoticed."""
+    # No route takes an address. `node` names a member, and is pinned so that no value could ever be taken for a host.
     for values in (case.query, case.body):
         if isinstance(values, dict) and isinstance(values.get("node"), str):
             values["node"] = "n1"
+    if "/keys" not in case.path and "/datatypes" not in case.path and "/counters" not in case.path and "/riak/" not in case.path:
+        return
+    query = case.query
+    # A valid but short timeout would rightly give status 503.
+    if is_integer(query.get("timeout", 1), 1, 60_000):
+        query["timeout"] = 60_000
+    # Most of the valid numbers exceed N, and so would hide the rest of the request.
+    for name in QUORUMS:
+        if is_integer(query.get(name), 5, 255):
+            query[name] = 1 + int(query[name]) % 3
+    if CONTEXT.fullmatch(str(case.headers.get("X-Riak-Vclock"))):
+        use_real_context(case)
+    # OpenAPI does not allow Accept as a parameter.
+    if zlib.crc32(ascii((case.path_parameters, query)).encode()) % 2:
+        case.headers["Accept"] = SIBLINGS
+
+
+def use_real_context(case):
+    """A generated context never has the right checksum."""
+    path = "/buckets/{bucket}/keys/{key}".format_map(case.path_parameters)
+    response = requests.get(case.operation.base_url.rstrip("/") + path, headers={"Accept": SIBLINGS}, timeout=60, allow_redirects=False)
+    if response.headers.get("Content-Type") == SIBLINGS:
+        case.headers["X-Riak-Vclock"] = response.json()["context"]
+
+
+@schemathesis.hook
+def after_call(context, case, response):
+    """A streamed listing has one document per line, as in Riak. They are joined, so that the schema applies to them."""
+    if response.status_code == 200 and re.search(r"[?&](keys|buckets)=stream(&|$)", response.request.url):
+        joined = {}
+        for line in response.content.splitlines():
+            for name, value in json.loads(line).items():
+                joined[name] = joined.get(name, []) + value if isinstance(value, list) else value
+        response.content = json.dumps(joined).encode()
+
+
+@schemathesis.hook
+def filter_failure(context, failure, case, response):
+    """OpenAPI cannot say that a response has a body only sometimes, as status 201 has with `returnbody=true`."""
+    is_about_body = type(failure).__name__ in ("MissingContentType", "MalformedJson")
+    return not (is_about_body and response.status_code == 201 and not response.content)
 
 
 @schemathesis.check
