@@ -91,6 +91,12 @@ struct SiblingCommandTests {
         try converse("EXISTS k -> :0\nGYRE.PUT redis k v W 2 TTL 100\nTTL k -> :100\nGET k -> $1 v", in: self.cluster)
     }
 
+    @Test func soDoesABucketThatIsAboutToBecomeStrict() throws {
+        let upgrading = try RedisCluster(nodes: 3, isUpgraded: false)
+        let reply = try upgrading.ask(upgrading.connect(), ["GYRE.PUT redis k v W 1"])
+        #expect(reply.hasPrefix("-ERR the bucket is strict"))
+    }
+
     @Test(arguments: [
         ("GYRE.GET b k R", "syntax error"), ("GYRE.GET b k W 1", "syntax error"),
         ("GYRE.GET b k R 1 R 2", "syntax error"), ("GYRE.GET b k R 0", "invalid R '0'"),

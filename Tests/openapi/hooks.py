@@ -78,9 +78,19 @@ def after_call(context, case, response):
 
 @schemathesis.hook
 def filter_failure(context, failure, case, response):
-    """OpenAPI cannot say that a response has a body only sometimes, as status 201 has with `returnbody=true`."""
-    is_about_body = type(failure).__name__ in ("MissingContentType", "MalformedJson")
-    return not (is_about_body and response.status_code == 201 and not response.content)
+    """Drops the failures that are due to what OpenAPI cannot describe."""
+    kind = type(failure).__name__
+    # Status 201 has a body only with returnbody=true.
+    if kind in ("MissingContentType", "MalformedJson"):
+        return response.status_code != 201 or bool(response.content)
+    # These routes have two forms, and each ignores the parameters of the other.
+    if kind == "AcceptedNegativeData" and case.method == "GET":
+        if case.path == "/riak/{bucket}":
+            return "keys" in response.json()
+        if case.path == "/v1/ring":
+            ignored = "primaries" if "owners" in response.json() else "bucket"
+            return ignored not in case.query
+    return True
 
 
 @schemathesis.check

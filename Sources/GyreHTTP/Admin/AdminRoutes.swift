@@ -119,23 +119,21 @@ struct AdminRoutes: Sendable {
     // MARK: - Ring
 
     private func ring(_ query: Query) async throws(Refusal) -> Answer {
-        let showsPrimaries = try query.flag("primaries")
-        let bucket = try query.text("bucket") ?? "default"
-        guard Self.isBucketName(bucket) else {
-            throw .badRequest("a bucket name must be 1 to \(ObjectName.bucketBytesMax) bytes long")
-        }
         let report = try await self.report()
         if let key = try query.text("key") {
+            let bucket = try query.text("bucket") ?? "default"
             let name: ObjectName
             do { name = try ObjectName(bucket: ByteBuffer(string: bucket), key: ByteBuffer(string: key)) } catch {
-                throw .badRequest("a key must be 1 to \(ObjectName.keyBytesMax) bytes long")
+                throw .badRequest(
+                    "a bucket name must be 1 to \(ObjectName.bucketBytesMax) bytes long, "
+                        + "and a key 1 to \(ObjectName.keyBytesMax) bytes")
             }
             guard case .location(let location) = try await self.objects.ask(.admin(.locate(name)), Self.timeout) else {
                 throw Self.unexpectedResponse
             }
             return Answer(json: location.json(bucket: bucket, key: key, report))
         }
-        guard case .object(var fields) = report.ringJSON, showsPrimaries else {
+        guard case .object(var fields) = report.ringJSON, try query.flag("primaries") else {
             return Answer(json: report.ringJSON)
         }
         fields.append(("primaries", .list(Self.primaries(report).map(JSONText.text))))

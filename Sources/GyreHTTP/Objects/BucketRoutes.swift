@@ -51,20 +51,6 @@ struct BucketRoutes: Sendable {
         ) { visible($0, bucket.bytes) }
     }
 
-    /// `GET /riak/B`: the properties, the keys or both.
-    func propertiesAndKeys(
-        of bucket: BucketName, _ query: Query, _ visible: @escaping Filter
-    ) async throws(Refusal) -> Answer {
-        let showsProperties = try query.flag("props", standard: true)
-        if let keys = try query.text("keys"), keys != "false" {
-            return try await self.keys(of: bucket, query, visible, withProperties: showsProperties)
-        }
-        // The parameters of a listing must be valid even where they have no effect.
-        _ = try Self.prefix(query)
-        _ = try Self.escapes(query)
-        return try await self.properties(of: bucket)
-    }
-
     /// `GET /buckets`.
     func names(_ query: Query) async throws(Refusal) -> Answer {
         switch try query.text("buckets") {

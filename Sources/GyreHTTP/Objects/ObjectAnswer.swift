@@ -72,6 +72,9 @@ struct ObjectAnswer {
         return others.allSatisfy { MediaChoice.prefers(SiblingsDocument.mediaType, to: $0, accept) }
     }
 
+    /// Whether the document would have the internal encoding of a collection, which a client might merge and write back.
+    var hasWrongType: Bool { self.wantsDocument && self.versions.contains { $0.collectionKind != nil } }
+
     /// The entity tag of what is shown, without quotes; nil when there is nothing.
     var tag: String? {
         guard let tags = EntityTags(self.versions) else { return nil }

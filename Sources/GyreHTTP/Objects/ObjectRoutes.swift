@@ -19,6 +19,7 @@ struct ObjectRoutes: Sendable {
             siblings = more
         }
         let found = self.answer(request, siblings, vtag: request.vtag)
+        guard !found.hasWrongType else { throw Refusal(Failure(KeyError.wrongType)) }
         // Conditions are for what is there (RFC 9110 §13.2.1).
         guard let tag = found.tag else { return found.notFound }
         switch request.conditions.verdict(on: found.versions, at: self.local.clusterTime, answer: tag) {
@@ -54,7 +55,9 @@ struct ObjectRoutes: Sendable {
             primaryWrites: request.primaryWrites)
         let context = try await self.written(.put(put), request)
         var answer: Answer
-        if request.returnsBody, let siblings = await self.shown(request, after: context) {
+        if request.returnsBody, let siblings = await self.shown(request, after: context),
+            !self.answer(request, siblings).hasWrongType
+        {
             answer = self.answer(request, siblings).answer(
                 boundary: Self.makeBoundary(), status: location == nil ? .ok : .created)
         } else {

@@ -60,7 +60,6 @@ struct Answer: Sendable {
         var fields = self.fields
         let hasNoBody = self.status == .noContent || self.status == .notModified
         if !hasNoBody, self.stream == nil { fields[.contentLength] = String(self.body.readableBytes) }
-        if let pieces { fields[.contentLength] = String(pieces.encodedBytes) }
         let head = HTTPResponse(status: self.status, headerFields: fields)
         var response = Response(
             status: head.status, headers: head.headerFields,

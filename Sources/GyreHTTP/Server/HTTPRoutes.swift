@@ -74,10 +74,14 @@ struct HTTPRoutes: Sendable {
         if answer.retainedBytes > max(self.memory.left, MemoryBudget.shortAnswerBytes) {
             answer = Refusal(.overloaded).answer
         }
-        if let pieces = answer.pieces { answer.stream = { out in try await pieces.send(to: &out, over: channel) } }
         let bytes = answer.retainedBytes
         self.memory.count(bytes)
         defer { self.memory.give(bytes) }
+        if let pieces = answer.pieces {
+            answer.stream = { out in try await pieces.send(to: &out, over: channel) }
+            // Without a length of its own, the response to a `HEAD` would be given the length 0.
+            if request.method == .head { answer.fields[.contentLength] = String(await pieces.encodedBytes()) }
+        }
         let index = answer.status.code / 100 - 2
         if self.classes.indices.contains(index) { self.classes[index].increment() }
         let response = answer.response(to: request.method)
@@ -112,7 +116,12 @@ struct HTTPRoutes: Sendable {
             }
         case .oldBucket(let bucket):
             switch request.method {
-            case .get, .head: return try await self.buckets.propertiesAndKeys(of: bucket, query, visible)
+            case .get, .head:
+                guard let keys = try query.text("keys"), keys != "false" else {
+                    return try await self.buckets.properties(of: bucket)
+                }
+                return try await self.buckets.keys(
+                    of: bucket, query, visible, withProperties: try query.text("props") != "false")
             case .put: return try await self.buckets.setProperties(of: bucket, try Self.document(body))
             case .post: return try await self.newObject(in: bucket, query, request, body, place: ("riak", ""))
             default: throw Self.notAllowed("GET, HEAD, PUT, POST")

@@ -19,13 +19,14 @@ extension PiecewiseBody {
     }
 
     /// The length of the body, which only encoding it can tell.
-    var encodedBytes: Int {
+    func encodedBytes() async -> Int {
         var buffer = ByteBuffer()
         var bytes = 0
         for index in 0..<self.pieceCount {
             buffer.clear()
             self.write(piece: index, into: &buffer)
             bytes += buffer.readableBytes
+            await Task.yield()
         }
         return bytes
     }

@@ -162,6 +162,10 @@ package final class Allowance: Rights {
         guard case .bucket(let permissions, let first)? = needs.first else {
             return self.objection(toKeyless: command, arguments).map { ($0, nil) }
         }
+        // Otherwise it would evade a rule that forbids deleting the keys of a database.
+        if command === SiblingCommands.deleteCommand, Self.isDatabase(first), !self.commands.allows("del") {
+            return (self.lacks("run the 'del' command"), first)
+        }
         guard self.onAllKeys != [.read, .write] else { return nil }
         // A listing leaves out what its user does not see.
         if command.keys.isNone { return self.objection(to: permissions, on: nil, in: first).map { ($0, first) } }

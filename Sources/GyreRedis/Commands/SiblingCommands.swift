@@ -13,8 +13,12 @@ enum SiblingCommands {
         .server("gyre.put", arity: -4, [.write, .denyOOM, .blind, .storesArgument], keys: Self.keys) {
             try Self.put($0, $1)
         },
-        .server("gyre.del", arity: -4, [.write, .blind, .deletes], keys: Self.keys) { try Self.delete($0, $1) },
+        Self.deleteCommand,
     ]
+
+    static let deleteCommand: Command = .server("gyre.del", arity: -4, [.write, .blind, .deletes], keys: Self.keys) {
+        try Self.delete($0, $1)
+    }
 
     private static func get(_ arguments: Arguments, _ client: Client) throws -> Command.Job {
         let name = try Database.name(arguments[1], arguments[2])

@@ -102,11 +102,7 @@ def test_every_served_path_is_described(description, allowed):
     [
         ("PATCH", "/buckets/b/keys/k?r=0", None, 405),
         ("PUT", "/buckets/b/counters/k?r=0", "1", 405),
-        ("GET", "/riak/b?keys=true&props=maybe", None, 400),
-        ("GET", "/riak/b?encoding=other", None, 400),
         ("POST", "/buckets/b/counters/k", "1 2", 400),
-        ("GET", "/v1/ring?bucket=", None, 400),
-        ("GET", "/v1/ring?key=k&primaries=maybe", None, 400),
         ("POST", "/v1/repair?partition=0&dry_run=true", '{"partition":-1}', 400),
         ("POST", "/buckets/b/counters/k", '{"increment":5,"decrement":3}', 400),
         ("POST", "/buckets/b/counters/k?timeout=20000", '{"increment":5,"comment":"ignored"}', 204),

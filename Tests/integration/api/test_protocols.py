@@ -7,6 +7,7 @@ import json
 from dataclasses import dataclass
 
 import pytest
+from harness.node import SECRET
 from harness.resp import is_error
 from harness.wait import until
 
@@ -92,7 +93,7 @@ def protocols(nodes):
     return {"http": HTTP(nodes[0]), "redis": Redis(nodes[2]), "native": Native(nodes[4])}
 
 
-@pytest.mark.parametrize(("first", "second"), itertools.permutations(["http", "redis", "native"], 2))
+@pytest.mark.parametrize(("first", "second"), list(itertools.permutations(["http", "redis", "native"], 2)))
 def test_one_protocol_continues_what_another_has_read(protocols, first, second):
     reader = protocols[first]
     writer = protocols[second]
@@ -185,6 +186,25 @@ def test_scripts_and_watched_transactions_refuse_the_commands(nodes):
         assert client("WATCH", "other") == "OK"
         assert is_error(client.multi(command), "EXECABORT")
     assert [sibling[0] for sibling in client("GYRE.GET", "carts", "kept")[1]] == ["v"]
+
+
+def test_the_document_refuses_a_collection(nodes):
+    assert nodes[0].client()("SADD", "members", "a") == 1
+    response = nodes[1].http("GET", "/buckets/redis/keys/members?timeout=20000", headers=SIBLINGS)
+    assert response.status == 400
+    assert "different type" in response.json()["message"]
+
+
+def test_gyre_del_does_not_evade_a_rule_against_del(cluster):
+    node = cluster(1)[0]
+    node.require_login()
+    admin = node.client("ops")
+    assert admin("ACL", "SETUSER", "keeper", "on", f">{SECRET}", "~*", "+@all", "-del") == "OK"
+    keeper = node.client("keeper")
+    context = keeper("GYRE.PUT", "redis", "k", "v")
+    assert is_error(keeper("GYRE.DEL", "redis", "k", context), "NOPERM")
+    assert admin("ACL", "SETUSER", "keeper", "+del") == "OK"
+    assert not is_error(keeper("GYRE.DEL", "redis", "k", context))
 
 
 def test_gyre_del_is_described_like_its_neighbors(nodes):
