@@ -123,6 +123,59 @@ struct ClusterModeTests {
         try self.expectEachKeyOnce(at: [0, 1, 2, 3])
     }
 
+    @Test(arguments: [1, 2, 3]) func aNodeThatMissesTheListingNodeGivesNoMap(node: Int) throws {
+        self.cluster.dropMessages(from: 0, to: node, true)
+        self.cluster.dropMessages(from: node, to: 0, true)
+        try self.cluster.wait(.seconds(4))
+        #expect(try self.ask(node, "CLUSTER SLOTS").hasPrefix("-CLUSTERDOWN this node cannot reach the node that"))
+        #expect(try self.ask(node, "CLUSTER INFO").contains("cluster_state:fail"))
+        #expect(try self.ask(node, "DBSIZE") != ":\(Self.keyCount)")
+        #expect(try self.owners(at: node % 3 + 1)[0] == 0)
+    }
+
+    /// A hash tag whose slot belongs to the node.
+    private func tag(of node: Int) throws -> String {
+        let owners = try self.owners(at: node)
+        for tag in (0..<100).map({ "t\($0)" }) {
+            let reply = try self.ask(node, "CLUSTER KEYSLOT \(tag)")
+            if let slot = Int(reply.dropFirst()), owners[slot] == node { return tag }
+        }
+        return ""
+    }
+
+    @Test func aPatternWithAHashTagIsAnsweredByTheNodeOfItsSlot() throws {
+        let tag = try self.tag(of: 2)
+        #expect(try self.ask(1, "SET k{\(tag)}a v") == "+OK")
+        let answering = [
+            "k{\(tag)}*": 2, "*{\(tag)}*": 2, "k\\{\(tag)\\}?": 2, "k{\(tag)*": 0, "k{t*}a": 0,
+        ]
+        for (pattern, expected) in answering {
+            for command in ["KEYS \(pattern)", "SCAN 0 MATCH \(pattern) COUNT 1000"] {
+                let found = try (0..<4).map { Self.keys(in: try self.ask($0, command)).count }
+                #expect(found == (0..<4).map { $0 == expected ? 1 : 0 }, "\(command)")
+            }
+        }
+    }
+
+    @Test func aNodeThatHasLostTheSlotOfAHashTagRefusesItsOldConnections() throws {
+        let tag = try self.tag(of: 3)
+        #expect(try self.ask(1, "SET k{\(tag)} v") == "+OK")
+        let epochs = try (0..<3).map { try self.ask($0, "CLUSTER INFO").split(separator: "my_epoch").last }
+        try self.cluster.kill(3)
+        try self.cluster.wait(.milliseconds(100))
+        for node in 0..<3 {
+            #expect(try self.ask(node, "CLUSTER INFO").split(separator: "my_epoch").last != epochs[node])
+        }
+        let old = (0..<3).map { self.cluster.connect($0) }
+        let before = try old.map { try self.cluster.ask($0, ["KEYS k{\(tag)}*"]) }
+        try self.restart(3)
+        try self.cluster.wait(.seconds(6))
+        let after = try old.map { try self.cluster.ask($0, ["KEYS k{\(tag)}*"]) }
+        #expect(before.count { $0 != "*0" } == 1)
+        #expect(after.map { $0.hasPrefix("-CLUSTERDOWN") } == before.map { $0 != "*0" })
+        #expect(try self.ask(3, "KEYS k{\(tag)}*").hasPrefix("*1 "))
+    }
+
     @Test func aScanThatHasBegunIsCompleteAfterAChangeOfTheMap() throws {
         let first = try self.ask(0, "SCAN 0 COUNT 3")
         let cursor = first.split(separator: " ")[2]
@@ -208,13 +261,23 @@ struct ClusterModeTests {
             #expect(sent == ByteBuffer(bytes: [2, 1, 1, 0x68, 0x1B, 0x58]))
             return
         }
-        #expect(sent.readableBytes == 14 && sent.readableBytesView.starts(with: [2, 17, 1, 0x68, 0x1B, 0x58]))
-        let bytes: [UInt8] = [2, 17, 1, 0x68, 0x1B, 0x59, 0, 0, 0, 0, 0, 0, 1, 2]
+        #expect(sent.readableBytes == 22 && sent.readableBytesView.starts(with: [2, 17, 1, 0x68, 0x1B, 0x58]))
+        #expect(sent.getInteger(at: sent.readerIndex + 14, as: UInt64.self) == cluster.id(of: 0).rawValue)
+        let bytes: [UInt8] = [2, 17, 1, 0x68, 0x1B, 0x59, 0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0, 0, 0]
         for count in 6...bytes.count {
             cluster.receive(ByteBuffer(bytes: bytes.prefix(count)), on: channel, at: 0)
             let nodes = try cluster.ask(cluster.connect(), ["CLUSTER NODES"])
-            // The epoch of a listing node is twice its time plus one.
-            #expect(nodes.contains("h:7001@0 master - 0 0 517 connected 0-") == (count == bytes.count))
+            #expect(nodes.contains("h:7001@0 master - 0 0 258 connected 0-") == (count == bytes.count))
         }
+    }
+
+    @Test func olderSentinelsAreOfferedOnlyTheListingNode() throws {
+        try self.cluster.kill(3)
+        try self.cluster.start(3, format: FormatVersion(rawValue: 24))
+        self.cluster.beginSentinel(3)
+        try self.cluster.wait(.seconds(5))
+        let others = try self.ask(3, "SENTINEL SENTINELS shop")
+        #expect(others.hasPrefix("*1 ") && others.contains("$4 port $4 7000"))
+        #expect(try Set(self.owners(at: 1)) == [0, 1, 2])
     }
 }

@@ -9,8 +9,8 @@ package import NIOCore
 package struct RedisRules {
     /// Commands of Redis and Valkey that Gyre lacks. Any other unknown name is taken for a typing error.
     private static let absent = """
-        asking bgrewriteaof bgsave clusterscan commandlog debug failover lastsave lolwut migrate msetex \
-        pfdebug pfselftest psync readonly readwrite replconf replicaof save shutdown slaveof swapdb sync
+        bgrewriteaof bgsave clusterscan commandlog debug failover lastsave lolwut migrate msetex \
+        pfdebug pfselftest psync replconf replicaof save shutdown slaveof swapdb sync
         """.split(separator: " ")
     private static let wordsMax = 1_024
     private static let data: Permissions = [.read, .write, .list]

@@ -15,8 +15,6 @@ enum ClusterCommands {
     ]
 
     private static let disabled = ReplyError("ERR This instance has cluster support disabled")
-    private static let noHolders = ReplyError(
-        "CLUSTERDOWN no node with --resp-cluster on is ready to serve clients; try again later")
 
     /// Every node serves every key, so these commands have nothing to change.
     private static func accepted(_ name: String) -> Command {
@@ -56,9 +54,7 @@ enum ClusterCommands {
 
     /// An error sends a client on to the next node, whereas it would adopt an empty map.
     private static func map(of service: RedisService) throws(ReplyError) -> SlotMap {
-        guard !service.clusterMode.holders.isEmpty else {
-            throw service.lacksQuorum ? ClusterMode.noQuorum : Self.noHolders
-        }
+        if let refusal = service.clusterMode.refusal { throw refusal }
         return service.clusterMode.map
     }
 
@@ -91,20 +87,14 @@ enum ClusterCommands {
     }
 
     private static func nodes(_ map: SlotMap, _ service: RedisService) -> String {
-        let ownNode = service.host.nodeID
-        func line(_ node: NodeID, _ address: RedisAddress) -> String {
+        let lines = service.clusterMode.holders.map { holder -> String in
+            let flags = holder.node == service.host.nodeID ? "myself,master" : "master"
             let fields: [String] = [
-                Self.id(of: node), "\(address.host):\(address.port)@0", node == ownNode ? "myself,master" : "master",
-                "-", "0", "0", "\(service.clusterMode.epoch(of: node))", "connected",
+                Self.id(of: holder.node), "\(holder.address.host):\(holder.address.port)@0", flags, "-", "0", "0",
+                "\(holder.since)", "connected",
             ]
-            let slots = map.slots(of: node).map { "\($0.lowerBound)-\($0.upperBound)" }
+            let slots = map.slots(of: holder.node).map { "\($0.lowerBound)-\($0.upperBound)" }
             return (fields + slots).joined(separator: " ") + "\n"
-        }
-        let holders = service.clusterMode.holders
-        var lines = holders.map { line($0.node, $0.address) }
-        // Clients expect a line with `myself`.
-        if !holders.contains(where: { $0.node == ownNode }), let address = service.sentinel.settings?.address {
-            lines.append(line(ownNode, address))
         }
         return lines.joined()
     }
@@ -112,15 +102,13 @@ enum ClusterCommands {
     private static func info(_ service: RedisService) -> String {
         let mode = service.clusterMode
         let slotCount = mode.holders.isEmpty ? 0 : ClusterShard.slotCount
-        let isUp = slotCount > 0 && service.host.servesClients && !service.host.isStopping
-        let ownEpoch = mode.epoch(of: service.host.nodeID)
-        let highestEpoch = mode.holders.map { mode.epoch(of: $0.node) }.max() ?? 0
+        let highestEpoch = max(mode.ownEpoch, mode.holders.last?.since ?? 0)
         let lines: [String] = [
-            "cluster_state:\(isUp ? "ok" : "fail")", "cluster_slots_assigned:\(slotCount)",
+            "cluster_state:\(mode.refusal == nil ? "ok" : "fail")", "cluster_slots_assigned:\(slotCount)",
             "cluster_slots_ok:\(slotCount)", "cluster_slots_pfail:0", "cluster_slots_fail:0",
-            "cluster_known_nodes:\(mode.holders.count + (ownEpoch == 0 ? 1 : 0))",
+            "cluster_known_nodes:\(mode.holders.count + (mode.ownEpoch == 0 ? 1 : 0))",
             "cluster_size:\(mode.holders.count)", "cluster_current_epoch:\(highestEpoch)",
-            "cluster_my_epoch:\(ownEpoch)",
+            "cluster_my_epoch:\(mode.ownEpoch)",
         ]
         return lines.map { $0 + "\r\n" }.joined()
     }

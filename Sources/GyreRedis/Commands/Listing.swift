@@ -13,6 +13,8 @@ struct Listing {
     var request: ListRequest
     /// The `TYPE` of a `SCAN`.
     private(set) var type: Keyword?
+    /// The `MATCH` of a `SCAN`, as it was sent.
+    private(set) var match: ByteBuffer?
     private let pattern: GlobPattern?
 
     /// All keys that match, in long pages.
@@ -26,10 +28,13 @@ struct Listing {
             throw ReplyError("ERR invalid cursor")
         }
         var (pattern, count, type) = (GlobPattern?.none, Int64(10), Keyword?.none)
+        var match: ByteBuffer?
         for index in stride(from: 2, to: arguments.count, by: 2) {
             guard index + 1 < arguments.count else { throw ReplyError.syntax }
             switch arguments.keyword(index) {
-            case "MATCH": pattern = try GlobPattern(arguments[index + 1])
+            case "MATCH":
+                match = arguments[index + 1]
+                pattern = try GlobPattern(arguments[index + 1])
             case "COUNT": count = try arguments.integer(index + 1)
             case "TYPE": type = arguments.keyword(index + 1)
             default: throw ReplyError.syntax
@@ -39,6 +44,7 @@ struct Listing {
         self.init(bucket, pattern: pattern)
         (self.request.from, self.request.limit) = (from, UInt32(min(count, Int64(ListRequest.limitMax))))
         self.type = type
+        self.match = match
     }
 
     /// Those of a page that match, and that the user may see.

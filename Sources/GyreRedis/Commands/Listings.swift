@@ -17,7 +17,9 @@ enum Listings {
             return { [user = client.user] in Self.firstKey(of: listing, for: user, client.service, $0) }
         },
         .server("dbsize", arity: 1, [.readOnly, .fast, .walks]) { _, client in
-            guard try client.service.clusterMode.listsKeys(for: client) else { return { $0(.integer(0)) } }
+            guard try client.service.clusterMode.listsKeys(matching: nil, for: client) else {
+                return { $0(.integer(0)) }
+            }
             return Self.size(for: client)
         },
         .server("flushdb", arity: -1, [.write, .walks, .deletes]) { try Self.flush([$1.state.bucket], $0, $1) },
@@ -62,8 +64,8 @@ enum Listings {
         let (listing, service, user) = (
             try Listing(scan: arguments, in: client.state.bucket), client.service, client.user
         )
-        // A scan that has begun covers the whole database, even if another node has become the listing node since.
-        if listing.request.from == .start, try !service.clusterMode.listsKeys(for: client) {
+        // A scan that has begun covers the whole database, even if the slot map has changed since.
+        if listing.request.from == .start, try !service.clusterMode.listsKeys(matching: listing.match, for: client) {
             return { $0(Listing.reply([], next: nil)) }
         }
         return { done in
@@ -81,7 +83,9 @@ enum Listings {
 
     @Sendable private static func keys(_ arguments: Arguments, _ client: Client) throws -> Command.Job {
         let listing = Listing(client.state.bucket, pattern: try GlobPattern(arguments[1]))
-        guard try client.service.clusterMode.listsKeys(for: client) else { return { $0(.array([])) } }
+        guard try client.service.clusterMode.listsKeys(matching: arguments[1], for: client) else {
+            return { $0(.array([])) }
+        }
         var pages: [ByteBuffer] = []
         var (count, bytes) = (0, 0)
         var reservation = Reservation(in: client.service.memory)

@@ -1,12 +1,13 @@
 import GyreBase
 import GyreData
+import NIOCore
 
 /// What cluster mode means for one connection. Pure value.
 struct ClusterSession {
     /// Whether the node runs with `--resp-cluster on`.
     let isOffered: Bool
-    /// `ClusterMode.demotions` when the connection was opened.
-    let demotions: Int
+    /// The version of the node's slot map when the connection was opened.
+    let mapVersion: UInt64
     /// Whether the client has sent `GYRE.STANDALONE`.
     var isStandalone = false
     /// Whether the client has asked for a push message when the slot map changes.
@@ -23,74 +24,119 @@ struct ClusterSession {
 
 /// The node's view of the slot map for Redis Cluster clients, which `Sentinel` derives from the offers.
 ///
-/// Cluster clients send `SCAN`, `KEYS` and `DBSIZE` to every node that they know. The *listing node* answers for the
-/// whole database, and the others report no keys. It is the node that has held slots longest, so a client with an
-/// outdated map knows it too (docs/internals/cluster-mode.md).
+/// Cluster clients send `SCAN`, `KEYS` and `DBSIZE` to every node that they know. One node answers for the whole
+/// database, and the others report no keys. If the pattern has a hash tag, that is the node of the tag's slot.
+/// Otherwise it is the *listing node*, which has slot 0. It has held slots longest, so a client with an outdated map
+/// knows it too (docs/internals/cluster-mode.md).
 final class ClusterMode {
     /// Client libraries react to this error code by requesting the slot map again.
     static let noQuorum = ReplyError(
         "CLUSTERDOWN this node cannot reach enough nodes for a read quorum; use another node")
     private static let noSlots = ReplyError(
         "CLUSTERDOWN this node has no hash slots because it is starting, stopping or degraded; use another node")
-    private static let demoted = ReplyError(
-        "CLUSTERDOWN another node lists the keys now; reload the slot map and try again")
+    private static let incompleteMap = ReplyError(
+        "CLUSTERDOWN this node cannot reach the node that lists the keys; use another node")
+    private static let slotLost = ReplyError(
+        "CLUSTERDOWN another node lists these keys now; reload the slot map and try again")
 
     private unowned let service: RedisService
     /// The listing node comes first. Empty while this node reaches too few others to know.
     private(set) var holders: [SlotHolder] = []
-    /// How often another node has replaced this one as the listing node.
-    private var demotions = 0
-    private var wasListingNode = false
-    private var cachedMap: SlotMap?
+    private(set) var map = SlotMap([])
+    /// Counts the changes of `map`.
+    private var mapVersion: UInt64 = 0
+    /// For each block, the version in which this node last lost it, or 0.
+    private var lostInVersion = [UInt64](repeating: 0, count: SlotMap.blockCount)
+    /// The version in which this node last gained a block.
+    private var gainedInVersion: UInt64 = 0
+    /// Whether a peer names a listing node that is not among `holders`.
+    private var missesListingNode = false
     /// The clients that have sent `CLIENT MAINT_NOTIFICATIONS ON`, by their numbers.
     private var listeners: [UInt64: Client] = [:]
     private var isNotificationDue = false
 
     init(_ service: RedisService) { self.service = service }
 
-    var newSession: ClusterSession { ClusterSession(isOffered: self.service.isClusterNode, demotions: self.demotions) }
-
-    var map: SlotMap {
-        let map = self.cachedMap ?? SlotMap(self.holders)
-        self.cachedMap = map
-        return map
+    var newSession: ClusterSession {
+        ClusterSession(isOffered: self.service.isClusterNode, mapVersion: self.mapVersion)
     }
 
-    /// The configuration epoch of a node, or 0 if it has no slots. It changes when the node becomes the listing node,
-    /// which makes valkey-glide repeat its scan of that node.
-    func epoch(of node: NodeID) -> UInt64 {
-        guard let index = self.holders.firstIndex(where: { $0.node == node }) else { return 0 }
-        return self.holders[index].since &* 2 &+ (index == 0 ? 1 : 0)
+    private var ownHolder: SlotHolder? { self.holders.first { $0.node == self.service.host.nodeID } }
+
+    /// Changes when this node gains slots, which makes valkey-glide repeat its scan of the node. 0 without slots.
+    var ownEpoch: UInt64 { self.ownHolder.map { $0.since &+ self.gainedInVersion } ?? 0 }
+
+    /// Why clients must not use this node's map. A node that has just started may not have heard from all others yet.
+    var refusal: ReplyError? {
+        guard self.ownHolder != nil else { return self.service.lacksQuorum ? Self.noQuorum : Self.noSlots }
+        return self.missesListingNode ? Self.incompleteMap : nil
     }
 
-    func update(_ holders: [SlotHolder]) {
+    /// `offers` are those of the nodes to which clients may be sent.
+    func update(_ offers: [Offer]) {
+        let holders = offers.slotHolders
+        let named = Set(offers.compactMap(\.listingNode))
+        self.missesListingNode = !named.isSubset(of: holders.map(\.node))
         guard holders != self.holders else { return }
         self.holders = holders
-        self.cachedMap = nil
-        guard let listingNode = holders.first?.node else { return }
-        let isListingNode = listingNode == self.service.host.nodeID
-        if self.wasListingNode, !isListingNode { self.demotions += 1 }
-        self.wasListingNode = isListingNode
-        guard !self.listeners.isEmpty, !self.isNotificationDue else { return }
+        self.adopt(SlotMap(holders))
+        guard !holders.isEmpty, !self.listeners.isEmpty, !self.isNotificationDue else { return }
         self.isNotificationDue = true
         // The map can change while a command is being run.
         self.service.host.schedule(after: .zero) { self.notify() }
     }
 
-    /// Whether the client gets the keys of the whole database from this node, or none.
+    private func adopt(_ map: SlotMap) {
+        let ownNode = self.service.host.nodeID
+        self.mapVersion += 1
+        for block in 0..<SlotMap.blockCount {
+            let wasOwn = self.map.node(ofBlock: block) == ownNode
+            let isOwn = map.node(ofBlock: block) == ownNode
+            if wasOwn, !isOwn { self.lostInVersion[block] = self.mapVersion }
+            if isOwn, !wasOwn { self.gainedInVersion = self.mapVersion }
+        }
+        self.map = map
+    }
+
+    // MARK: - Listings
+
+    /// Whether the client gets all matching keys of the database from this node, or none.
     ///
-    /// Throws if the client may not know the listing node, because an empty reply would then hide keys.
-    func listsKeys(for client: Client) throws(ReplyError) -> Bool {
+    /// Throws if the client may not know the node that answers, because an empty reply would then hide keys.
+    func listsKeys(matching pattern: ByteBuffer?, for client: Client) throws(ReplyError) -> Bool {
         guard client.state.cluster.isOn else { return true }
-        guard let index = self.holders.firstIndex(where: { $0.node == self.service.host.nodeID }) else {
-            throw self.service.lacksQuorum ? Self.noQuorum : Self.noSlots
-        }
-        guard index == 0 || client.state.cluster.demotions == self.demotions else {
-            // Sentinel clients ask for a new address only when they reconnect.
+        let block = (pattern.flatMap(Self.slot(ofPattern:)) ?? 0) / SlotMap.slotsPerBlock
+        let isOwn = self.map.node(ofBlock: block) == self.service.host.nodeID
+        // Other nodes' maps still contain a node that only misses the listing node, so its empty replies are needed.
+        if isOwn || self.ownHolder == nil, let refusal = self.refusal { throw refusal }
+        guard isOwn || self.lostInVersion[block] <= client.state.cluster.mapVersion else {
+            // The client's next connection is not refused, and a Sentinel client asks for a new address.
             self.service.host.schedule(after: .zero) { client.connection?.endAfterReplies() }
-            throw Self.demoted
+            throw Self.slotLost
         }
-        return index == 0
+        return isOwn
+    }
+
+    /// The slot to which clients send a pattern; nil unless it has a hash tag without wildcards.
+    private static func slot(ofPattern pattern: ByteBuffer) -> Int? {
+        var tag: [UInt8]?
+        var isEscaped = false
+        for byte in pattern.readableBytesView {
+            let isLiteral = isEscaped
+            isEscaped = !isLiteral && byte == UInt8(ascii: "\\")
+            if isEscaped { continue }
+            if tag == nil {
+                if byte == UInt8(ascii: "{") { tag = [] }
+            } else if byte == UInt8(ascii: "}") {
+                guard let tag, !tag.isEmpty else { return nil }
+                return ClusterShard.slot(of: ByteBuffer(bytes: tag))
+            } else if !isLiteral, "*?[".utf8.contains(byte) {
+                return nil
+            } else {
+                tag?.append(byte)
+            }
+        }
+        return nil
     }
 
     // MARK: - Notifications

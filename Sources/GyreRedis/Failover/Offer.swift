@@ -47,6 +47,8 @@ struct Offer: Equatable {
     /// Whether it sends its offer with every beat. If not, its silence means nothing.
     var beats = true
     var clusterRole = ClusterRole.standalone
+    /// The listing node, as a node in cluster mode sees it.
+    var listingNode: NodeID?
 
     /// The flags on the wire.
     private struct Flags: OptionSet {
@@ -57,6 +59,13 @@ struct Offer: Equatable {
         static let skipsBeats = Flags(rawValue: 4)
         static let wantsReply = Flags(rawValue: 8)
         static let isClusterNode = Flags(rawValue: 16)
+    }
+
+    /// The offer for a peer that does not know cluster mode. Its Sentinel must not name a node that lists no keys.
+    var withoutClusterMode: Offer {
+        Offer(
+            node: self.node, standing: self.listingNode == self.node ? self.standing : .closed, address: self.address,
+            syncs: self.syncs, isAsked: self.isAsked, beats: self.beats)
     }
 
     /// With `wantsReply`, the receiver answers with its own offer.
@@ -72,7 +81,10 @@ struct Offer: Equatable {
         writer.writeInteger(flags.rawValue)
         writer.writeCounted(self.address.host)
         writer.writeInteger(self.address.port)
-        if flags.contains(.isClusterNode) { writer.writeInteger(self.clusterRole.since) }
+        if flags.contains(.isClusterNode) {
+            writer.writeInteger(self.clusterRole.since)
+            writer.writeInteger(self.listingNode?.rawValue ?? 0)
+        }
         return writer.finish()
     }
 }
@@ -88,7 +100,10 @@ extension Offer {
             node: node, standing: standing, address: RedisAddress(host: host, port: port),
             syncs: flags.contains(.syncs), isAsked: flags.contains(.isAsked), beats: !flags.contains(.skipsBeats))
         if flags.contains(.isClusterNode) {
-            guard let since = try? reader.readFixed(as: UInt64.self) else { return nil }
+            guard let since = try? reader.readFixed(as: UInt64.self),
+                let listingNode = try? reader.readFixed(as: UInt64.self)
+            else { return nil }
+            offer.listingNode = listingNode == 0 ? nil : NodeID(rawValue: listingNode)
             offer.clusterRole = since == 0 ? .withoutSlots : .holdsSlots(since: since)
         }
         return (offer, flags.contains(.wantsReply))

@@ -138,22 +138,23 @@ final class Sentinel {
         let serves = canServe && !host.shedsClients
         if !serves { self.servedBeats = 0 }
         let isOpen = self.servedBeats >= Self.beatsUntilOpen && host.isNormalMember
-        let own = Offer(
+        var own = Offer(
             node: host.nodeID, standing: isOpen ? .open : serves ? .reserve : .closed,
             address: settings.address ?? RedisAddress(host: "", port: 0), syncs: settings.syncs, isAsked: self.isAsked,
             beats: !self.service.isLargeCluster,
             clusterRole: settings.isClusterNode ? self.clusterRole(serves: serves, isOpen: isOpen) : .standalone)
-        if own != self.own {
-            self.own = own
-            self.send(to: nil)
-        }
         let all = self.peers.values.filter { $0.silentBeats < Self.beatsUntilDown }.map(\.offer) + [own]
         self.offers = all.filter { isInTouch && $0.standing != .closed }.sorted { $0.node.rawValue < $1.node.rawValue }
         // A degraded node still serves some requests, whereas a client without any address can send none.
         if canServe, self.offers.isEmpty { self.offers = [own] }
         if settings.isClusterNode {
             self.service.lacksQuorum = !isInTouch
-            self.service.clusterMode.update(self.offers.slotHolders)
+            self.service.clusterMode.update(self.offers)
+            own.listingNode = self.service.clusterMode.holders.first?.node
+        }
+        if own != self.own {
+            self.own = own
+            self.send(to: nil)
         }
         // One that is out of touch still knows that its own clients are better off anywhere else.
         self.announce(isInTouch ? self.offers : self.announced.filter { $0.node != own.node })
@@ -180,8 +181,7 @@ final class Sentinel {
             return self.service.send(own.encoded(wantsReply: wantsReply), on: .offers, to: node)
         }
         for peer in node.map({ [$0] }) ?? (self.service.links.current + self.service.links.older) {
-            var offer = own
-            if !self.service.host.hasLink(to: peer, format: .tracking) { offer.clusterRole = .standalone }
+            let offer = self.service.host.hasLink(to: peer, format: .tracking) ? own : own.withoutClusterMode
             self.service.send(offer.encoded(wantsReply: wantsReply), on: .offers, to: peer)
         }
     }

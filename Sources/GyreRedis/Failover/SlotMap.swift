@@ -30,31 +30,40 @@ struct SlotMap {
         let holder: SlotHolder
     }
 
-    /// Smaller blocks would balance the nodes better, but make `CLUSTER SLOTS` longer.
-    private static let slotsPerBlock = 32
+    /// More blocks would balance the nodes better, but make `CLUSTER SLOTS` longer.
+    static let blockCount = 512
+    static let slotsPerBlock = ClusterShard.slotCount / SlotMap.blockCount
 
-    /// In the order of the slots. They cover all slots, unless there are no holders.
-    private(set) var runs: [Run] = []
+    /// The holder of each block. Empty if there are no holders.
+    private let blocks: [SlotHolder]
 
-    /// The first of `holders` is the listing node.
+    /// The first of `holders` is the listing node, which gets the first block.
     init(_ holders: [SlotHolder]) {
-        guard let listingNode = holders.first else { return }
-        for first in stride(from: 0, to: ClusterShard.slotCount, by: Self.slotsPerBlock) {
-            // A client that scans slot by slot must visit a new listing node, even if it has visited that node before.
-            let holder = first == 0 ? listingNode : Self.holder(ofBlockAt: first, among: holders)
+        let blocks = 0..<(holders.isEmpty ? 0 : Self.blockCount)
+        self.blocks = blocks.map { $0 == 0 ? holders[0] : Self.holder(ofBlock: $0, among: holders) }
+    }
+
+    /// In the order of the slots.
+    var runs: [Run] {
+        var runs: [Run] = []
+        for (block, holder) in self.blocks.enumerated() {
+            let first = block * Self.slotsPerBlock
             let last = first + Self.slotsPerBlock - 1
-            if let previous = self.runs.last, previous.holder == holder {
-                self.runs[self.runs.count - 1].slots = previous.slots.lowerBound...last
+            if let previous = runs.last, previous.holder == holder {
+                runs[runs.count - 1].slots = previous.slots.lowerBound...last
             } else {
-                self.runs.append(Run(slots: first...last, holder: holder))
+                runs.append(Run(slots: first...last, holder: holder))
             }
         }
+        return runs
     }
+
+    func node(ofBlock block: Int) -> NodeID? { self.blocks.isEmpty ? nil : self.blocks[block].node }
 
     func slots(of node: NodeID) -> [ClosedRange<Int>] { self.runs.filter { $0.holder.node == node }.map(\.slots) }
 
-    private static func holder(ofBlockAt slot: Int, among holders: [SlotHolder]) -> SlotHolder {
-        func weight(_ holder: SlotHolder) -> UInt64 { StableHash.xxh3(UInt64(slot), seed: holder.node.rawValue) }
+    private static func holder(ofBlock block: Int, among holders: [SlotHolder]) -> SlotHolder {
+        func weight(_ holder: SlotHolder) -> UInt64 { StableHash.xxh3(UInt64(block), seed: holder.node.rawValue) }
         return holders.dropFirst().reduce(holders[0]) { weight($1) > weight($0) ? $1 : $0 }
     }
 }

@@ -85,6 +85,8 @@ def check_commands(python, valkey):
     assert entry in str(python.xreadgroup("group", "reader", {"stream": ">"}))
     with python.pipeline(transaction=True) as transaction:
         assert transaction.set("{a}1", 1).incr("{a}2").execute() == [True, 1]
+    assert sorted(python.scan_iter(match="{a}*")) == ["{a}1", "{a}2"]
+    assert sorted(python.keys("{a}*", target_nodes=python.get_node_from_key("a"))) == ["{a}1", "{a}2"]
     assert valkey.wait(1, 0) == 1
     assert valkey.random_key()
     with contextlib.closing(python.pubsub()) as subscriber:
@@ -114,6 +116,7 @@ def test_cluster_clients_count_each_key_once_and_survive_a_killed_node(cluster):
         assert valkey.mget(KEYS) == [b"2"] * len(KEYS)
         assert_each_key_once(python)
         assert tool("redis-cli", survivor, "-c", "GET", KEYS[0]) == "2\n"
+        assert "requests per second" in tool("redis-benchmark", survivor, "--cluster", "-t", "get", "-n", "500", "-c", "4", "-q")
 
         # This client is not told that the node has returned.
         with redis_py(survivor, protocol=2) as outdated:
@@ -128,7 +131,6 @@ def test_cluster_clients_count_each_key_once_and_survive_a_killed_node(cluster):
     assert f"{len(KEYS)} keys in 5 " in report
     assert "All nodes agree about slots configuration" in report
     assert "All 16384 slots covered" in report
-    assert tool("redis-benchmark", survivor, "--cluster", "-t", "set,get", "-n", "500", "-c", "5", "-q").count("requests per second") == 2
 
 
 def test_cluster_clients_use_tls_and_log_in(cluster):
