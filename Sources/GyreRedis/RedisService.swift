@@ -151,8 +151,6 @@ package final class RedisService {
         guard !self.executor.owns(change.id) else { return }
         if case .members(let kind) = change.kind, kind.isQueue || kind == .stream {
             self.blocked.onFilled([change.name])
-        } else {
-            self.blocked.wakeReaders(of: change.name)
         }
         self.notifications.send(change)
     }

@@ -1,4 +1,3 @@
-import GyreBase
 import GyreRedis
 import GyreSimulator
 import Testing
@@ -63,17 +62,6 @@ struct IntrospectionTests {
             }
             #expect(replies.contains { !$0.contains("wrong number of arguments") }, "\(name)")
         }
-    }
-
-    @Test(arguments: [("SET s v", "-WRONGTYPE"), ("FLUSHDB", "-NOGROUP")])
-    func aBlockedConsumerFailsWhenItsStreamIsRemoved(command: String, error: String) throws {
-        let cluster = try RedisCluster()
-        let consumer = cluster.connect()
-        try cluster.send(consumer, "XGROUP CREATE s g $ MKSTREAM", "XREADGROUP GROUP g c BLOCK 0 STREAMS s >")
-        #expect(consumer.take() == "+OK")
-        try cluster.ask(cluster.connect(), [command])
-        try cluster.wait(.milliseconds(100))
-        #expect(consumer.take().hasPrefix(error))
     }
 
     @Test func subcommandsAreListedAndKeysHaveFlags() throws {

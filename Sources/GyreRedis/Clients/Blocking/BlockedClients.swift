@@ -132,8 +132,8 @@ final class BlockedClients {
         self.wake(name)
     }
 
-    /// Wakes the clients that read a stream, which may have been changed, replaced or deleted.
-    func wakeReaders(of name: ObjectName) {
+    /// Wakes the clients that read a stream, which may have been changed or deleted.
+    private func wakeReaders(of name: ObjectName) {
         for client in self.readers[name] ?? [] { client.wake() }
     }
 
