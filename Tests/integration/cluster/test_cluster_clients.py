@@ -84,7 +84,7 @@ def check_commands(python, valkey):
     entry = python.xadd("stream", {"a": "1"})
     assert entry in str(python.xreadgroup("group", "reader", {"stream": ">"}))
     with python.pipeline(transaction=True) as transaction:
-        assert transaction.set("{a}1", 1).incr("{a}2").execute() == [True, 1]
+        assert transaction.incr("{a}1").incr("{a}2").execute() == [1, 1]
     assert sorted(python.scan_iter(match="{a}*")) == ["{a}1", "{a}2"]
     assert sorted(python.keys("{a}*", target_nodes=python.get_node_from_key("a"))) == ["{a}1", "{a}2"]
     assert valkey.wait(1, 0) == 1
