@@ -2,7 +2,9 @@ import GyreClient
 
 typealias Cart = Set<String>
 
-let client = try GyreClient(nodes: [CommandLine.arguments[1]])
+var options = ClientOptions()
+options.timeout = .seconds(10)
+let client = try GyreClient(nodes: [CommandLine.arguments[1]], options: options)
 
 func merge(_ one: Cart, _ other: Cart) -> Cart { one.union(other) }
 

@@ -46,3 +46,10 @@ def test_programs_read_each_others_carts(nodes):
     nodes[0].gyre("put", "ada", '["figs"]', "--bucket=carts", "--w=all")
     for language, node in zip(["swift", "python", "sh", "swift"], [*nodes, nodes[0]], strict=True):
         assert run(language, node).endswith("siblings: 1, cart: apples bread figs milk pears\n"), language
+
+
+def test_script_writes_nothing_if_it_cannot_merge(nodes):
+    nodes[0].gyre("put", "ada", "not JSON", "--bucket=carts", "--w=all")
+    # A reader's shell does not stop at the first error.
+    subprocess.run(["bash", "-c", command("sh", nodes[0])[-1]], check=False, capture_output=True, timeout=120)
+    assert nodes[0].http("GET", "/buckets/carts/keys/ada").text == "not JSON"

@@ -3,19 +3,21 @@
 import contextlib
 import json
 import os
+import random
 import subprocess
+import time
 
 import pytest
 from harness.cli import ROOT
-from harness.wait import until
+from harness.wait import served, until
 
 BUCKETS = {"siblings": [], "latest": ["conflicts=lww"], "strict": ["conflicts=lww", "sloppy=off"]}
 WRITERS = 4
 
 
-def items(node, bucket):
-    """The union of the siblings of the cart."""
-    _, siblings = node.client()("GYRE.GET", bucket, "cart")
+def items(client, bucket, owners):
+    """The union of the siblings of the cart, read from that many owners."""
+    _, siblings = served(lambda: client("GYRE.GET", bucket, "cart", "R", owners, "PR", owners))
     return {item for value, *_ in siblings for item in json.loads(value)}
 
 
@@ -24,7 +26,7 @@ def request_updates(writers, count):
         os.write(writer.stdin.fileno(), b"\n" * count)
 
 
-@pytest.mark.parametrize("count", [20, pytest.param(300, marks=pytest.mark.long)])
+@pytest.mark.parametrize("count", [15, pytest.param(200, marks=pytest.mark.long)])
 def test_no_acknowledged_update_is_lost(cluster, count):
     nodes = cluster(5, partitions=64)
     for bucket, properties in BUCKETS.items():
@@ -33,11 +35,11 @@ def test_no_acknowledged_update_is_lost(cluster, count):
     for node in nodes:
         until(lambda node=node: "in force" in node.gyre("bucket", "show", "strict").stdout, "the bucket is strict")
     # The keys have different owners, so the victim is the node that owns most of them.
-    explained = [entry for bucket in BUCKETS for entry in nodes[0].json("explain", "cart", f"--bucket={bucket}")["nodes"]]
+    explained = [entry for bucket in BUCKETS for entry in nodes[0].json("explain", "cart", f"--bucket={bucket}")["owners"]]
     owners = [entry["name"] for entry in explained if entry["role"] == "primary"]
     victim = max(nodes, key=lambda node: owners.count(node.name))
     assert owners.count(victim.name) >= 2
-    survivor = next(node for node in nodes if node is not victim)
+    client = next(node for node in nodes if node is not victim).client()
 
     with contextlib.ExitStack() as stack:
         writers = {}
@@ -48,7 +50,10 @@ def test_no_acknowledged_update_is_lost(cluster, count):
                 stack.callback(writer.kill)
                 writers[writer] = bucket
         request_updates(writers, count)
-        until(lambda: all(len(items(survivor, bucket)) >= count // 2 for bucket in BUCKETS), "the writers are under way")
+        until(lambda: all(len(items(client, bucket, 2)) >= count for bucket in BUCKETS), "the writers are under way", 300)
+        # Writers in a fast bucket may have finished by now. All of them must be busy when the node dies.
+        request_updates(writers, count)
+        time.sleep(random.uniform(0.005, 0.02))
         victim.kill()
         request_updates(writers, count)
         outcomes = {bucket: {"ok": set(), "unknown": set(), "failed": set()} for bucket in BUCKETS}
@@ -58,15 +63,15 @@ def test_no_acknowledged_update_is_lost(cluster, count):
                 outcomes[bucket][outcome].add(item)
             assert writer.returncode == 0
 
-    def check(node):
+    def check(owner_count):
         for bucket, outcome in outcomes.items():
-            stored = items(node, bucket)
+            stored = items(client, bucket, owner_count)
             assert outcome["ok"] - stored == set(), f"{bucket}: acknowledged updates were lost"
             assert outcome["failed"] & stored == set(), f"{bucket}: updates that reported no effect were stored"
 
     for bucket, outcome in outcomes.items():
         print(bucket, {name: len(found) for name, found in outcome.items()})
-        assert len(outcome["ok"]) > WRITERS * count, f"{bucket}: the updates did not continue after the kill"
-    check(survivor)
+        assert len(outcome["ok"]) > 2 * WRITERS * count, f"{bucket}: the updates did not continue after the kill"
+    check(2)
     nodes.start()
-    check(victim)
+    check(3)
