@@ -52,8 +52,8 @@ def test_writes_through_every_protocol_reach_the_cache(nodes):
     writes = [
         ("redis", lambda: served(lambda: writer("SET", "page", "redis"))),
         ("http", lambda: nodes[2].http("PUT", "/buckets/redis/keys/page", "http")),
-        ("cli", lambda: nodes[3].gyre("put", "redis", "page", "cli")),
-        (None, lambda: nodes[4].gyre("delete", "redis", "page")),
+        ("cli", lambda: nodes[3].gyre("put", "--bucket=redis", "page", "cli")),
+        (None, lambda: nodes[4].gyre("delete", "--bucket=redis", "page")),
         ("multi", lambda: served(lambda: writer.multi(["SET", "page", "multi"], ["SET", "other", "multi"]))),
         (None, lambda: writer("FLUSHALL")),
         ("script", lambda: served(lambda: writer("EVAL", "return redis.call('SET', 'page', 'script')", 0))),
