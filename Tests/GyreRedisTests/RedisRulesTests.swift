@@ -62,9 +62,10 @@ struct RedisRulesTests {
         let extended = try Self.rights("alldbs", from: limited)
         #expect(try Self.allows(extended, "GET k"))
         #expect(try !Self.allows(extended, "SET k v"))
-        for var rights in [limited, extended] {
+        for equal in [limited, extended] {
+            var rights = equal
             _ = try rights.apply(.grant(try #require(Grant(text: "write:redis:3"))))
-            #expect(throws: ReplyError.self) { [rights] in try Self.rights("alldbs", from: rights) }
+            #expect(throws: ReplyError.self) { _ = try Self.rights("alldbs", from: rights) }
             #expect(try Self.allows(Self.rights("alldbs -@all +@write", from: rights), "SET k v"))
         }
     }
