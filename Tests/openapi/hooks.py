@@ -21,12 +21,14 @@ VALID_REFUSALS = [
     r"partition \d+ does not exist",
     "unknown repair ID",
     "not started by any node",
-    # JSON Schema cannot express these rules: checksums, lengths in bytes, and relations between fields.
+    # JSON Schema cannot express these rules: checksums, lengths in bytes, ranges of durations, and relations between fields.
     "causal context",
     "invalid feed token",
     "bytes long",
     "contradict each other",
     "contains no changes",
+    r"(?s)_(set|map)' does not match the type",  # It contains no changes either.
+    "invalid ttl=",
 ]
 
 
@@ -43,6 +45,9 @@ def before_call(context, case, kwargs):
     if "/keys" not in case.path and "/datatypes" not in case.path and "/counters" not in case.path and "/riak/" not in case.path:
         return
     query = case.query
+    # With the bucket and key of the examples, all but one of the types would only find a value of the wrong type.
+    if (kind := re.search("counters|sets|maps", case.path)) and "{key}" in case.path and case.path_parameters.get("bucket") == "carts":
+        case.path_parameters["bucket"] = kind[0]
     # A valid but short timeout would rightly give status 503.
     if is_integer(query.get("timeout", 1), 1, 60_000):
         query["timeout"] = 60_000
@@ -50,6 +55,11 @@ def before_call(context, case, kwargs):
     for name in QUORUMS:
         if is_integer(query.get(name), 5, 255):
             query[name] = 1 + int(query[name]) % 3
+    # The coverage phase ignores a pattern that requires quotes, and counts a bare word as valid.
+    if case.meta and case.meta.generation.mode.is_positive:
+        for name, valid in (("If-Match", "*"), ("If-None-Match", '"other"')):
+            if case.headers.get(name, "").isalnum():
+                case.headers[name] = valid
     if CONTEXT.fullmatch(str(case.headers.get("X-Riak-Vclock"))):
         use_real_context(case)
     # OpenAPI does not allow Accept as a parameter.
@@ -96,6 +106,9 @@ def filter_failure(context, failure, case, response):
 @schemathesis.check
 def valid_requests_are_accepted(context, response, case):
     if response.status_code != 400 or case.meta is None or not case.meta.generation.mode.is_positive:
+        return
+    # JSON Schema counts 1.0 as an integer.
+    if re.search(rb"[0-9]\.0\b|[0-9]e\+", response.request.body or b""):
         return
     message = response.json()["message"]
     assert any(re.search(reason, message) for reason in VALID_REFUSALS), f"a valid request was rejected: {message}"

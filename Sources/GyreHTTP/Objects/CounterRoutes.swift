@@ -35,7 +35,8 @@ extension ObjectRoutes {
         let text = body.readableBytes <= 32 ? String(buffer: body) : ""
         let words = text.split(whereSeparator: \.isWhitespace)
         if words.count == 1, let number = Int64(words[0]) { return number }
-        let changes = (JSONFields(body)?.all ?? []).filter { $0.name == "increment" || $0.name == "decrement" }
+        let fields = (JSONFields(body)?.all ?? []).filter { $0.value != JSONInput.null }
+        let changes = fields.filter { $0.name == "increment" || $0.name == "decrement" }
         guard changes.count < 2 else { throw .badRequest("the body must not have both increment and decrement") }
         switch changes.first {
         case ("increment", .integer(let number))?: return Int64(number)

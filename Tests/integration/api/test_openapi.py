@@ -105,7 +105,7 @@ def test_every_served_path_is_described(description, allowed):
         ("POST", "/buckets/b/counters/k", "1 2", 400),
         ("POST", "/v1/repair?partition=0&dry_run=true", '{"partition":-1}', 400),
         ("POST", "/buckets/b/counters/k", '{"increment":5,"decrement":3}', 400),
-        ("POST", "/buckets/b/counters/k?timeout=20000", '{"increment":5,"comment":"ignored"}', 204),
+        ("POST", "/buckets/b/counters/k?timeout=20000", '{"increment":5,"decrement":null,"comment":"ignored"}', 204),
         ("POST", "/types/maps/buckets/b/datatypes/m", '{"update":{"n_counter":{"increment":5,"decrement":3}}}', 400),
         ("POST", "/types/maps/buckets/b/datatypes/m", '{"update":{"n_counter":{"decrement":-9223372036854775808}}}', 400),
     ],

@@ -36,7 +36,7 @@ class HTTP:
         return document["context"], [Sibling(one["value"], one["content_type"], one["ttl_ms"]) for one in document["siblings"]]
 
     def put(self, key, value, context, content_type, ttl):
-        response = self.request("PUT", key, value, {"X-Riak-Vclock": context, "Content-Type": content_type}, f"&ttl={ttl}")
+        response = self.request("PUT", key, value.encode(), {"X-Riak-Vclock": context, "Content-Type": content_type}, f"&ttl={ttl}")
         assert response.status in (204, 400), response.text
         return response.status == 204
 
@@ -68,7 +68,7 @@ class Native:
     def get(self, key):
         document = self.node.json("get", key, "--bucket=carts", code=None)
         siblings = []
-        for one in document["siblings"]:
+        for one in [] if document.get("error") == "notFound" else document["siblings"]:
             ttl_ms = None if one["ttl_s"] is None else one["ttl_s"] * 1000
             siblings.append(Sibling(base64.b64decode(one["value_base64"]).decode(), one["content_type"], ttl_ms))
         return document["context"], siblings
