@@ -76,7 +76,11 @@ struct TrackingCommandTests {
         let client = try self.cluster.track("BCAST")
         try self.cluster.send(client, "EVAL \"SLEEP 2000\" 0")
         let padding = String(repeating: "x", count: 4_000)
-        try self.cluster.ask(self.cluster.connect(), (0..<1_030).map { "SET \($0)\(padding) v" })
+        for batch in 0..<10 {
+            let pairs = (0..<103).map { "\(batch):\($0)\(padding) v" }
+            let replies = try self.cluster.ask(self.cluster.connect(), pairs.map { "SET \($0)" })
+            try #require(!replies.contains("-"))
+        }
         try self.cluster.pass(.seconds(3))
         let messages = client.takeReplies().dropFirst()
         #expect(messages.first == .push([.text("invalidate"), .null]))
@@ -180,7 +184,9 @@ struct TrackingCommandTests {
         let client = try self.cluster.track()
         try self.converse(
             """
-            GET a | GET b | GET c -> _ _ _
+            GET a -> _
+            GET b -> _
+            GET c -> _
             CONFIG SET tracking-table-max-keys 2 -> \(invalidation("a")) +OK
             GET d -> _ \(invalidation("b"))
             """, on: client)

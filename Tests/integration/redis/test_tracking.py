@@ -57,7 +57,7 @@ def test_writes_through_every_protocol_reach_the_cache(nodes):
         ("multi", lambda: served(lambda: writer.multi(["SET", "page", "multi"], ["SET", "other", "multi"]))),
         (None, lambda: writer("FLUSHALL")),
         ("script", lambda: served(lambda: writer("EVAL", "return redis.call('SET', 'page', 'script')", 0))),
-        (None, lambda: nodes[2].gyre("bucket", "clear", "redis", "--yes")),
+        (None, lambda: nodes[2].gyre("bucket", "clear", "redis")),
         ("short", lambda: served(lambda: writer("SET", "page", "short"))),
         (None, lambda: served(lambda: writer("PEXPIRE", "page", 300))),
     ]
