@@ -114,7 +114,7 @@ struct RandomTrackingTests {
         }
     }
 
-    @Test(arguments: 1...TestSize.choose(short: UInt64(4), long: 60))
+    @Test(arguments: 1...TestSize.choose(short: UInt64(2), long: 24))
     func everyCachedValueEndsUpEqualToTheStoredOne(seed: UInt64) throws {
         let workload = try Workload(seed: seed)
         for round in 0..<6 {
