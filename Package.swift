@@ -157,7 +157,7 @@ let package = Package(
             "GyreClient",
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreWire", "GyreSockets",
-                "GyreData",
+                "GyreData", "GyreInquiries",
                 "GyreSystem", nioCore, nioPosix, nioLocks, heap, logging, clientLifecycle,
                 .target(name: "GyreTLS", condition: .when(traits: ["TLS"])),
             ]

@@ -1,5 +1,6 @@
 import GyreBase
 import GyreCausality
+import GyreInquiries
 import GyreMessages
 import Logging
 import NIOCore
@@ -150,7 +151,7 @@ private struct UpdateAttempt: Sendable {
                     + "nothing was changed",
                 try: "omit writes:, or set the w property of the bucket")
         }
-        guard bucket.home == nil, try await client.belongsToRegion(timeout: timeout) else { return }
+        guard bucket.home == nil, try await client.isLinkedToRegions(timeout: timeout) else { return }
         throw GyreError(
             .badRequest,
             "bucket '\(bucket.name)' has conflicts=lww and no home region, so an update in another region could "
@@ -160,12 +161,16 @@ private struct UpdateAttempt: Sendable {
 }
 
 extension GyreClient {
-    /// Whether the nodes were started with `--region`.
-    fileprivate func belongsToRegion(timeout: Duration?) async throws(GyreError) -> Bool {
+    /// Whether the cluster is linked to another region. Only a cluster that has a region name is asked.
+    fileprivate func isLinkedToRegions(timeout: Duration?) async throws(GyreError) -> Bool {
         var report: StatusReport? = await withCheckedContinuation { continuation in
             self.onLoop { continuation.resume(returning: $0?.view.report) }
         }
         if report == nil { report = try await self.freshReport(until: .now() + self.amount(timeout)) }
-        return report?.counters.contains { $0.name == StatusReport.hasRegion } ?? false
+        guard let report, report.counters.contains(where: { $0.name == StatusReport.hasRegion }) else { return false }
+        let request = try GyreError.on { () throws(Failure) in try RegionsQuestion().request }
+        let response = try await self.call(.admin(request), timeout: timeout)
+        let answer = try GyreError.on { () throws(Failure) in try RegionsQuestion.answer(in: response) }
+        return !answer.links.isEmpty
     }
 }

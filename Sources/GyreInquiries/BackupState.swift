@@ -1,4 +1,8 @@
-import FoundationEssentials
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// The contents of the file `backups.json`. A field that is added must be optional.
 package struct BackupState: Codable, Hashable, Sendable {

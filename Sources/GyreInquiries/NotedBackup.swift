@@ -1,4 +1,8 @@
-import FoundationEssentials
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// The last backup that a node was told of. As JSON it is the file `last-backup.json`, so a field that is added must be optional.
 package struct NotedBackup: Codable, Hashable, Sendable {

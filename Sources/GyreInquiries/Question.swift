@@ -1,6 +1,11 @@
-import FoundationEssentials
 package import GyreMessages
 import NIOCore
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// The body of an `Inquiry`, with the type of its answer.
 ///

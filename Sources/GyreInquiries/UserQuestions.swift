@@ -1,6 +1,11 @@
-import FoundationEssentials
 package import GyreMessages
 package import NIOCore
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// Asks a node for all that it keeps of users, with the hashes of their secrets. Only an administrator gets it, whatever the mode is.
 package struct UserTable: Question {

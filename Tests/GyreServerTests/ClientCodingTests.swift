@@ -14,7 +14,7 @@ private struct Order: Codable, Equatable {
 private func first(_ one: Data, _ other: Data) -> Data { one }
 
 /// How `Data`, collections and values with custom coders are stored and read.
-@Suite(.timeLimit(.minutes(2))) struct ClientCodingTests {
+@Suite(.serialized, .timeLimit(.minutes(2))) struct ClientCodingTests {
     private static let image = Data([0x89, 0x50, 0x4E, 0x47, 0xFF, 0xFF, 0xFF, 0])
 
     private func withNode(_ body: (GyreClient) async throws -> Void) async throws {

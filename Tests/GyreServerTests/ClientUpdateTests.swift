@@ -26,7 +26,7 @@ extension GyreClient {
 }
 
 /// `GyreClient.update`. `Tests/integration/siblings` runs it on five nodes while one is killed.
-@Suite(.timeLimit(.minutes(2))) struct ClientUpdateTests {
+@Suite(.serialized, .timeLimit(.minutes(2))) struct ClientUpdateTests {
     private static let buckets = ["siblings", "latest", "strict"]
 
     private func withNode(region: String = "", _ body: (GyreClient) async throws -> Void) async throws {
@@ -183,17 +183,20 @@ extension GyreClient {
         }
     }
 
-    @Test func whatAConditionalWriteCannotGuaranteeIsRefused() async throws {
-        try await self.withNode(region: "eu") { client in
-            try await client.add("apples", to: "siblings")
-            let homeless = await #expect(throws: GyreError.self) { try await client.add("apples", to: "latest") }
-            #expect(homeless?.message.contains("no home region") == true)
-            try await client.setHome(of: "latest", to: "eu")
-            try await client.add("apples", to: "latest")
+    @Test func aConditionalWriteRefusesAQuorumThatItWouldIgnore() async throws {
+        try await self.withNode { client in
             await expect(code: .badRequest) {
                 try await client.update(bucket: "latest", key: "k", as: Cart.self, writes: .all, merge: union) { _ in []
                 }
             }
+            let carts = try await client.carts(in: "latest")
+            #expect(carts.isEmpty)
+        }
+    }
+
+    @Test func aRegionWithoutLinksNeedsNoHome() async throws {
+        try await self.withNode(region: "eu") { client in
+            try await client.add("apples", to: "latest")
             #expect(try await client.carts(in: "latest") == [["apples"]])
         }
     }

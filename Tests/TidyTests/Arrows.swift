@@ -22,7 +22,7 @@ enum Arrows {
         "GyreData": words("GyreBase GyreCausality GyreMessages NIOCore"),
         "GyreRedis": words("GyreBase GyreCausality GyreMessages GyreData NIOCore RealModule"),
         "GyreHistory": words("GyreBase BitCollections HeapModule"),
-        "GyreInquiries": words("GyreBase GyreMessages NIOCore FoundationEssentials"),
+        "GyreInquiries": words("GyreBase GyreMessages NIOCore Foundation FoundationEssentials"),
         "GyreWire": words("GyreBase GyreCausality GyreMembership GyreMessages NIOCore"),
         "GyreLevelDB": words(
             "CLevelDB CLevelLog GyreBase GyreCausality GyreStorage GyreSystem NIOCore NIOConcurrencyHelpers"
@@ -34,7 +34,7 @@ enum Arrows {
         ).union(platform),
         "GyreClient": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreWire GyreData GyreSockets GyreTLS GyreSystem NIOCore NIOPosix"
-                + " NIOConcurrencyHelpers HeapModule Logging ServiceLifecycle"
+                + " NIOConcurrencyHelpers GyreInquiries HeapModule Logging ServiceLifecycle"
         ).union(platform),
         "GyreSockets": words("NIOCore").union(platform),
         "GyreSystem": words("GyreBase").union(platform),

@@ -9,6 +9,7 @@ import time
 
 import pytest
 from harness.cli import ROOT
+from harness.regions import Network
 from harness.wait import served, until
 
 BUCKETS = {"siblings": [], "latest": ["conflicts=lww"], "strict": ["conflicts=lww", "sloppy=off"]}
@@ -75,3 +76,16 @@ def test_no_acknowledged_update_is_lost(cluster, count):
     check(2)
     nodes.start()
     check(3)
+
+
+def test_linked_regions_need_siblings_or_a_home(cluster):
+    eu, _ = Network(cluster).linked_regions(1, replicas=1)
+
+    def update(bucket):
+        words = [ROOT / ".build/debug/update-load", bucket, "w", eu[0].address]
+        return subprocess.run(words, input="\n", check=True, stdout=subprocess.PIPE, text=True, timeout=120).stdout
+
+    assert update("siblings") == "ok w-0\n"
+    assert update("redis").startswith("failed w-0 badRequest: bucket 'redis' has conflicts=lww and no home region")
+    eu[0].gyre("bucket", "set", "redis", "home=eu")
+    assert update("redis") == "ok w-0\n"
